@@ -1,7 +1,7 @@
 //! The command line of `kv`. It belongs to the program, not to the library.
 //!
-//! The doc comments of the types that derive clap's traits become the help text. Notes for readers
-//! of the source are ordinary comments there.
+//! `main.rs` parses [`Arguments`] and runs the chosen command. The doc comments of the types that
+//! derive clap's traits become the help text, so notes on the source are ordinary comments there.
 
 mod cluster;
 mod import;
@@ -231,8 +231,10 @@ fn master_name(name: &str) -> Result<String, &'static str> {
         .ok_or("it has to be one word of ASCII, such as mymaster")
 }
 
-/// Parses an election timeout. It has an upper bound, because an election or a transfer of
-/// leadership may take twice as long, and requests wait only ten seconds for those.
+/// Parses an election timeout. A bare number counts milliseconds.
+///
+/// The timeout has an upper bound, because an election or a transfer of leadership may take twice
+/// as long, and a request waits only ten seconds for either.
 fn election_timeout(text: &str) -> Result<Duration, String> {
     let range = Timing::DEFAULT.election_timeout..=Duration::from_millis(4000);
     Some(parse::time(text, Some(1))?.into())
@@ -337,7 +339,8 @@ pub(crate) struct TlsOptions {
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     pub(crate) tls_cert: Option<PathBuf>,
     /// Its private key.
-    // A key that is given in place of its file begins with hyphens, and clap would quote it.
+    // If the PEM text is passed by mistake, it begins with hyphens. Without `allow_hyphen_values`,
+    // clap would print the secret key in its error message.
     #[arg(
         long,
         value_name = "FILE",
@@ -388,6 +391,7 @@ fn trust(insecure: bool) -> Trust {
     }
 }
 
+// The password option.
 #[derive(Debug, Args)]
 pub(crate) struct Secret {
     /// A file whose first line is the password that clients have to give.
@@ -404,6 +408,7 @@ impl Secret {
     }
 }
 
+// The options of `kv demo`.
 #[derive(Debug, Args)]
 pub(crate) struct Demo {
     #[command(flatten)]
@@ -429,6 +434,7 @@ pub(crate) struct Demo {
     pub(crate) rate: u32,
 }
 
+// The options of `kv storm`, the Jepsen-style fault injection test.
 #[derive(Debug, Args)]
 pub(crate) struct Storm {
     #[command(flatten)]

@@ -1,4 +1,5 @@
-//! `kv backup`: copies the map of a running group into one file.
+//! `kv backup`: copies the key-value map of a running group into one file, in the format of
+//! [`archive`](crate::state::archive). `kv restore` reads that file.
 //!
 //! The leader first serves a read, which ensures that it has every acknowledged write. It then
 //! takes an ordinary snapshot and sends it in chunks. Writes continue meanwhile.
@@ -26,7 +27,7 @@ use resp::reply::Reply;
 
 /// How long to look for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the leader may take to save its map.
+/// How long the leader may take to save its snapshot.
 const SAVING_TIME_MAX: Duration = Duration::from_secs(600);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -58,13 +59,15 @@ pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Re
     ))
 }
 
-/// Whether the node's group is a shard. Earlier releases answer with an error, which means no.
+/// Whether the node's group is one shard of a cluster. Earlier releases answer with an error, which
+/// means no.
 async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
     let status = call(node, &["SHARD", "STATUS"]).await?.parse();
     Ok(status.is_ok_and(|status: Status| status.identity.is_some()))
 }
 
-/// As [`save`], from a leader that has just answered a linearizable read.
+/// Downloads a snapshot from `leader` into the file `path`, and returns a summary line. The leader
+/// must just have answered a linearizable read, so that it has every acknowledged write.
 pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Result<String> {
     let shown = path.display();
     let origin = request_snapshot(&mut leader).await?;
@@ -78,7 +81,8 @@ pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Re
     downloaded
         .inspect_err(|_| drop(fs::remove_file(part)))
         .with_context(|| format!("there is no backup in {shown}"))?;
-    // Without this, a power cut could undo the rename after the backup was reported.
+
+    // Sync the directory, or a power cut could undo the rename after success was reported.
     File::open(path.with_file_name("."))
         .and_then(|folder| folder.sync_all())
         .with_context(|| format!("{shown} is written, but its folder cannot be synced"))?;
@@ -112,6 +116,7 @@ async fn find_leader(mut member: Endpoint, access: &Access) -> anyhow::Result<Co
     let deadline = Instant::now() + LEADER_TIMEOUT;
     loop {
         let mut connection = access.open(&member).await?;
+        // Any key will do: only the success of the read matters.
         let text = match ask(&mut connection, &["EXISTS", "kv"]).await? {
             Ok(_) => return Ok(connection),
             Err(text) => text,
@@ -134,6 +139,7 @@ async fn find_leader(mut member: Endpoint, access: &Access) -> anyhow::Result<Co
 }
 
 /// Asks a node for a snapshot with all entries that it has applied, and waits until it is saved.
+/// Returns the snapshot's group, log position, size and checksum.
 async fn request_snapshot(node: &mut Connection) -> anyhow::Result<Origin> {
     let deadline = Instant::now() + SAVING_TIME_MAX;
     let refused = |text: String| anyhow!("the leader refuses to send a snapshot: {text}");
@@ -190,12 +196,13 @@ struct Verifier {
 impl Verifier {
     fn update(&mut self, chunk: &[u8]) {
         self.tail.extend_from_slice(chunk);
-        let body = self.tail.len().saturating_sub(size_of::<u32>());
+        let body_len = self.tail.len().saturating_sub(size_of::<u32>());
         self.hasher
-            .update(self.tail.get(..body).unwrap_or_default());
-        self.tail.drain(..body);
+            .update(self.tail.get(..body_len).unwrap_or_default());
+        self.tail.drain(..body_len);
     }
 
+    /// Whether the last four bytes are the checksum of all bytes before them.
     fn check(self) -> bool {
         self.hasher.finalize().to_le_bytes().as_slice() == self.tail
     }

@@ -4,9 +4,9 @@
 //! a *plan* to the log of the source shard, whose leader then sends the slots to the target in
 //! *batches*, one at a time.
 //!
-//! No node holds the map of the cluster, so each command asks the leaders of all shards (a
-//! [`Survey`]), decides from their answers, and puts its decision into their logs. It keeps no
-//! state of its own. That is why it may be killed at any point and repeated.
+//! No node has an authoritative table of the slots' owners. So each command asks the leaders of all
+//! shards (a [`Survey`]), decides from their answers, and commits its decision to their logs. A
+//! command keeps no state of its own, so it may be killed at any point and repeated.
 
 pub mod backup;
 mod leaders;
@@ -38,10 +38,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a command waits silently before it reports progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Receives a line of progress.
+/// A callback that shows a line of progress to the operator.
 pub type Report<'a> = &'a dyn Fn(&str);
 
-/// A client of all shards.
+/// An administrative client of all shards. The submodules add one method for each subcommand.
 pub struct Cluster<'a> {
     access: Access,
     /// The cluster's id.
@@ -96,10 +96,10 @@ impl<'a> Cluster<'a> {
     /// Adds the shards and member addresses that `status` lists.
     fn learn(&mut self, status: &Status) {
         for (number, hint) in &status.shards {
-            let new = || Shard::new((self.id, *number), &self.access);
+            let new_shard = || Shard::new((self.id, *number), &self.access);
             self.shards
                 .entry(*number)
-                .or_insert_with(new)
+                .or_insert_with(new_shard)
                 .learn(&hint.members);
         }
     }
@@ -158,7 +158,8 @@ impl<'a> Cluster<'a> {
         survey
     }
 
-    /// Surveys until `check` passes, and fails with its error after [`TIMEOUT`].
+    /// Repeats the survey until `check` passes, and returns the survey that passed. After
+    /// [`TIMEOUT`], fails with the last error of `check`.
     async fn wait(
         &mut self,
         check: impl Fn(&Survey) -> anyhow::Result<()>,
@@ -191,7 +192,8 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// Waits for the batches in flight, after plans have been stopped or paused.
+    /// Waits until no batch is in flight, and returns a survey with the resulting owners. The
+    /// caller must have stopped or paused all plans.
     async fn settle(&mut self) -> anyhow::Result<Survey> {
         self.wait(Survey::check_settled).await?;
         // A survey is not atomic: a target may have answered before it took the last batch, and its
@@ -217,6 +219,7 @@ impl Survey {
         Ok(status)
     }
 
+    /// Checks that every shard has a leader and serves its slots.
     fn check_serving(&self) -> anyhow::Result<()> {
         let mut numbers = self.down.keys().chain(self.up.keys());
         numbers.try_for_each(|number| self.serving(*number).map(drop))

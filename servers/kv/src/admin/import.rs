@@ -1,17 +1,22 @@
 //! `kv import`: moves the keys of a running Redis or Valkey into a group or a cluster.
 //!
-//! It is a client of both ends. It reads with `SCAN` and typed commands, because hosted services
-//! often forbid `PSYNC` and the RDB format keeps changing. No instant of the source is copied.
-//! Instead every key is either *verified* or in the *backlog* of keys to copy:
+//! The import is a client of both *ends*: the source and the target. It reads with `SCAN` and each
+//! type's own commands, because hosted services often forbid `PSYNC` and the RDB format keeps
+//! changing. It takes no point-in-time snapshot of the source. Instead every key is either
+//! *verified* or in the *backlog* of keys to copy:
 //!
 //! 1. Change notifications are turned on before the first key is read.
 //! 2. Copying a key replaces it whole, so it can be repeated after any failure.
 //! 3. A key is verified once the target gives the same digest and expiry as the source did.
-//! 4. A notification puts it back into the backlog. If one may be missing, all keys go there.
+//! 4. A notification puts its key back into the backlog. If a notification may have been lost, all
+//!    keys are compared again.
 //!
 //! The import ends with the *cut-over*: the source's writers are stopped or paused, and the backlog
 //! is emptied. An import holds the names of all keys in memory, and a few megabytes of values for
 //! each thread.
+//!
+//! While it runs, the import keeps a *marker*, the key `kv:import`, at the target. The marker shows
+//! that the target's keys belong to this run, which may therefore overwrite and delete them.
 
 mod changes;
 mod check;
@@ -48,7 +53,7 @@ use workers::{Clients, Progress, Workers};
 
 /// Where the import stops, and when it cuts over.
 pub enum Mode {
-    /// Only report what will not fit.
+    /// Only report the data that the target cannot take, and write nothing.
     Check,
     /// Cut over as soon as all keys are copied.
     Copy,
@@ -79,6 +84,7 @@ struct Import<'a> {
     skips: &'a [String],
     /// The length of the longest string that the target accepts.
     string_bytes_max: usize,
+    /// Collects the names of the keys that change at the source.
     tracker: Tracker,
     marker: Marker,
     /// The keys that have to be copied.
@@ -90,7 +96,8 @@ struct Import<'a> {
     changed_at: Instant,
 }
 
-/// Runs an import, and returns a line with its result. It blocks, and starts threads.
+/// Runs an import, and returns a line with its result. It blocks, and starts threads. `report`
+/// receives the progress and the findings of the check.
 ///
 /// # Errors
 /// The check has found an obstacle, a server fails for a minute, or a key still differs.
@@ -123,6 +130,8 @@ pub fn run(options: Options, report: Report<'_>) -> Result<String> {
     import
         .workers
         .retry(|clients| import.marker.set(&mut clients.target))?;
+    // The first copy may delete any number of keys: the target was empty, or holds only the keys of
+    // an earlier attempt.
     import.reconcile(keys, usize::MAX)?;
     if let Mode::Follow(cut) = &options.mode {
         import.follow(cut)?;
@@ -177,8 +186,9 @@ impl Import<'_> {
     /// The options for reading one end, which skip `PTTL` if no key there has an expiry. A key that
     /// gets its first expiry after this call goes to the backlog anyway.
     fn read_options(&self, end: End) -> Result<ReadOptions> {
-        // Redis and Valkey have different names for the number of hashes with expiring fields. It
-        // only tells whether to ask the hashes, because Redis does not lower it at once.
+        // Redis (`subexpiry`) and Valkey (`keys_with_volatile_items`) have different names for the
+        // number of hashes with expiring fields. Redis does not lower its number at once, so a
+        // positive one only means that the hashes have to be checked.
         let names = ["expires", "subexpiry", "keys_with_volatile_items"];
         let [expiring, in_redis, in_valkey] = self
             .workers
@@ -191,8 +201,11 @@ impl Import<'_> {
         })
     }
 
-    /// Reads keys at the source, and stores their summaries. If `target` returns the client that it
-    /// is given, the keys are also written there. `verb` names the activity in progress reports.
+    /// Reads keys at the source, and stores their summaries. `verb` names the activity in progress
+    /// reports.
+    ///
+    /// `target` chooses whether the keys are also copied: pass `|target| Some(target)` to write
+    /// them to the target, and `|_| None` to only read.
     fn read(
         &mut self,
         verb: &str,
@@ -212,6 +225,7 @@ impl Import<'_> {
             Ok(())
         })?;
 
+        // Remember the digests of the streams' consumer groups, which `changes` polls.
         for key in keys {
             let name = key.name(End::Source);
             match key.summary.groups {
@@ -222,7 +236,8 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Lists and reads the keys of the source. Also returns the number of those that it skips.
+    /// Lists and reads all keys of the source. Returns the keys to import, and the number of keys
+    /// that `--skip` leaves out.
     fn read_all(&mut self) -> Result<(Vec<Key>, usize)> {
         let mut names = self.scan(End::Source)?;
         let skipped = Names::from_iter(names.extract_if(.., |name| self.is_skipped(name))).len();
@@ -249,7 +264,8 @@ impl Import<'_> {
         Ok(&mut keys[..count])
     }
 
-    /// Fails if a key cannot be imported. A write at the source can cause that at any time.
+    /// Fails if a key cannot be imported. A write at the source can make a key unfit at any time,
+    /// for example by making it too large.
     fn ensure_fit(&self, keys: &[Key]) -> Result<()> {
         let mut findings = Findings::default();
         findings.keys(keys, self.renames, self.string_bytes_max);
@@ -257,18 +273,18 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Copies and verifies keys. Those that differ go to the backlog.
+    /// Copies and verifies keys. The keys that still differ go to the backlog.
     fn copy(&mut self, keys: &mut [Key]) -> Result<()> {
         self.ensure_fit(keys)?;
         self.read("copying", keys, |target| Some(target))?;
         // The copy has read the keys again, and they may have changed since the check.
         self.ensure_fit(keys)?;
-        self.postpone(self.verify(keys)?);
+        self.add_to_backlog(self.verify(keys)?);
         Ok(())
     }
 
     /// Adds keys to the backlog.
-    fn postpone(&mut self, keys: &[Key]) {
+    fn add_to_backlog(&mut self, keys: &[Key]) {
         let names = keys.iter().map(|key| key.name(End::Source).into());
         self.backlog.extend(names);
     }
@@ -315,22 +331,22 @@ impl Import<'_> {
             .retry(|clients| self.marker.ensure(&mut clients.target))
     }
 
-    /// The target's keys that are not among `keys`, and whether the target has any key besides the
-    /// marker.
+    /// Returns the names of the target's keys that are not among `keys`, and whether the target has
+    /// any key besides the marker.
     fn extra_keys(&self, keys: &[Key]) -> Result<(Vec<Box<[u8]>>, bool)> {
         let mut names = Names::from_iter(self.scan(End::Target)?);
         names.remove(MARKER);
-        let is_used = !names.is_empty();
+        let has_keys = !names.is_empty();
         for key in keys {
             names.remove(key.name(End::Target));
         }
-        Ok((Vec::from_iter(names), is_used))
+        Ok((Vec::from_iter(names), has_keys))
     }
 
     /// Makes the target hold exactly `keys`, which must be all keys of the source. Fails without a
     /// change if that would delete more than `deletions_max` keys.
     fn reconcile(&mut self, mut keys: Vec<Key>, deletions_max: usize) -> Result<()> {
-        let (extra_keys, is_used) = self.extra_keys(&keys)?;
+        let (extra_keys, has_keys) = self.extra_keys(&keys)?;
         let total = keys.len();
         ensure!(
             extra_keys.len() <= deletions_max,
@@ -338,6 +354,7 @@ impl Import<'_> {
              copy. Running the import again deletes them there too",
             extra_keys.len()
         );
+
         for names in extra_keys.chunks(1024) {
             self.workers.retry(|Clients { target, .. }| {
                 self.marker.ensure(target)?;
@@ -350,7 +367,7 @@ impl Import<'_> {
 
         // An earlier attempt may have copied many of the keys, and those that are equal can stay.
         let mut missing = &mut keys[..];
-        if is_used {
+        if has_keys {
             missing = self.verify(missing)?;
             let equal = total - missing.len();
             let deleted = extra_keys.len();
@@ -373,8 +390,8 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// The keys that have changed at the source since the last call. If notifications may have been
-    /// missed, this compares and copies all keys instead, and returns `None`.
+    /// Returns the keys that have changed at the source since the last call. If notifications may
+    /// have been missed, it compares and copies all keys instead, and returns `None`.
     fn changes(&mut self) -> Result<Option<Names>> {
         self.ensure_claimed()?;
         let Some(mut names) = self

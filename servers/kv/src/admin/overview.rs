@@ -17,7 +17,7 @@ use crate::io::status::Member;
 pub use crate::io::status::Status;
 use crate::replicate::founding::Founding;
 
-/// The table of the group that `member` belongs to.
+/// Queries all members of the group that `member` belongs to, and returns the table as text.
 ///
 /// # Errors
 /// `member` does not answer, or the members belong to different groups. If another member does not
@@ -68,11 +68,14 @@ fn check_one_group(first: &Status, answers: &Answers) -> anyhow::Result<()> {
 /// Each member's status, or the reason why there is none, by its id.
 type Answers = BTreeMap<String, Result<Status, String>>;
 
+/// Formats a heading, a row for each member, and notes. `first` is the status of the member that
+/// was asked first.
 fn draw(first: &Status, answers: &Answers) -> String {
     let statuses = answers.values().flatten();
     let leaders = statuses.filter(|status| status.field("role") == Some("leader"));
     // A deposed leader may not know it yet, so believe the one with the highest term.
     let leader = leaders.max_by_key(|status| status.number("term"));
+    // The status from which the member list is taken.
     let reference = leader.unwrap_or(first);
 
     let mut out = format!("group {}", reference.field("group").unwrap_or("?"));
@@ -87,6 +90,12 @@ fn draw(first: &Status, answers: &Answers) -> String {
         None => writeln!(out, ", and no reachable member is its leader"),
     };
 
+    // The less obvious columns:
+    // - standing: the role in the configuration, such as voter or learner.
+    // - mode: how the leader replicates to the member, such as probing.
+    // - contact: the time since the leader last heard from the member.
+    // - window: how full the member's in-memory log is.
+    // - version, reads: the version of operations in the log, and the latest that it can decode.
     let headers = [
         "id",
         "standing",
@@ -104,6 +113,7 @@ fn draw(first: &Status, answers: &Answers) -> String {
         "clients at",
     ];
     let mut rows = vec![headers.map(str::to_owned)];
+
     let mut notes = Vec::from_iter(reference.field("health").map(str::to_owned));
     if let Some(Ok(Founding::Restoring { members, .. })) =
         reference.field("founding").map(str::parse)

@@ -1,9 +1,13 @@
 //! `kv recover`: disaster recovery after the permanent loss of a majority.
 //!
-//! One survivor's data can bootstrap a new group. [`raft_core::Raft::recover`] describes which
-//! writes that may lose or resurrect. The command runs offline on a stopped node's data directory,
-//! and replaces the journal's contents atomically: a crash leaves either the old node or the new
-//! one. With Paxos it may also leave a node that asks for the command to be run again.
+//! The data of one surviving node (the *survivor*) can bootstrap a new group.
+//! [`raft_core::Raft::recover`] describes which writes that may lose or resurrect. The command runs
+//! offline on a stopped node's data directory, and atomically replaces the contents of its journal,
+//! the write-ahead log. A crash leaves either the old node or the new one. With Paxos it may also
+//! leave a node that asks for the command to be run again.
+//!
+//! [`losses`] and [`salvage`] only read the node. In all functions, `window_len` is the size of the
+//! in-memory log in bytes, as for `kv serve --window`.
 
 use core::fmt::Write;
 use std::path::Path;
@@ -35,8 +39,10 @@ pub enum Consent {
 
 /// A stopped node whose journal has been read.
 struct StoppedNode {
+    /// The node's settings and its locked data directory.
     node: Located,
     survivor: JournalSummary,
+    /// The index of the journal's contents, with which the map is rebuilt.
     index: Index,
     /// The log position up to which the map can be built from storage. `log` continues from there.
     base: Snapshot,
@@ -75,6 +81,7 @@ impl StoppedNode {
                     Timing::DEFAULT,
                 )?;
                 let survivor = member.journal_summary();
+                // `last` is the term and the index of the last entry.
                 ensure!(
                     survivor.last.1 > 0,
                     "{}: it has no entry of its group",
@@ -131,7 +138,8 @@ fn summary_of(raft: &raft_core::Survivor) -> JournalSummary {
     }
 }
 
-/// Describes what a recovery from the node in this directory would lose. It changes nothing.
+/// Returns a text that describes which data a recovery from the node in this directory would lose.
+/// It changes nothing.
 ///
 /// # Errors
 /// The node cannot be read or recovered.
@@ -185,8 +193,11 @@ pub fn salvage(directory: &Path, window_len: usize, path: &Path) -> anyhow::Resu
     ))
 }
 
-/// Reports what the node in this directory holds. With consent, also makes it the only member of a
-/// new group.
+/// Returns a report on the state of the node in this directory. With consent, also makes the node
+/// the only member of a new group.
+///
+/// `replace` is the value of `--replace`: the id of the old group, whose members are then stopped
+/// even if this node gets another address.
 ///
 /// # Errors
 /// The reason, in one line. Nothing was changed, unless the error says that the outcome is not
@@ -216,6 +227,7 @@ pub fn recover(
         return Ok(report);
     }
 
+    // Rebuild the map as of `base`, and open the journal for writing.
     let former = storage::identity(survivor.group, survivor.own);
     let rebuilt = node.directory.rebuild(index, base, former);
     let (mut opened, mut store) =
@@ -226,7 +238,7 @@ pub fn recover(
         saved.with_context(|| format!("cannot save a snapshot in {shown}"))
     };
 
-    // The new journal will lack the log before the window, so a snapshot has to cover it.
+    // The new journal will lack the entries up to `base`, so a snapshot has to cover them.
     if matches!(log, Log::Raft(_)) && opened.snapshot.last.index < base.last.index {
         save(&mut store, base.last)?;
     }
@@ -242,6 +254,7 @@ pub fn recover(
     let pinned = history::pin(&mut opened.snapshots.folder(), pin.as_deref());
     pinned.with_context(|| format!("cannot write to {shown}"))?;
 
+    // Make the new group's id, the node's identity in it, and the first record of the new journal.
     let (group, own, kind, record) = match log {
         Log::Raft(raft) => (
             raft.group(),
@@ -251,8 +264,8 @@ pub fn recover(
         ),
         Log::Paxos(member) => {
             forget_members(&mut store);
-            // This index is beyond every point at which the old journal was cut. So after a crash,
-            // the old node never mistakes the new snapshot for one of its own.
+            // The snapshot gets an index beyond the old log, and so beyond all of the old node's
+            // snapshots. After a crash, the old node then never mistakes it for one of its own.
             let last = EntryId::new(LogIndex::new(survivor.last.1 + 1), Term::new(0));
             let record = member.record_of_founder(save(&mut store, last)?);
             let group = seed();
@@ -266,6 +279,7 @@ pub fn recover(
         }
     };
 
+    // Record which group the new one replaces, so that the old members stop when they reach it.
     let succession = Succession {
         predecessor,
         is_explicit,
@@ -273,8 +287,8 @@ pub fn recover(
     let stored = succession.store(&mut opened.snapshots.folder(), group.value());
     stored.with_context(|| format!("cannot write to {shown}"))?;
 
-    // With Paxos, the settings name the new group before the journal has its members. This file
-    // keeps the node from starting after a crash in between. `begin_group` removes it.
+    // With Paxos, the settings name the new group before the journal has its members. The file
+    // `AMNESIA` keeps the node from starting after a crash in between. `begin_group` removes it.
     if kind != Kind::Raft {
         let reason = b"`kv recover` was interrupted in this directory: run it again";
         file::store(&mut opened.snapshots.folder(), AMNESIA, reason)?;

@@ -1,12 +1,13 @@
 //! `kv restore`: bootstraps a new group with the map of a backup.
 //!
-//! The new group is distinct from the one that was backed up, and replaces it: see
-//! [`node_io::peer`]. Members join as usual, or by themselves if they were [listed](Joining).
+//! The new group has a new id, and replaces the group that was backed up: see [`node_io::peer`].
+//! Further members are added with `kv join`. Members that `--members` lists
+//! [join by themselves](Joining) when they start.
 //!
-//! As after `kv init`, the restored node is stopped by any other group that knows it at its
-//! address: it may have lost its disk, and a script may have restored the same backup again. The
-//! group that was backed up is the exception, so `ensure_stopped` first checks that it no longer
-//! runs.
+//! Two groups must never serve the same clients. So, as after `kv init`, the restored node stops if
+//! another group knows it at its address: the node may have lost its disk, and a script may have
+//! restored the same backup again. The group that was backed up cannot stop it in this way, so
+//! `ensure_stopped` first checks that this group no longer runs.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -69,8 +70,8 @@ pub fn parse_group(text: &str) -> Result<u64, &'static str> {
 }
 
 impl Plan {
-    /// Checks the member list, and returns the phase in which the group begins. `own` is this
-    /// node's id, and `backup` identifies the backup.
+    /// Checks the member list, and returns the bootstrap phase in which the group begins. `own` is
+    /// this node's id, and `backup` is a fingerprint of the backup.
     fn phase(&self, own: u64, backup: u64) -> anyhow::Result<Founding> {
         if self.members.is_empty() {
             return Ok(Founding::New);
@@ -161,9 +162,9 @@ pub async fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String>
 /// Fails if the restored node takes an address of `group`, whose map is `store`, while a member of
 /// that group runs. Clients would reach both groups, and each would acknowledge their writes.
 ///
-/// It dials each member as a node of another group. That changes nothing at the member, whose
-/// refusal names its group. A node that hangs, or that wants TLS, does not name its group, and
-/// counts as running.
+/// It dials each member while posing as a node of another group. The member changes nothing, and
+/// refuses with a message that names its own group. A node that hangs, or that wants TLS, does not
+/// name its group, and counts as running.
 async fn ensure_stopped(
     settings: &Settings,
     security: Security,
@@ -240,6 +241,7 @@ pub(super) async fn bootstrap(
         return joining.store(target.directory);
     }
 
+    // This node bootstraps the group, and records which group the new one replaces.
     let last = origin.snapshot.last;
     let succession = Succession {
         predecessor: predecessor(
@@ -260,6 +262,7 @@ pub(super) async fn bootstrap(
             Protocol::Paxos => bootstrap_paxos(&directory, settings, &succession, store),
         }
     };
+    // After a failure, remove the files that were created.
     create().inspect_err(|_| directory.undo())
 }
 
@@ -284,8 +287,8 @@ fn bootstrap_raft(
     let mut now = Instant::ZERO;
     let mut raft: Machine = Raft::found(settings.config(Timing::DEFAULT)?, window, seed(), now)?;
 
-    // A snapshot needs a committed entry to stand for. So run the node in memory, on simulated
-    // time, until it has elected itself and committed its first entry.
+    // A snapshot must end at a committed entry. So run the node in memory, on simulated time, until
+    // it has elected itself and committed its first entry.
     while !raft.is_established() {
         if let Some(write) = raft.poll_persist() {
             let ticket = write.into_ticket();
@@ -297,6 +300,8 @@ fn bootstrap_raft(
             raft.handle_timeout(now)?;
         }
     }
+
+    // Save the map as the snapshot at that entry, and compact the log up to it.
     while raft.poll_committed().is_some() {}
     let last = raft.entry(raft.delivered()).map(|entry| entry.id);
     let last = last.ok_or_else(|| anyhow!("the bootstrap node has no entry"))?;
@@ -313,7 +318,7 @@ fn bootstrap_paxos(
     succession: &Succession,
     store: &mut Store,
 ) -> anyhow::Result<()> {
-    // The snapshot is placed as if the first slot had been decided.
+    // The snapshot gets index 1, as if the first slot of the Paxos log had been decided.
     let last = EntryId::new(LogIndex::new(1), Term::new(0));
     let saved = directory.snapshots().save(&store.freeze(), last)?;
     let group = seed();

@@ -1,4 +1,7 @@
-//! The subcommands of `kv cluster`.
+//! The subcommands of `kv cluster`, and their dispatch to [`kv::admin::cluster`].
+//!
+//! The doc comments in [`Command`] become the help text. A shard is a replicated group that owns
+//! some of the 16,384 hash slots.
 
 use std::path::PathBuf;
 
@@ -134,12 +137,14 @@ fn report(line: &str) {
     eprintln!("{line}");
 }
 
+/// Discovers the cluster's shards through `--member`.
 async fn connect(member: &Member) -> anyhow::Result<Cluster<'static>> {
     Cluster::connect(&member.member, &member.access()?, &report).await
 }
 
 impl Command {
-    /// Prints progress to the standard error, and the result to the standard output.
+    /// Runs the subcommand. Prints progress to the standard error, and the result to the standard
+    /// output.
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let result = match self {
             Self::Create { member, force } => {

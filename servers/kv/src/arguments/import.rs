@@ -1,4 +1,7 @@
-//! The options of `kv import`.
+//! The options of `kv import`, and their conversion into the [`Options`] of the library's import.
+//!
+//! The options that begin with `--from` describe the source, a Redis or Valkey server. `--member`
+//! and its companions describe the target. The doc comments in [`Import`] become the help text.
 
 pub(super) mod source;
 
@@ -67,7 +70,8 @@ pub(crate) struct Import {
     #[arg(long, value_name = "FILE", requires = "from_tls_key")]
     from_tls_cert: Option<PathBuf>,
     /// Its private key.
-    // A key that is given in place of its file begins with hyphens, and clap would quote it.
+    // If the PEM text is passed by mistake, it begins with hyphens. Without `allow_hyphen_values`,
+    // clap would print the secret key in its error message.
     #[arg(
         long,
         value_name = "FILE",
@@ -97,7 +101,7 @@ fn pause(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "it has to be at least a second, and at most 136 years".into())
 }
 
-/// A setting from the URL or from its flag. Both together are refused, since they may differ.
+/// Returns a setting from the URL or from its flag. Fails if both give it, since they may differ.
 fn either<T>(in_url: Option<T>, in_flag: Option<T>, flag: &str) -> anyhow::Result<Option<T>> {
     ensure!(
         in_url.is_none() || in_flag.is_none(),
@@ -128,7 +132,8 @@ impl Import {
         tls::client_as(verifier, identity).map(Some)
     }
 
-    /// Prints the report and progress to the standard error, and the result to the standard output.
+    /// Runs the import. Prints the findings and progress to the standard error, and the result to
+    /// the standard output.
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let tls = self.source_tls()?;
         let password = self.from_password_file.as_deref().map(Password::read);

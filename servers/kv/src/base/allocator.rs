@@ -11,7 +11,8 @@ use std::process::Command;
 
 const THRESHOLD_VARIABLES: [&str; 2] = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_"];
 
-/// Larger than the longest value and a typical journal record, whose memory is better reused.
+/// Blocks above this size go back to the system when they are freed. Ordinary values and journal
+/// records are smaller, and their memory is better reused.
 const THRESHOLD_BYTES: usize = 2 * 1024 * 1024;
 
 /// Re-executes this program with fixed allocator thresholds, unless the environment already sets

@@ -5,18 +5,20 @@
 //! that, the server reads from a client again only once it has read its replies. Long transactions
 //! that wait for `EXEC` count against the same budget.
 //!
-//! The backlog also counts the work of all clients since the replication engine last ran, so that
-//! expensive requests cannot keep the node from serving its peers.
+//! The backlog also counts the work of all clients since the replication engine last ran (its last
+//! *turn*), so that expensive requests cannot keep the node from serving its peers. That work is
+//! measured in [steps](super::budget).
 
 use core::cell::Cell;
 use std::rc::Rc;
 
 use super::budget::TURN_STEPS_MAX;
 
-/// A client's requests are not read while more than this is buffered behind its pending replies.
-/// The same holds for its unread replies, unless the shared budget has room.
+/// The bytes that one client may have buffered. The server stops reading a client's requests while
+/// more than this waits behind a pending reply. It also stops while more than this is unread,
+/// unless the shared budget has room.
 pub const KEPT_BYTES_MAX: usize = 1024 * 1024;
-/// The budget of all clients together.
+/// The budget of all clients together, in bytes.
 pub const BACKLOG_BYTES_MAX: usize = 512 * 1024 * 1024;
 
 /// The shared budget. Clones refer to the same counts.

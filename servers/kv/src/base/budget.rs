@@ -13,7 +13,7 @@
 //! Replicas have to agree on the cost of an entry. [`STEPS_MAX`], [`ITEM`], [`VISIT`] and [`scan`]
 //! can therefore change only with a new [`Version`](crate::base::version::Version).
 
-/// The budget of one reply, one log entry or one script.
+/// The budget of one reply, one log entry or one script, in steps.
 pub const STEPS_MAX: usize = 64 * 1024 * 1024;
 
 /// The steps that all clients together may use before their requests wait for the node to serve its
@@ -34,7 +34,8 @@ pub const fn scan(len: usize) -> usize {
 /// The reply to a request that exceeds its budget.
 pub const EXCEEDED: &str = "ERR the request needs more than 64 MiB of reply or as much work, and changed nothing: split it, or use COUNT";
 
-/// The reply to a read that would fit its budget if other replies had been read.
+/// The reply to a read that does not fit only because unread replies have used up the
+/// [shared buffer](super::backlog).
 pub const NO_ROOM: &str = "TRYAGAIN there is no room for so large a reply now";
 
 /// The reply to a write whose own reply turned out too large.

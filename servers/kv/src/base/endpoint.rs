@@ -1,4 +1,7 @@
 //! A server's address: `HOST:PORT`, where the host is a name or an IP address.
+//!
+//! Unlike a `SocketAddr`, an [`Endpoint`] keeps a host name unresolved. So the name can be looked
+//! up at each connection, sent to other nodes and clients, and checked against a TLS certificate.
 
 use core::fmt;
 use core::net::SocketAddr;

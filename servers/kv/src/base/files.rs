@@ -2,7 +2,8 @@
 //!
 //! Each connection is an open file. With none left, peers could not connect, snapshots could not be
 //! written, and an operator could not query the node. So clients get what remains after everything
-//! else is reserved, and an excess client gets an error instead of hanging.
+//! else is reserved, and an excess client gets an error instead of hanging. The server calls
+//! [`clients_max`] once, before it opens its client port.
 
 use anyhow::{Context, bail};
 use rlimit::Resource;
@@ -15,8 +16,9 @@ const CLIENTS_MIN: usize = 16;
 /// The files reserved for the journal, snapshots, standard streams, listening sockets, and
 /// connections that are about to be refused.
 const OWN_MAX: usize = 64;
-/// The files for links from and to other shards. They are requested, but not reserved under a low
-/// limit, because an unsharded group has no such links.
+/// The files for connections from and to other shards. They count when the limit is raised. But
+/// under a low limit they are not taken from the clients, because an unsharded group has no such
+/// connections.
 const SHARDS_MAX: usize = 768;
 
 /// Raises the open file limit as far as needed and allowed. Returns how many clients fit beside
@@ -36,6 +38,7 @@ pub fn clients_max(others_max: usize, per_client: usize) -> anyhow::Result<usize
     } else {
         current
     };
+
     let clients = clients_within(
         usize::try_from(limit).unwrap_or(usize::MAX),
         others_max,

@@ -1,7 +1,10 @@
-//! Floating-point numbers as text, for scores and scripts.
+//! Formats floating-point numbers as Redis does, for the scores of sorted sets and for Lua scripts.
+//!
+//! Redis and Lua use C's `%g`, for which Rust's formatting has no equivalent.
 
 /// Formats a number with at most `digits` significant digits, like C's `%g`.
 pub fn decimal(number: f64, digits: usize) -> String {
+    // A whole number of at most 14 digits is printed as an integer.
     if number.fract() == 0.0 && number.abs() < 1e14 {
         return (number as i64).to_string();
     }
@@ -12,7 +15,7 @@ pub fn decimal(number: f64, digits: usize) -> String {
         // The number is infinite or NaN.
         return scientific.to_lowercase();
     };
-    let trim = |text: &str| {
+    let trim_zeros = |text: &str| {
         if text.contains('.') {
             text.trim_end_matches('0').trim_end_matches('.').to_owned()
         } else {
@@ -22,8 +25,9 @@ pub fn decimal(number: f64, digits: usize) -> String {
 
     // As in C, fixed notation is used if the exponent is at least -4 and less than `digits`.
     let exponent: isize = exponent.parse().unwrap_or_default();
+    // The number of decimals is `digits - 1 - exponent`, or `None` if that would be negative.
     match (digits - 1).checked_add_signed(-exponent) {
-        Some(decimals) if exponent >= -4 => trim(&format!("{number:.decimals$}")),
-        _ => format!("{}e{exponent:+03}", trim(mantissa)),
+        Some(decimals) if exponent >= -4 => trim_zeros(&format!("{number:.decimals$}")),
+        _ => format!("{}e{exponent:+03}", trim_zeros(mantissa)),
     }
 }

@@ -1,4 +1,7 @@
 //! The memory of this process: what it uses, what the system allows it, and `--max-memory`.
+//!
+//! The default of `--max-memory` is a share of [`allowed`], so that a node refuses writes before
+//! the system kills it. The figures come from resource limits, `/proc` and cgroups.
 
 use std::fs;
 use std::path::Path;
@@ -18,7 +21,7 @@ pub fn parse_size(text: &str) -> Result<usize, String> {
     usize::try_from(parse::size(text, Some(MIB))?).map_err(|error| error.to_string())
 }
 
-/// The size on the line that begins with `name`, in a file of `/proc`.
+/// Reads the size in bytes from the line that begins with `name`, in a file of `/proc`.
 fn proc_size(path: &str, name: &str) -> Option<usize> {
     let text = fs::read_to_string(path).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
@@ -49,8 +52,8 @@ pub fn allowed() -> Option<usize> {
 
 /// The lowest memory limit of this process's cgroups and their ancestors.
 ///
-/// `membership` is the text of `/proc/self/cgroup`. Each line is `number:controllers:path`, without
-/// controllers in version 2.
+/// `root` is where the cgroup file system is mounted. `membership` is the text of
+/// `/proc/self/cgroup`. Each line is `number:controllers:path`, without controllers in version 2.
 fn cgroup_limit(root: &Path, membership: &str) -> Option<usize> {
     let lowest = |line: &str| {
         let (controllers, own) = line.split_once(':')?.1.split_once(":/")?;
@@ -65,6 +68,7 @@ fn cgroup_limit(root: &Path, membership: &str) -> Option<usize> {
         let groups = Path::new(own).ancestors();
         let folders = groups.map(|group| root.join(controllers).join(group));
         let files = folders.flat_map(|folder| names.iter().map(move |name| folder.join(name)));
+        // A missing file, or the text `max`, means no limit.
         let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
         limits.min()
     };

@@ -4,6 +4,10 @@
 //! after a commit. Each request that has to wait reserves a slot, and later replies are buffered
 //! behind it. The front slot is nearly always answered next, and its reply is then encoded directly
 //! into the send buffer.
+//!
+//! Each connection has one [`Outbox`]. The connection's task reserves slots and sends the bytes.
+//! The code that learns a request's outcome answers it through a [`ReplyHandle`]. All buffered
+//! bytes count against the [backlog](super::backlog), the budget that all clients share.
 
 mod room;
 
@@ -36,22 +40,28 @@ struct Inner {
     slots: VecDeque<Slot>,
     /// The bytes of all `Slot::Known` slots, in order, from `known_start` on.
     known: Vec<u8>,
+    /// How many bytes at the start of `known` have already moved to `out`.
     known_start: usize,
     /// The [`Place`] of the front slot. Places are numbered consecutively.
     first: u64,
     /// The bytes charged for the slots: buffered replies, and the reservations of pending ones.
     held: usize,
+    /// Wakes the connection's task.
     waker: Option<Waker>,
     is_closed: bool,
     /// A job that has to be retried before the next request is taken.
     retry: Option<Job>,
     /// This connection's part of the budget of all clients.
     share: Share,
-    /// The steps that its replies have cost beyond their reservations since the last send.
+    /// The work that replies have cost beyond their reservations since the last send, in the steps
+    /// of `base::budget`.
     overdrawn: usize,
 }
 
 /// A script, or a transaction that contains one, kept so that it can be retried.
+///
+/// Scripts run optimistically: an attempt is aborted if a key that it has read changes before its
+/// result takes effect.
 #[derive(Clone, Debug)]
 pub struct Job {
     /// Its requests, one after the other.
@@ -62,7 +72,7 @@ pub struct Job {
 
 #[derive(Debug)]
 enum Slot {
-    /// A pending reply, with the number of bytes that its request holds.
+    /// A pending reply, with the number of bytes that are reserved for it and its request.
     Waiting(usize),
     /// A run of replies that were known immediately, with the number of their bytes in `known`.
     Known(usize),
@@ -107,14 +117,16 @@ impl ReplyHandle {
         }
     }
 
-    /// Answers with an error.
+    /// Answers with the error `text`.
     pub fn refuse(&self, text: &str) {
         self.outbox
             .fill(self.place, self.protocol, |encoder| encoder.error(text));
     }
 
-    /// Retries a job that was aborted because a key had changed, unless the client has sent further
-    /// requests: it must not take effect after those. A transaction that watches keys has no job,
+    /// Handles a request that was aborted because a key had changed.
+    ///
+    /// A `job` is retried, unless the client has sent further requests: it must not take effect
+    /// after those, so it is answered with `TRYAGAIN`. A transaction that watches keys has no job,
     /// and is answered with null.
     pub fn try_again(&self, job: Option<&Job>) {
         let Some(job) = job else {
@@ -137,7 +149,8 @@ impl ReplyHandle {
 }
 
 impl Outbox {
-    /// Reserves a slot for a pending reply, whose request holds `held` bytes until then.
+    /// Reserves a slot for a pending reply, and returns its position. `held` bytes are charged to
+    /// the backlog until the slot is filled.
     pub fn reserve(&self, held: usize) -> Place {
         let mut inner = self.0.borrow_mut();
         inner.held += held;

@@ -1,4 +1,8 @@
-//! A [bounded port](server_kit::port) whose connections may have to be encrypted.
+//! A listening port with a limit on connections and optional TLS, for clients and for metrics.
+//!
+//! It adds the TLS handshake to [`server_kit::port`]. At the limit, a new connection evicts the
+//! oldest one that has not authenticated. A connection counts as unauthenticated until it drops its
+//! [`Ticket`].
 
 use core::net::SocketAddr;
 use std::io;
@@ -51,8 +55,8 @@ impl Port {
         self
     }
 
-    /// Runs `serve` for each connection, for ever. A connection that holds its ticket may be
-    /// evicted.
+    /// Runs `serve` for each connection, for ever. `serve` should drop the [`Ticket`] once the
+    /// client has authenticated, because the connection may be evicted until then.
     pub async fn accept<Serving>(
         self,
         serve: impl Fn(Stream, SocketAddr, Ticket) -> Serving + 'static,
@@ -60,6 +64,7 @@ impl Port {
         Serving: Future<Output = ()> + 'static,
     {
         let audience = self.audience;
+        // `Complaints` limits the rate of warnings about failed handshakes.
         let shared = Rc::new((serve, self.secure, Complaints::default()));
         let serving = move |stream, address: SocketAddr, ticket| {
             let shared = Rc::clone(&shared);

@@ -35,7 +35,8 @@ pub enum Trust {
 }
 
 impl Protection {
-    /// Checks that listening on this address does not expose the node unintentionally.
+    /// Checks that listening on this address does not expose the node unintentionally. `name` is
+    /// how the error message refers to the address.
     ///
     /// # Errors
     /// The address is not local and is unprotected.
@@ -49,7 +50,7 @@ impl Protection {
         )
     }
 
-    /// Checks that clients on other machines need a password.
+    /// Checks that the client port at `address` has a password if other machines can reach it.
     ///
     /// # Errors
     /// The address is not local, there is no password, and the network is not trusted.

@@ -1,4 +1,8 @@
-//! The consensus protocol of a group.
+//! The choice between Raft and Multi-Paxos.
+//!
+//! A group's protocol is chosen with `--protocol` when the group is created. A node that joins
+//! learns it from the group. This type is unrelated to [`resp::Protocol`], the version of the
+//! client protocol.
 
 /// A group's consensus protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,4 +1,7 @@
-//! A client connection, with or without TLS, and how to establish it.
+//! A TCP connection between a client and a node, with or without TLS.
+//!
+//! [`Stream`] hides the difference from the code that reads and writes. The server gets one from
+//! [`Stream::accept`], and the [client](crate::io::client) from [`Stream::connect`].
 
 use core::pin::Pin;
 use core::task::{Context, Poll};
@@ -50,7 +53,8 @@ impl Stream {
         accepted.unwrap_or_else(|_| Err(io::Error::other("the TLS handshake took too long")))
     }
 
-    /// Connects to a server. With TLS, its certificate must have this name.
+    /// Connects to a server. For TLS, `secure` has the connector and the name that the server's
+    /// certificate must have.
     ///
     /// # Errors
     /// The server is unreachable, or its certificate is not valid.
@@ -74,8 +78,10 @@ impl Stream {
     }
 }
 
-/// Connects to the first address that answers. It does not wait for the kernel to retransmit a lost
-/// packet, because a new attempt comes sooner.
+/// Resolves `address`, and connects to the first result that answers.
+///
+/// Each attempt has a short timeout, because trying again is faster than waiting for the kernel to
+/// retransmit a lost SYN.
 pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
     let mut failure = io::Error::other("that is not a valid address");
     for address in lookup_host(address).await? {

@@ -20,7 +20,8 @@ const JUMP_THRESHOLD: u64 = 1000;
 /// The drift tolerated in addition: one millisecond per this many elapsed milliseconds.
 const DRIFT_SHARE: u64 = 1000;
 
-/// For this many milliseconds after a reading of both clocks, only the wall clock is read.
+/// For this many milliseconds after a reading of both clocks, only the wall clock is read. That
+/// saves one clock read for most requests.
 const EXTRAPOLATION_MAX: u64 = 100;
 
 /// A point in time, in milliseconds since the Unix epoch.
@@ -75,6 +76,8 @@ struct Reading {
 }
 
 impl Reading {
+    /// Computes a reading from the previous one (`latest`), the wall clock, the monotonic clock
+    /// (`at`) and the latest time in the log.
     fn new(latest: Option<Self>, wall: Timestamp, at: Duration, log_time: Timestamp) -> Self {
         // Follow the wall clock, unless it has jumped away from the time that the previous reading
         // and the monotonic clock predict.
@@ -90,7 +93,8 @@ impl Reading {
 
         // An earlier leader's clock may have been ahead of this one.
         let time = time.max(log_time);
-        // A small difference is ordinary skew between nodes, and does not count as a jump.
+        // A small difference is ordinary skew between nodes, and does not count as a jump. The
+        // wrapping subtraction and the cast give the signed difference.
         let ahead = match time.0.abs_diff(wall.0) {
             ..=JUMP_THRESHOLD => 0,
             _ => time.0.wrapping_sub(wall.0).cast_signed(),

@@ -8,6 +8,9 @@
 //! [cut off](crate::io::transport::Links::require), so that it receives nothing that would stop it.
 //!
 //! A group whose log holds only the first version can thus still have members of the older release.
+//!
+//! The *kinds* below are the first byte of an encoded operation. The module
+//! [`operation`](crate::state::operation) has their table.
 
 use core::fmt;
 

@@ -1,7 +1,8 @@
-//! A node's monotonic clock and wall clock.
+//! A node's monotonic clock and wall clock. A [`Watch`] is a stopwatch, and has nothing to do with
+//! Redis's `WATCH`.
 //!
 //! Lease reads need a clock that never goes back and keeps running while the machine is suspended.
-//! On Linux the time since boot is such a clock. The standard library's stops during suspend.
+//! On Linux the time since boot is such a clock. `std::time::Instant` stops during suspend.
 
 use core::sync::atomic::{AtomicI64, Ordering};
 use core::time::Duration;
@@ -15,7 +16,7 @@ pub struct Watch {
     origin: Duration,
 }
 
-/// The wall clock offset that `kv storm` injects, in milliseconds.
+/// The wall clock offset that the fault injection test `kv storm` sets, in milliseconds.
 static WALL_CLOCK_AHEAD: AtomicI64 = AtomicI64::new(0);
 
 /// The wall clock's time since 1970, including any injected offset.
@@ -23,11 +24,11 @@ pub fn wall_clock() -> Duration {
     let time = SystemTime::now().duration_since(UNIX_EPOCH);
     let time = time.unwrap_or_default();
     let ahead = WALL_CLOCK_AHEAD.load(Ordering::Relaxed);
-    let by = Duration::from_millis(ahead.unsigned_abs());
+    let offset = Duration::from_millis(ahead.unsigned_abs());
     if ahead < 0 {
-        time.saturating_sub(by)
+        time.saturating_sub(offset)
     } else {
-        time.saturating_add(by)
+        time.saturating_add(offset)
     }
 }
 
@@ -72,7 +73,8 @@ impl Watch {
         Instant::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
-    /// Converts `at` to the clock that timers use. A time in the past becomes the present.
+    /// Converts `at`, a time on this watch, to the `std::time::Instant` that timers take. A time in
+    /// the past becomes the present.
     pub fn when(&self, at: Instant) -> Clock {
         let micros = at.as_micros().saturating_sub(self.now().as_micros());
         Clock::now() + Duration::from_micros(micros)

@@ -102,6 +102,7 @@ pub async fn run(options: &Options) -> anyhow::Result<bool> {
     Ok(summary.is_flawless())
 }
 
+/// Starts the group, writes to it while killing its leaders, and reads everything back.
 async fn demonstrate(
     options: &Options,
     input: Input,
@@ -129,10 +130,10 @@ async fn demonstrate(
 
     let writers = run.load.start(options.connections);
     for point in KILL_POINTS {
-        run.reach(point).await?;
+        run.wait_for_fraction(point).await?;
         run.kill_leader_and_successor(point).await?;
     }
-    run.reach(1.0).await?;
+    run.wait_for_fraction(1.0).await?;
 
     let elapsed = run.start.elapsed();
     run.finish(writers).await?;
@@ -148,15 +149,16 @@ struct Run<'a> {
     start: Instant,
     /// The indexes of the nodes that were killed at least once.
     killed: BTreeSet<usize>,
-    /// For each kill, the node's id and the circumstances. The ledger has the outages, in the same
-    /// order.
+    /// For each kill, the node's id and a description of the moment, such as `at 20 %`. The ledger
+    /// has the outages, in the same order.
     failovers: Vec<(u64, String)>,
 }
 
 impl Run<'_> {
     /// The completed fraction of the load: of its time or of its writes, whichever is lower.
-    fn part_done(&self) -> f64 {
+    fn fraction_done(&self) -> f64 {
         let elapsed = self.start.elapsed().as_secs_f64();
+        // The lower bounds here and below avoid a division by zero.
         let time = elapsed / self.options.time_min.as_secs_f64().max(0.001);
         let [done, wanted] = [
             self.load.ledger().acknowledged(),
@@ -167,9 +169,9 @@ impl Run<'_> {
     }
 
     /// Waits until the fraction `part` of the load is done.
-    async fn reach(&mut self, part: f64) -> anyhow::Result<()> {
+    async fn wait_for_fraction(&mut self, part: f64) -> anyhow::Result<()> {
         let mut draw = interval(DRAW_INTERVAL);
-        while self.part_done() < part {
+        while self.fraction_done() < part {
             draw.tick().await;
             self.draw().await?;
         }
@@ -190,7 +192,7 @@ impl Run<'_> {
             grouped(unknown)
         );
         let text = format!("{counts}, {seconds:.1} s");
-        self.screen.show("writing", self.part_done(), text);
+        self.screen.show("writing", self.fraction_done(), text);
 
         let views = self.group.views().await;
         self.screen.show_nodes(self.group.nodes(), &views);
@@ -324,8 +326,8 @@ impl Run<'_> {
         Ok(summary)
     }
 
-    /// Reads everything back from `node`, or from the leader if that is `None`. Also returns how
-    /// many writes of unknown outcome were found.
+    /// Reads everything back from the node with the index `node`, or from the leader if that is
+    /// `None`. Returns the counts for the table, and how many writes of unknown outcome were found.
     async fn read_back(
         &mut self,
         node: Option<usize>,
@@ -391,7 +393,7 @@ impl Run<'_> {
     }
 }
 
-/// The highest commit index that any node reports.
+/// The highest commit index that any node reports. A view is `None` if its node does not answer.
 pub fn commit_of(views: &[Option<View>]) -> u64 {
     let commits = views.iter().flatten().map(|view| view.commit);
     commits.max().unwrap_or(0)

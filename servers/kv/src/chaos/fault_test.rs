@@ -1,10 +1,11 @@
-//! A Jepsen-style test: clients use every command under injected faults, and their history must be
-//! linearizable.
+//! `kv storm`, a Jepsen-style test: clients use every command under injected faults, and their
+//! history must be linearizable.
 //!
 //! Three server processes suffer two [faults] at a time: kills, pauses, full and one-way partitions
 //! of the [network], clock jumps, full disks, removals and `FLUSHALL`. Clients record their
 //! [requests] and the replies, and each [history] is checked for linearizability `[Herlihy90]`. A
-//! transaction is one operation.
+//! transaction is one operation. Keys are grouped into *objects* of three, each with its own
+//! history. A *guest* is an external program that uses the nodes during the run.
 //!
 //! The seed fixes faults and requests but not their timing, so the same seed gives a similar run.
 
@@ -91,7 +92,9 @@ pub struct Mix {
 #[derive(Clone, Debug)]
 pub struct Report {
     options: Options,
+    /// The clients' statistics, and the violation if there is one.
     tally: Tally,
+    /// How often each fault was injected.
     faults: BTreeMap<Fault, usize>,
     /// For each fault, how often the affected node itself reported it.
     confirmed: BTreeMap<Fault, usize>,
@@ -110,7 +113,8 @@ pub async fn run(options: &Options) -> anyhow::Result<Report> {
     report.with_context(|| format!("with --seed {}", options.seed))
 }
 
-/// Starts the groups behind proxies, and makes them shards if there are several.
+/// Starts the groups behind proxies that can inject network faults. Returns each group's proxy and,
+/// if there are several groups, the cluster of shards that they form.
 async fn start(
     groups: &mut [Group],
     protocol: Protocol,

@@ -2,7 +2,7 @@
 //!
 //! `fuzz/` runs them under libFuzzer. They are here so that `cargo test` can run their corpora, and
 //! mutations of those, without a second, instrumented build of the server and its dependencies.
-//! Each returns whether its input got past the decoder.
+//! The targets are the functions `kv_*`. Each returns whether its input got past the decoder.
 
 use std::io::Write as _;
 
@@ -42,10 +42,13 @@ fn reloaded(store: &Store) -> Store {
     loaded
 }
 
-/// Turns each line, a command, into a log entry. After a `|`, pairs of a position and a byte
-/// corrupt the entry.
+/// Turns each line of `data` into an encoded log entry.
+///
+/// A line is an inline command. It may be followed by `|` and pairs of bytes that corrupt the
+/// entry: each pair is a position and the byte to put there.
 fn log(data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     let lines = data.split(|byte| *byte == b'\n').take(LINES_MAX);
+    // The line number serves as the entry's timestamp.
     lines.zip(1..).map(|(line, time)| {
         let mut parts = line.splitn(2, |byte| *byte == b'|');
         let mut entry = Vec::new();
@@ -61,7 +64,7 @@ fn log(data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 
         for [at, byte] in parts.next().unwrap_or_default().as_chunks().0 {
             match entry.get_mut(usize::from(*at)) {
-                Some(known) => *known = *byte,
+                Some(original) => *original = *byte,
                 None => entry.push(*byte),
             }
         }
@@ -69,8 +72,9 @@ fn log(data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
-/// Applies a log as a leader, and as a follower that restarts from a snapshot after each entry, and
-/// asserts that both end in the same state. Returns whether any entry could be decoded.
+/// Applies the log in `data` twice: to `store` as a leader does, and to a follower that
+/// restarts from a snapshot after each entry. Asserts that both end in the same state, and returns
+/// whether any entry could be decoded.
 fn apply(store: &mut Store, data: &[u8]) -> bool {
     let mut replica = reloaded(store);
     let mut has_applied = false;
@@ -106,6 +110,7 @@ pub fn kv_shards(data: &[u8]) -> bool {
     let mut store = Store::default();
     for operation in framed(data).take(LINES_MAX).flat_map(Operation::decode) {
         store.apply(&operation);
+        // Computing the leader's next step of a slot move must not panic either.
         store.next_step(store.clock());
     }
 
@@ -188,6 +193,7 @@ fn evaluate(scripts: &mut Scripts, store: &mut Store, data: &[u8]) -> Option<Vec
     let mut done = None;
     request(&mut bytes, words.into_iter());
 
+    // Run the script as a leader does, with no writes in flight (`Ahead`) and no subscribers.
     let mut ahead = Ahead::default();
     let hub = Hub::new(0);
     let now = store.clock().into();

@@ -1,4 +1,8 @@
-//! Several groups of processes on loopback, and the cluster that they form.
+//! Starts and cleans up groups of server processes on loopback, and joins them into a sharded
+//! cluster.
+//!
+//! `kv demo`, `kv cluster demo` and `kv storm` share these helpers. A [`Group`] is three processes
+//! of this same program, with their data in a temporary directory.
 
 use core::net::SocketAddr;
 
@@ -17,7 +21,8 @@ pub(super) const FULL_SPEED: Limits = Limits {
     large: false,
 };
 
-/// Runs `work` with groups that have not started yet, and then removes their processes and data.
+/// Runs `work` with `count` groups that have not started yet. Then removes their processes and
+/// data, even if `work` has failed or was interrupted.
 pub(super) async fn with<T>(
     count: usize,
     work: impl AsyncFnOnce(&mut [Group]) -> anyhow::Result<T>,
@@ -37,6 +42,7 @@ pub(super) async fn with<T>(
 
 /// Bootstraps all groups at the same time.
 pub(super) async fn bootstrap(groups: &mut [Group], protocol: Protocol) -> anyhow::Result<()> {
+    // `try_join!` takes a fixed number of futures, so recurse over the list.
     if let [first, rest @ ..] = groups {
         tokio::try_join!(
             first.bootstrap(protocol),

@@ -1,4 +1,8 @@
 //! A minimal cluster client, which follows `MOVED` and has one request in flight.
+//!
+//! The sharded demo and the fault injection test use it to reach whichever shard owns a key. It
+//! learns routes only from redirects. Replies are returned as text, in which an error begins with
+//! `-`.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -36,7 +40,7 @@ impl Router {
         }
     }
 
-    /// Sends a request whose second word is its key, and repeats it while it certainly had no
+    /// Sends a request whose second word is its key, and repeats it as long as it certainly had no
     /// effect. Returns the reply as text, or `None` if the outcome is unknown.
     ///
     /// # Errors
@@ -44,7 +48,7 @@ impl Router {
     pub async fn call(&mut self, words: &[&[u8]]) -> anyhow::Result<Option<String>> {
         let slot = slot(words[1]);
         let start = Instant::now();
-        let mut is_first = true;
+        let mut is_first_attempt = true;
         loop {
             let address = *self
                 .routes
@@ -53,6 +57,8 @@ impl Router {
             let reply = self.send(address, words).await;
             self.nodes.rotate_left(1);
 
+            // Choose the node for the next attempt: the one that a redirect names, or else the next
+            // in turn.
             let next = match Vec::from_iter(reply.splitn(3, ' '))[..] {
                 ["-MOVED", _, address] => address.parse()?,
                 ["-CLUSTERDOWN" | "-TRYAGAIN" | "-LOADING" | "-UNCERTAIN", ..] => self.nodes[0],
@@ -68,7 +74,7 @@ impl Router {
                 bail!("no node serves slot {slot}; the last reply, from {address}, is {reply}");
             }
             // One redirect is normal. More suggest an election or a slot move, which takes time.
-            if !core::mem::take(&mut is_first) {
+            if !core::mem::take(&mut is_first_attempt) {
                 sleep(RETRY_DELAY).await;
             }
         }

@@ -1,4 +1,8 @@
 //! How a client connects to a group: with or without TLS and a password.
+//!
+//! The operator's commands use an [`Access`], and so does a node when it calls another node's
+//! client port. [`Access::open`] returns an authenticated connection, and [`Access::ask`] sends one
+//! request with retries.
 
 use std::io;
 use std::process;
@@ -19,7 +23,8 @@ use resp::reply::Reply;
 /// that a hung node does not hold up the caller.
 const QUERY_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// Each query has a client of its own, so there is no retry budget to save for later queries.
+/// The retry rules of a query. They set no retry budget (`calls_per_retry` is 0), because each
+/// query has a client of its own, and so no later queries to save retries for.
 const QUERY_RULES: Rules = Rules {
     retry: retry::Rules {
         calls_per_retry: 0,
@@ -95,6 +100,8 @@ impl Access {
         words: &[&[u8]],
         parse: impl Fn(&Reply<'_>) -> T,
     ) -> anyhow::Result<T> {
+        // `resilience_core` does no I/O: it only schedules the attempts and their backoff, on a
+        // clock that starts here. The process id seeds its jitter.
         let start = Clock::now();
         let now = || Instant::ZERO.saturating_add(start.elapsed().into());
         let mut client = Client::<1>::new(QUERY_RULES, process::id().into());

@@ -1,4 +1,9 @@
 //! A pipelining RESP client that connects to a node with or without TLS.
+//!
+//! It adds kv's addresses and TLS to the client in `server_kit`. Use [`Connection::call`] for one
+//! request, or `push`, `send` and `receive` for a pipeline. After the error [`Lost`], the outcome
+//! of unanswered requests is unknown. [`Access`](super::access::Access) opens a connection with a
+//! password.
 
 use core::net::SocketAddr;
 use std::io;
@@ -35,7 +40,8 @@ impl Connection {
         Self::open_explaining(address, tls, explain).await
     }
 
-    /// As [`Connection::open_with`], with other words for a failed connection or handshake.
+    /// As [`Connection::open_with`], but `explain` supplies the message for a failed connection or
+    /// handshake.
     pub(crate) async fn open_explaining(
         address: &Endpoint,
         tls: Option<&TlsConnector>,

@@ -1,5 +1,10 @@
 //! The registry of this node's client connections, which `CLIENT LIST` shows and `CLIENT KILL`
 //! closes.
+//!
+//! Each connection's task registers a [`Client`], and keeps it up to date. Another task closes a
+//! connection by setting a flag and waking that task. A *killed* connection was selected by
+//! `CLIENT KILL`. A *dismissed* one is closed by the node itself, after its accepted requests are
+//! answered, so that the client reconnects to a node that can serve it.
 
 use core::cell::{Cell, RefCell};
 use core::fmt::Write as _;
@@ -37,7 +42,8 @@ pub struct Client {
     pub(crate) needs_leader: Cell<bool>,
     /// The client has shown that it understands `MOVED`.
     pub(crate) knows_clusters: Cell<bool>,
-    /// When this node last led, and for how many ticks since then the client has needed the leader.
+    /// The state of `tick_misplaced`: when this node was last the leader, and for how many ticks
+    /// since then the client has mistaken it for the leader.
     misplaced: Cell<(Instant, u32)>,
     /// When the client sent its latest command.
     active: Cell<Instant>,
@@ -49,6 +55,7 @@ pub struct Client {
     names: RefCell<String>,
     /// The client's subscriptions, if it has ever subscribed.
     pub(crate) subscriber: RefCell<Option<Subscriber>>,
+    /// The progress of the client's current subscribe request.
     pub(crate) subscribing: Cell<Subscribing>,
     /// Since when the client's requests have waited for a slot that is moving.
     pub(crate) waiting_since: Cell<Option<Instant>>,
@@ -61,8 +68,8 @@ pub(crate) struct Subscribing {
     pub(crate) done: usize,
     /// Since when the request has waited for this node to catch up.
     pub(crate) since: Option<Instant>,
-    /// If the subscription to the next name is already confirmed, the position up to which past
-    /// changes have been sent to the client.
+    /// If the subscription to the next name is already confirmed, the log position up to which past
+    /// changes of its keys have been sent to the client.
     pub(crate) sent_until: Option<Place>,
 }
 
@@ -103,7 +110,7 @@ impl Clients {
         self.0.borrow_mut().remove(&id);
     }
 
-    /// The `CLIENT LIST` lines of the selected clients. `own` is the caller.
+    /// The `CLIENT LIST` lines of the selected clients. `own` is the client that sent the command.
     pub fn list(&self, selection: &Selection<'_>, own: &Client) -> String {
         let mut text = String::new();
         let clients = self.0.borrow();
@@ -116,7 +123,8 @@ impl Clients {
         text
     }
 
-    /// Closes the selected connections, `own` only after its reply, and returns their number.
+    /// Closes the selected connections, and returns their number. `own` is the client that sent the
+    /// command, and is closed only after its reply.
     pub fn kill(&self, selection: &Selection<'_>, own: &Client) -> usize {
         let clients = self.0.borrow();
         let selected = clients
@@ -132,7 +140,8 @@ impl Clients {
             .count()
     }
 
-    /// Closes the chosen connections once their requests are answered, and counts them.
+    /// Closes the chosen connections once their requests are answered. Returns how many of them
+    /// were not dismissed before.
     pub fn dismiss(&self, is_chosen: impl Fn(&Client) -> bool) -> usize {
         let mut count = 0;
         for client in self.0.borrow().values().filter(|client| is_chosen(client)) {
@@ -209,6 +218,7 @@ impl Client {
         let names = self.names.borrow();
         let (multi, watch) = self.transaction.get();
         let [sub, psub, ssub] = self.subscriptions();
+        // As in Redis, `P` marks a subscriber, and `N` a client without flags.
         let flags = if self.is_subscriber() { 'P' } else { 'N' };
 
         // Writing into a string cannot fail.
@@ -224,12 +234,14 @@ impl Client {
         self.subscriptions() != [0; 3]
     }
 
+    /// The numbers of subscribed channels, patterns and sharded channels.
     fn subscriptions(&self) -> [usize; 3] {
         let subscriber = self.subscriber.borrow();
         subscriber.as_ref().map_or([0; 3], Subscriber::counts)
     }
 
-    /// Whether this client passes all filters of `selection`. `own` is the caller.
+    /// Whether this client passes all filters of `selection`. `own` is the client that sent the
+    /// command.
     fn is_selected(&self, selection: &Selection<'_>, own: &Client) -> bool {
         let address_matches = |address: SocketAddr, wanted: Option<&[u8]>| {
             wanted.is_none_or(|wanted| address.to_string().as_bytes() == wanted)

@@ -1,5 +1,7 @@
 //! Finds where a RESP reply ends, in linear time however it is split into reads.
 //!
+//! A node that forwards requests to the leader uses this to pass each reply on without decoding it.
+//!
 //! A reply is a sequence of items. Each has a header line, which may announce a payload or further
 //! items. Counting the items finds the end of a nested reply without a stack.
 
@@ -29,7 +31,8 @@ impl Framer {
                 self.searched = rest.len();
                 return Ok(None);
             };
-            let line = &rest[..=core::mem::take(&mut self.searched) + found];
+            let line_end = core::mem::take(&mut self.searched) + found;
+            let line = &rest[..=line_end];
             let [tag, text @ .., b'\r', b'\n'] = line else {
                 return Err(ReplyError);
             };
@@ -40,12 +43,18 @@ impl Framer {
                     .and_then(|digits| digits.parse().ok());
                 count.ok_or(ReplyError)
             };
-            // The payload's length includes its final CRLF.
+            // The bytes that follow the header line, including their final CRLF, and the number of
+            // nested items.
             let (payload, items) = match tag {
+                // Simple string, error, integer, double, big number, null and boolean.
                 b'+' | b'-' | b':' | b',' | b'(' | b'_' | b'#' => (0, 0),
+                // The null string and the null array of RESP2.
                 b'$' | b'*' if text == b"-1" => (0, 0),
+                // Bulk string, verbatim string and bulk error.
                 b'$' | b'=' | b'!' => (usize::saturating_add(count()?, 2), 0),
+                // Array and set.
                 b'*' | b'~' => (0, count()?),
+                // A map has a key and a value for each entry.
                 b'%' => (0, usize::saturating_mul(count()?, 2)),
                 _ => return Err(ReplyError),
             };

@@ -1,8 +1,10 @@
 //! Whether a node may be stopped or emptied now: `kv ok-to-stop`, and the route `/ok-to-stop`.
 //!
-//! The check uses only client commands, so it also works while members run earlier releases. The
-//! leader commits an empty entry. A voter counts as sound once it reports, itself, that it has
-//! stored and applied that entry.
+//! A node may stop if the other *sound* voters form a majority. To find them, the check has the
+//! leader commit an empty entry. A voter is sound once it reports, itself, that it has stored and
+//! applied that entry.
+//!
+//! The check uses only client commands, so it also works while members run earlier releases.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -24,6 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Succeeds if the group of `member` has a sound majority without the node `id`, or by default
 /// without that member itself. Returns the node's id.
+///
+/// `small_groups` says whether a voter may be stopped in a group of one or two, whose majority
+/// needs them all.
 ///
 /// # Errors
 /// The node must not be stopped, or the check failed. Treat both as a refusal.
@@ -82,8 +87,8 @@ fn leader_address(status: &Status) -> Option<Endpoint> {
 
 /// Has the leader commit an empty entry.
 ///
-/// A leader of commit 639d299d or earlier lacks the command. That is not an error: the voters are
-/// then judged by their progress through the existing log.
+/// A leader of an earlier release lacks `RAFT.NOOP`. That is not an error: the voters are then
+/// judged by their progress through the existing log.
 async fn commit_empty_entry(leader: &Endpoint, access: &Access) -> anyhow::Result<()> {
     let refusal = |reply: &Reply<'_>| match reply {
         Reply::Error(text) if !text.starts_with(b"ERR unknown command") => {
@@ -106,6 +111,7 @@ async fn confirm(
     leader: Status,
     voter: String,
 ) -> (String, Status) {
+    // If the leader reports no last index, no voter can confirm.
     let last = leader.number("last").unwrap_or(u64::MAX);
     // Another group's node, or another incarnation of the voter, may answer at the same address.
     let identity = |status: &Status| {
@@ -113,6 +119,7 @@ async fn confirm(
         Some([status.field("group")?, member.field("incarnation")?].map(str::to_owned))
     };
     loop {
+        // A missing number is `None`, which is less than any `Some`, and so fails the comparison.
         if let Ok(status) = Status::of(&address, &access).await
             && status.field("id") == Some(&voter)
             && identity(&status) == identity(&leader)
@@ -126,6 +133,7 @@ async fn confirm(
 }
 
 /// The health of the leader's group, in which only voters that have confirmed the entry are sound.
+/// `confirmed` has their statuses by id, and `stopping` is the node that is to be stopped.
 fn group_health(leader: &Status, confirmed: &BTreeMap<String, Status>, stopping: u64) -> Health {
     // The voters that remain must also reach each other, which a stale address in a DNS cache can
     // prevent.
@@ -141,6 +149,8 @@ fn group_health(leader: &Status, confirmed: &BTreeMap<String, Status>, stopping:
         status.is_some_and(|status| !status.members.iter().any(is_unreachable))
     };
 
+    // `standing` is the role in the configuration. Every member but a learner counts towards the
+    // size of the majority.
     let voters = leader
         .members
         .iter()

@@ -10,7 +10,8 @@
 //! missed changes from its history, or reports that the history does not reach back far enough.
 //!
 //! Each node has one [`Hub`], which maps every subscribed channel name or pattern (a *topic*) to
-//! the connections that listen to it. Each such connection owns a [`Subscriber`].
+//! the connections that listen to it. Each such connection owns a [`Subscriber`]. The replication
+//! engine calls [`Hub::notify_applied`] for each entry that it applies.
 
 mod history;
 mod matching;
@@ -42,8 +43,8 @@ pub use subscriber::{SUBSCRIBED_BYTES_MAX, Subscriber};
 pub use topic::UNREAD_BYTES_MAX;
 use topic::{Batch, Listener, Topic};
 
-/// The history's memory limit is that of the log window divided by this. A change needs much less
-/// memory than its entry.
+/// The history may take an eighth of the memory of the log window, the log entries that are kept in
+/// memory. A change needs much less memory than its entry.
 const HISTORY_SHARE: usize = 8;
 
 /// The last event that a watcher receives from a node without a leader.
@@ -63,7 +64,9 @@ pub struct Hub {
 #[derive(Debug)]
 struct Inner {
     tables: Tables,
+    /// The recent changes, for watchers that resume.
     history: History,
+    /// The messages that are encoded but not delivered yet.
     batch: Batch,
     /// A reusable buffer for the text of a message.
     text: Vec<u8>,
@@ -77,9 +80,11 @@ type Named<T> = HashMap<Box<[u8]>, T>;
 /// All topics that have subscribers.
 #[derive(Debug, Default)]
 struct Tables {
-    /// For each `Table`, the topics by their target and then by their full name. One target can
-    /// have several topics, because watchers of one key may name different positions.
+    /// For each `Table` (kind of subscription), the topics by their target and then by their full
+    /// name. The target is a watcher's key, or else the name itself. One target can have several
+    /// topics, because watchers of one key may name different positions.
     topics: [Named<Named<Rc<Topic>>>; Table::COUNT],
+    /// The budget for matching patterns.
     matching: Matching,
 }
 
@@ -252,9 +257,11 @@ impl Hub {
         Some(())
     }
 
-    /// Sends one watcher its changes in the range `places` and then `current`, or only `missed` if
-    /// the history lacks them. If it stops early, after one part, it returns the last position
-    /// sent. It does nothing for a subscriber that is not a watcher.
+    /// Sends one watcher the changes that it has missed in the range `places`, and then the event
+    /// `current`. If the history lacks those changes, it sends only the event `missed`.
+    ///
+    /// It stops after about `PART_BYTES`, and then returns the last position sent. It returns
+    /// `None` when it is done, and at once for a subscriber that is not a watcher.
     fn catch_up(
         &self,
         name: &Name<'_>,
@@ -403,7 +410,7 @@ fn publish_tables(is_sharded: bool) -> &'static [Table] {
     }
 }
 
-/// A record without a key, which concerns a watcher whatever its key is.
+/// A record without a key, such as `missed`, which concerns a watcher whatever its key is.
 fn notice(place: Place, event: &'static str) -> Record<'static> {
     Record {
         place,

@@ -4,7 +4,8 @@
 //! checked afterwards, so that each slot is in exactly one file.
 //!
 //! The manifest's first line is `kv-cluster-backup 1 CLUSTER`. Each further line has the number of
-//! a shard and the [`Origin`] of its file, so that files of different backups cannot be mixed.
+//! a shard and the [`Origin`] of its file (the group, log position and checksum), so that files of
+//! different backups cannot be mixed.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -27,7 +28,8 @@ use crate::state::archive::{self, Origin};
 
 const MANIFEST: &str = "manifest";
 const MAGIC: &str = "kv-cluster-backup 1 ";
-/// Pauses a shard's plans for 30 seconds, so that they resume by themselves if a backup is killed.
+/// The command that pauses a shard's slot moves. The pause ends after 30,000 ms, so that the moves
+/// resume by themselves if a backup is killed.
 const PAUSE: [&str; 3] = ["SHARD", "PAUSE", "30000"];
 /// How often a running backup renews the pause.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
@@ -69,7 +71,9 @@ impl Cluster<'_> {
 
         let keys = saved.inspect_err(|_| discard(part));
         let keys = keys.with_context(|| format!("there is no backup in {shown}"))?;
+
         fs::rename(part, directory).with_context(|| format!("cannot create {shown}"))?;
+        // Sync the parent directory, so that a power cut cannot undo the rename.
         File::open(directory.join(".."))?.sync_all()?;
         Ok(format!(
             "{shown} holds {keys} keys of cluster {:016x}, in shards {}",
@@ -92,6 +96,8 @@ impl Cluster<'_> {
                 }
             });
         }
+
+        // Wait for the moves in flight, after which every slot must have an owner.
         self.settle().await?.check_owned(0..SLOTS)?;
 
         let mut manifest = format!("{MAGIC}{:016x}\n", self.id);
@@ -115,7 +121,8 @@ impl Cluster<'_> {
     }
 }
 
-/// Removes an unfinished backup, but no file that a backup does not write.
+/// Removes the directory of an unfinished backup. Files with other names than a backup's are kept,
+/// and so is the directory then.
 fn discard(directory: &Path) {
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -126,13 +133,15 @@ fn discard(directory: &Path) {
     let _ = fs::remove_dir(directory);
 }
 
-/// What a shard's file says about the cluster.
+/// The state of the cluster, as recorded in one shard's backup file.
 struct Contents {
+    /// The number of keys in the file.
     keys: usize,
+    /// The slots whose keys the file holds.
     slots: SlotSet,
     /// For each slot, the latest generation that the shard knew of. A move raises the generation.
     generations: Vec<u32>,
-    /// The shards that it knew to be in the cluster, including itself.
+    /// The shards that this shard knew to be in the cluster, including itself.
     shards: BTreeSet<Number>,
 }
 
@@ -154,8 +163,8 @@ fn inspect(path: &Path) -> anyhow::Result<(Origin, Contents)> {
 
 /// Checks that the files agree on the set of shards and on the owner of each slot.
 ///
-/// Otherwise a restored shard would wait for a shard that has no file, or would give up a slot of
-/// which another file knows a later move.
+/// Otherwise a restored shard would wait for a shard that has no file, or would give up a slot
+/// because another file records a later move of that slot.
 fn check_files(files: &[Contents], shards: &BTreeSet<Number>) -> anyhow::Result<()> {
     for file in files {
         ensure!(file.shards == *shards, "a shard was added or removed");
@@ -196,7 +205,7 @@ pub struct Source {
     pub name: String,
 }
 
-/// Creates the data directory of a node of one shard of a new cluster.
+/// Creates the data directory of a node of one shard of a new cluster, and returns a summary line.
 ///
 /// # Errors
 /// The backup is incomplete or corrupt, the node has an address of a shard that still runs, or the
@@ -239,8 +248,8 @@ pub async fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<Str
     ))
 }
 
-/// Reads the shards' numbers and origins. Ignores a byte order mark, blank lines and line endings,
-/// which an editor may have changed.
+/// Parses a manifest into the shards' numbers and origins. Ignores a byte order mark, blank lines
+/// and line endings, which an editor may have changed.
 fn parse(manifest: &str) -> anyhow::Result<Vec<(Number, Origin)>> {
     let lines = manifest.trim_start_matches('\u{feff}').lines();
     let mut lines = lines.map(str::trim).filter(|line| !line.is_empty());

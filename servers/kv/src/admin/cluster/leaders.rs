@@ -1,4 +1,8 @@
 //! `kv cluster balance --leaders`: spreads the leaders over the hosts.
+//!
+//! A leader does more work than a follower, so a host with the leaders of many shards becomes the
+//! bottleneck. The command finds the reachable voters of each shard, computes a better placement
+//! (`spread`), and sends `RAFT.TRANSFER_LEADER` to each leader that should move. No slot moves.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +13,18 @@ use super::{Cluster, Survey, list};
 use crate::admin::overview;
 
 impl Cluster<'_> {
-    /// Transfers leadership until no shard has a reachable voter on a host that has at least two
-    /// leaders fewer than the host of its own leader.
+    /// Evens out the number of leaders on each host, and returns a line with these numbers.
+    ///
+    /// A shard's leadership moves to a reachable voter whose host has at least two leaders fewer
+    /// than the current leader's host.
     ///
     /// # Errors
     /// A shard is unavailable, or a transfer fails.
     pub async fn balance_leaders(&mut self) -> anyhow::Result<String> {
         let survey = self.wait(Survey::check_serving).await?;
 
-        // Find each shard's leader, and the reachable voters that could succeed it.
+        // Find each shard's leader, and the reachable voters that could succeed it. `shards` and
+        // `placements` are parallel: both have one element for each shard.
         let mut shards = Vec::new();
         let mut placements = Vec::new();
         for (number, status) in &survey.up {
@@ -51,6 +58,7 @@ impl Cluster<'_> {
             let successor = voters
                 .iter()
                 .find(|(_, address)| address.host() == placement.host);
+            // A leader that is already on the chosen host stays.
             let Some((id, address)) = successor.filter(|_| leader.host() != placement.host) else {
                 continue;
             };
@@ -93,6 +101,8 @@ fn spread(placements: &mut [Placement]) -> BTreeMap<String, usize> {
         }
 
         let count = |host: &String| counts.get(host).copied().unwrap_or(0);
+        // Find a leader whose move narrows the gap between two hosts. A gap of one would only be
+        // reversed.
         let step = placements.iter_mut().find_map(|placement| {
             let best = placement
                 .hosts

@@ -1,4 +1,13 @@
 //! `kv cluster create`, `add`, `remove` and `adopt`: change the set of shards in a cluster.
+//!
+//! A shard is a replicated group that owns some of the hash slots. The [parent module](super)
+//! explains plans, batches and surveys. Each public function returns a line for the operator.
+//!
+//! - `create` turns a running group into the first shard, which owns all slots.
+//! - `add` makes an empty group a further shard, without slots.
+//! - `remove` moves a shard's slots to the others, and then takes the shard out.
+//! - `adopt` is disaster recovery: it gives the slots of lost shards to another, without their
+//!   keys.
 
 use anyhow::{Context, bail, ensure};
 use hashring::interop::redis::SLOTS;
@@ -36,7 +45,7 @@ pub async fn create(
     let mut words = vec!["SHARD", "CREATE"];
     match force {
         Consent::Given => words.push("FORCE"),
-        Consent::Withheld => check_no_request_crossed(&group, access).await?,
+        Consent::Withheld => check_no_cross_slot_requests(&group, access).await?,
     }
 
     report(&format!(
@@ -52,7 +61,7 @@ pub async fn create(
 
 /// Fails if a recent request used keys of several slots, which a shard would refuse. All members
 /// are asked, because each knows only of the requests that it has served.
-async fn check_no_request_crossed(group: &Shard, access: &Access) -> anyhow::Result<()> {
+async fn check_no_cross_slot_requests(group: &Shard, access: &Access) -> anyhow::Result<()> {
     for member in &group.members {
         if let Ok(Status {
             crossed: Some(seconds),
@@ -107,6 +116,7 @@ impl Cluster<'_> {
             ),
         }
 
+        // One available shard is enough. If there is none, `check_serving` gives the reason.
         let has_leader = |survey: &Survey| {
             if survey.up.is_empty() {
                 survey.check_serving()
@@ -134,7 +144,7 @@ impl Cluster<'_> {
                 .submit(&["SHARD", "MEET", &status.node])
                 .await?;
         }
-        let is_known = |survey: &Survey| {
+        let is_known_to_all = |survey: &Survey| {
             for (other, status) in &survey.up {
                 let knows = status
                     .shards
@@ -147,7 +157,7 @@ impl Cluster<'_> {
             }
             Ok(())
         };
-        self.wait(is_known).await?;
+        self.wait(is_known_to_all).await?;
 
         let next = if status.slots.is_empty() {
             "; `kv cluster balance` gives it slots"
@@ -207,7 +217,7 @@ impl Cluster<'_> {
     }
 
     /// Forgets the `lost` shards, and gives all slots without an owner to `target`, without their
-    /// keys. It first reports which data that loses. Without consent it changes nothing, and only
+    /// keys. It first reports which data will be lost. Without consent it changes nothing, and only
     /// says what it would do.
     ///
     /// # Errors
@@ -263,8 +273,8 @@ impl Cluster<'_> {
             ));
         }
 
-        // Forgetting a shard decides its batches in flight, which can give slots an owner. So the
-        // slots without one are determined again.
+        // Forgetting a shard commits or aborts its batches in flight, which can give slots an
+        // owner. So the unowned slots are computed again.
         self.forget(&survey, lost).await?;
         let slots = self.settle().await?.unowned(0..SLOTS);
         if slots.is_empty() {
@@ -276,7 +286,8 @@ impl Cluster<'_> {
         Ok(format!("shard {target} owns {slots}, without their keys"))
     }
 
-    /// Reports what an adoption loses. Returns the slots that `target` gets without their keys.
+    /// Reports which data an adoption loses. Returns the slots that `target` gets without their
+    /// keys.
     fn report_losses(&self, survey: &Survey, target: Number) -> SlotSet {
         let mut slots = survey.unowned(0..SLOTS);
         for lost in survey.down.keys() {

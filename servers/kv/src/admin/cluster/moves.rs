@@ -1,7 +1,9 @@
 //! `kv cluster move`, `balance` and `stop`: submit plans to the source shards, and follow their
 //! progress.
 //!
-//! The sources' leaders carry out the plans, so a move goes on if the command is interrupted.
+//! A *plan* lists the slots that a source shard is to send to a target. The source's leader sends
+//! them in *batches*, so a move goes on if the command is interrupted. The command only polls the
+//! leaders of all shards (a [`Survey`]) until the slots have arrived.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -52,6 +54,7 @@ impl Cluster<'_> {
         };
         let survey = self.wait(is_ready).await?;
 
+        // Make one transfer from each shard that has some of the slots.
         let mut transfers = Vec::new();
         for (&source, status) in &survey.up {
             let slots: SlotSet = slots.iter().filter(|slot| status.has(*slot)).collect();
@@ -86,7 +89,7 @@ impl Cluster<'_> {
         })
     }
 
-    /// Says what [`Self::balance`] would move.
+    /// Returns a description of the moves that [`Self::balance`] would make, and changes nothing.
     ///
     /// # Errors
     /// A shard is unavailable.
@@ -159,14 +162,17 @@ impl Cluster<'_> {
 
         // The sources are done, but a plan also ends when it is stopped, replaced or refused. So
         // check which slots have arrived at their targets.
-        let ends = || {
+        let involved = || {
             transfers
                 .iter()
                 .flat_map(|transfer| [transfer.source, transfer.target])
         };
         let survey = self
-            .wait(|survey| ends().try_for_each(|end| survey.serving(end).map(drop)))
+            .wait(|survey| involved().try_for_each(|number| survey.serving(number).map(drop)))
             .await?;
+
+        // A slot that has not arrived was either skipped for its size, or is missing. For missing
+        // slots, collect the targets' reasons for refusing them.
         let mut skipped = Vec::new();
         let mut missing = 0;
         let mut refusals = BTreeSet::new();
@@ -251,6 +257,7 @@ impl Status {
 }
 
 impl Survey {
+    /// The slots of each available shard.
     fn owners(&self) -> Owners {
         self.up
             .iter()

@@ -1,8 +1,11 @@
-//! Chooses the slots that `balance` and `remove` move.
+//! Chooses the hash slots that `kv cluster balance` and `kv cluster remove` move.
+//!
+//! The functions are pure: they take the slots of each shard, and return the transfers, which
+//! `Cluster::run_transfers` then carries out.
 //!
 //! Only shards with too many slots give, and only shards with too few take, so no plan could move
-//! fewer. A shard gives its shortest ranges first, and then the end of one range, which keeps
-//! `CLUSTER SLOTS` short.
+//! fewer slots. A shard gives its shortest ranges first, and then the end of one range, which keeps
+//! the reply to `CLUSTER SLOTS` short.
 
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,7 +24,7 @@ pub(super) struct Transfer {
 /// The slots of each shard.
 pub(super) type Owners = BTreeMap<Number, SlotSet>;
 
-/// Gives all shards the same number of slots, to within one.
+/// Returns the transfers that give all shards the same number of slots, to within one.
 pub(super) fn balance(owners: &Owners) -> Vec<Transfer> {
     let total: usize = owners.values().map(SlotSet::len).sum();
 
@@ -37,7 +40,8 @@ pub(super) fn balance(owners: &Owners) -> Vec<Transfer> {
     transfers_for(owners, &shares.collect())
 }
 
-/// Gives away all slots of the shard `leaving`, each to the shard that then has the fewest.
+/// Returns the transfers that empty the shard `leaving`. Each of its slots goes to the shard that
+/// then has the fewest.
 pub(super) fn drain(owners: &Owners, leaving: Number) -> Vec<Transfer> {
     let mut shares =
         BTreeMap::from_iter(owners.iter().map(|(number, slots)| (*number, slots.len())));
@@ -49,16 +53,17 @@ pub(super) fn drain(owners: &Owners, leaving: Number) -> Vec<Transfer> {
     transfers_for(owners, &shares)
 }
 
-/// The transfers after which each shard has the number of slots in `shares`, or none if it is not
-/// listed there.
+/// Returns the transfers after which each shard has as many slots as `shares` says. A shard that is
+/// not in `shares` ends up without slots.
 fn transfers_for(owners: &Owners, shares: &BTreeMap<Number, usize>) -> Vec<Transfer> {
     let share = |number| shares.get(number).copied().unwrap_or(0);
 
-    // Each shard keeps its share from its longest ranges, and gives up the other slots.
+    // Each shard keeps its share from its longest ranges. Its other slots go into `spare`, as pairs
+    // of the shard and the slot.
     let mut spare = Vec::new();
     for (number, slots) in owners {
         let slots = Vec::from_iter(slots.iter());
-        let mut ranges = Vec::from_iter(slots.chunk_by(|a, b| a + 1 == *b));
+        let mut ranges = Vec::from_iter(slots.chunk_by(|slot, next| slot + 1 == *next));
         ranges.sort_by_key(|range| Reverse(range.len()));
         spare.extend(
             ranges
@@ -78,7 +83,8 @@ fn transfers_for(owners: &Owners, shares: &BTreeMap<Number, usize>) -> Vec<Trans
                 .by_ref()
                 .take(share(number).saturating_sub(slots.len())),
         );
-        transfers.extend(taken.chunk_by(|a, b| a.0 == b.0).map(|run| Transfer {
+        let by_source = taken.chunk_by(|(source, _), (next, _)| source == next);
+        transfers.extend(by_source.map(|run| Transfer {
             source: run[0].0,
             target: *number,
             slots: run.iter().map(|(_, slot)| *slot).collect(),

@@ -1,6 +1,8 @@
 //! A client of one shard, or of a group that is about to become one.
 //!
-//! It keeps no connection. For each command it probes all members to find the current leader.
+//! The `kv cluster` commands use it to read a shard's [`Status`] and to send `SHARD` commands to
+//! its leader. It keeps no connection. For each command it probes all members to find the current
+//! leader.
 
 use core::time::Duration;
 use std::time::Instant;
@@ -18,10 +20,10 @@ use crate::io::client::Connection;
 
 /// How long a member may take to prove that it is the leader.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The errors after which a `SHARD` command is repeated.
+/// The error codes after which a `SHARD` command is repeated.
 const TRANSIENT: [&str; 5] = ["MOVED", "CLUSTERDOWN", "TRYAGAIN", "UNCERTAIN", "LOADING"];
 
-/// The members of one group.
+/// A client of one group: the addresses of its members, and the credentials for them.
 #[derive(Clone)]
 pub struct Shard {
     /// The cluster id and shard number that a leader must report, because another group may have
@@ -41,7 +43,7 @@ impl Shard {
         }
     }
 
-    /// The group that `member` belongs to.
+    /// Creates a client of the group that `member` belongs to, and asks `member` for the voters.
     ///
     /// # Errors
     /// The member does not answer, or does not support sharding.
@@ -114,6 +116,7 @@ impl Shard {
             // A deposed leader may not know it yet. It answers a read only after a majority has
             // confirmed its leadership, so the status after the read is up to date.
             let reply = call(&mut connection, &["DBSIZE"]).await?;
+            // `:` marks an integer reply.
             ensure!(reply.starts_with(':'), "{member} answers {reply}");
             status = self.leader_status(member, &mut connection).await?;
         }
@@ -183,7 +186,8 @@ impl Shard {
     }
 }
 
-/// Sends a request, and returns its reply as text.
+/// Sends a request, and returns its reply as text. As in RESP, an error begins with `-`, a status
+/// with `+` and an integer with `:`.
 ///
 /// # Errors
 /// The connection broke.

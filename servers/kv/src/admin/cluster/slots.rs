@@ -1,4 +1,7 @@
-//! A set of slots, written as `0-99,200`.
+//! A set of hash slots, written as `0-99,200`.
+//!
+//! As in Redis Cluster, each key hashes to one of 16,384 slots. The `kv cluster` commands use this
+//! text form on the command line, in `SHARD` commands, and in the reply to `SHARD STATUS`.
 
 use core::fmt;
 use core::ops::RangeInclusive;
@@ -60,7 +63,8 @@ impl FromStr for SlotSet {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let range = |text: &str| {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
-            let (first, last) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
+            let first = first.trim().parse().ok()?;
+            let last = last.trim().parse().ok()?;
             (first <= last && last < SLOTS).then_some(first..=last)
         };
         let ranges: Option<_> = text.split(',').map(range).collect();

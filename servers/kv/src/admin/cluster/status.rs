@@ -1,5 +1,9 @@
 //! Requests and parses a node's reply to `SHARD STATUS`, which has one `name:value` line for each
 //! field.
+//!
+//! The `kv cluster` commands base their decisions on this [`Status`]. A shard's *plan* lists the
+//! hash slots that it is to move to other shards, and a *batch* is a set of those slots that moves
+//! as one unit. See the [parent module](super).
 
 use core::str::FromStr;
 use core::time::Duration;
@@ -30,21 +34,21 @@ pub struct Status {
     pub leads: bool,
     /// The number of keys.
     pub keys: u64,
-    /// The memory that the keys and values take.
+    /// The memory that the keys and values take, in bytes.
     pub bytes: u64,
     /// How other shards reach the node: `ID@HOST:PORT`.
     pub node: String,
-    /// Seconds since a request at this node used keys of two slots, if that was recent.
+    /// If a recent request at this node used keys of different slots, the seconds since then.
     pub crossed: Option<u64>,
     /// Whether the shard serves.
     pub state: State,
     /// The slots that the shard owns.
     pub slots: SlotSet,
-    /// The slots that it plans to move away.
+    /// The slots that the shard plans to move away.
     pub planned: SlotSet,
-    /// The slots that it left out of its plan because of their size.
+    /// The slots that the shard left out of its plan because of their size.
     pub skipped: SlotSet,
-    /// Whether its plan is paused.
+    /// Whether the shard's plan is paused for a backup.
     pub is_paused: bool,
     /// The target and the slots of the outgoing batch in flight.
     pub batch: Option<(Number, SlotSet)>,
@@ -61,7 +65,7 @@ pub struct Status {
     pub is_stuck: bool,
     /// Which plans have ended because their targets refused them, and why. Empty if none has.
     pub refused: String,
-    /// All shards, including the node's own.
+    /// The node's hints about all shards, including its own.
     pub shards: BTreeMap<Number, Hint>,
 }
 
@@ -177,6 +181,7 @@ impl Status {
             }
             "arriving" => self.arriving = value.parse().ok()?,
             "trouble" => self.trouble = value.trim_start_matches("TRYAGAIN ").into(),
+            // Each known shard has a field `shard_NUMBER`.
             _ => {
                 if let Some(Ok(number)) = name.strip_prefix("shard_").map(str::parse) {
                     self.shards.insert(number, Hint::parse(value)?);

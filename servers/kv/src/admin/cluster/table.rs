@@ -1,4 +1,7 @@
 //! `kv cluster status`: a table with a row for each shard.
+//!
+//! The rows come from a [`Survey`], which asks the leader of each shard for its status. Below the
+//! table, a note names each shard that is unavailable or is moving slots.
 
 use hashring::interop::redis::SLOTS;
 
@@ -7,7 +10,8 @@ use super::{Cluster, Survey};
 use crate::admin::overview::draw_rows;
 
 impl Cluster<'_> {
-    /// Returns the table, and an error unless every slot is served and every move can finish.
+    /// Returns the table and the cluster's health. The health is an error unless every slot is
+    /// served and every move can finish.
     pub async fn status(&mut self) -> (String, anyhow::Result<()>) {
         let mut survey = self.survey().await;
         let mut unowned = survey.unowned(0..SLOTS);
@@ -25,6 +29,7 @@ impl Cluster<'_> {
         (self.draw(&survey), health)
     }
 
+    /// Formats the cluster's id, the table and the notes. An unknown value is shown as `-`.
     fn draw(&self, survey: &Survey) -> String {
         let headers = [
             "shard", "leader", "members", "keys", "MiB", "slots", "ranges",
@@ -42,6 +47,7 @@ impl Cluster<'_> {
 
             let cells = [
                 Some(number.to_string()),
+                // An unavailable shard shows no leader, whatever the other shards believe.
                 own.and(hint)
                     .and_then(|hint| hint.leader.as_ref())
                     .map(ToString::to_string),

@@ -1,7 +1,11 @@
-//! Learns which keys change at the source, from `CLIENT TRACKING ON BCAST`.
+//! Learns which keys change at the source of an import, from `CLIENT TRACKING ON BCAST`.
+//!
+//! The import starts a [`Tracker`] before it reads the first key. It then takes the names of the
+//! changed keys from time to time, and copies those keys again.
 //!
 //! Tracking needs no configuration, and names each key that is written, deleted, evicted or
-//! expired. It is silent about consumer groups and `XSETID`, which the caller has to compare.
+//! expired. It does not report changes of consumer groups or `XSETID`, so the caller has to poll
+//! streams.
 
 use core::time::Duration;
 use std::collections::HashSet;
@@ -24,7 +28,8 @@ pub(super) type Names = HashSet<Box<[u8]>>;
 /// The connections on which tracking is on, and the names that they have delivered.
 struct Listener {
     client: Client,
-    /// `None` after a flush or a lost connection, when any key may have changed.
+    /// The keys that have changed since [`Tracker::take`] last ran. `None` after a flush or a lost
+    /// connection, when any key may have changed.
     changed: Option<Names>,
 }
 
@@ -54,8 +59,10 @@ pub(super) struct Tracker {
     topology: (Map, Vec<u64>),
 }
 
-/// The source's masters, their slots, and their counts of `SWAPDB`. The notifications are complete
-/// only while these stay the same.
+/// Returns the source's masters with their slots, and each master's count of `SWAPDB` calls. The
+/// notifications are complete only while both stay the same.
+///
+/// Fails if a node is a replica, or if a slot is being moved.
 fn topology(source: &mut Client) -> Result<(Map, Vec<u64>)> {
     source.confirm()?;
     let infos = source.ask_all("INFO replication")?;
@@ -66,7 +73,8 @@ fn topology(source: &mut Client) -> Result<(Map, Vec<u64>)> {
         );
     }
 
-    // A slot's keys may already be at a master that owns no slot, and so is not in the map.
+    // During a resharding, a slot's keys may already be at a master that owns no slot, and so is
+    // not in the map. `CLUSTER NODES` marks a migrating slot with `->-`.
     if field(&source.ask_all("INFO cluster")?[0], "cluster_enabled") == Some("1") {
         let views = source.ask_all("CLUSTER NODES")?;
         ensure!(
@@ -89,6 +97,7 @@ impl Tracker {
     pub(super) fn start(source: &Arc<Side>) -> Result<Self> {
         let mut client = source.connect()?;
         let topology = topology(&mut client)?;
+        // With RESP3, notifications arrive as push messages on the same connection.
         for line in ["HELLO 3", "CLIENT TRACKING ON BCAST"] {
             let needs = || format!("the source has to be Redis 6.2 or Valkey, and allow {line}");
             client.ask_all(line).with_context(needs)?;
@@ -111,12 +120,13 @@ impl Tracker {
         Ok(Self { listener, topology })
     }
 
-    /// The keys of all writes that were acknowledged since the last call, or `None` if they are
-    /// not known.
+    /// Returns the keys of all writes that were acknowledged since the last call. Returns `None` if
+    /// notifications may have been lost; the caller then needs a new tracker.
     pub(super) fn take(&self, source: &mut Client) -> Result<Option<Names>> {
         let mut listener = lock(&self.listener);
-        // The server sends notifications at the end of a turn of its event loop, so it answers a
-        // `PING` in the same turn as a write first. The second drain gets that notification.
+        // A drain reads up to the reply to a `PING`. But the server sends notifications only at the
+        // end of an iteration of its event loop, so that reply can overtake the notification of an
+        // earlier write. The second drain gets such a notification.
         listener.drain();
         listener.drain();
         if topology(source)? != self.topology {

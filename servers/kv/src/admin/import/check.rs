@@ -1,6 +1,8 @@
 //! The check before an import: finds data and commands of the source that the target cannot take.
 //!
 //! A finding is either an obstacle, which stops the import, or a warning, which does not.
+//! `Import::check` collects the [`Findings`] once before the first write. The checks of
+//! keys and of databases are repeated later, because the source keeps changing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +52,8 @@ pub(super) fn string_bytes_max(target: &mut Client) -> Result<usize> {
 }
 
 impl Findings {
-    /// Adds an obstacle for each reason why keys cannot be imported, with all their names.
+    /// Adds an obstacle for each reason why keys cannot be imported (a [`Misfit`]), with the names
+    /// of all affected keys.
     pub(super) fn keys(&mut self, keys: &[Key], rules: &[Rename], string_bytes_max: usize) {
         let mut misfits: BTreeMap<Misfit, Vec<&[u8]>> = BTreeMap::new();
         for key in keys {
@@ -63,6 +66,7 @@ impl Findings {
         }
 
         for (misfit, names) in misfits {
+            // Each text is followed by the names of the keys.
             let reason = match misfit {
                 Misfit::Type => "kv lacks the type of",
                 Misfit::String => &format!("strings may have {string_bytes_max} bytes, unlike"),
@@ -83,7 +87,8 @@ impl Findings {
         }
     }
 
-    /// Finds the other databases, which the import would leave behind.
+    /// Reports the source's other databases, which the import would leave behind. They are
+    /// obstacles unless the operator has chosen a database, `db`.
     pub(super) fn keyspace(&mut self, source: &mut Client, db: Option<u32>) -> Result<()> {
         let infos = source.ask_all("INFO keyspace")?;
         let lines = infos.iter().flat_map(|info| info.lines());
@@ -103,8 +108,9 @@ impl Findings {
         Ok(())
     }
 
-    /// Compares the memory that the keys will take with each shard's `--max-memory`.
+    /// Adds an obstacle for each shard whose keys would reach its `--max-memory`.
     pub(super) fn quotas(&mut self, target: &mut Client, keys: &[Key]) -> Result<()> {
+        // The estimated bytes for each master of the target.
         let mut needs = vec![0; target.map.masters.len()];
         for key in keys {
             needs[target.owner(key.slot(End::Target))] += key.summary.memory;
@@ -136,6 +142,8 @@ impl Findings {
             .filter_map(|(name, _)| name.split('|').next())
             .collect();
 
+        // Adds one warning that lists all served commands for which `is_affected` holds, if there
+        // are any.
         let mut warn = |is_affected: &dyn Fn(&str) -> bool, rest: &str| {
             let names = Vec::from_iter(served.iter().copied().filter(|name| is_affected(name)));
             let line = format!(
@@ -144,23 +152,24 @@ impl Findings {
             );
             self.warnings.extend((!names.is_empty()).then_some(line));
         };
-        let has = |list: &str, name: &str| list.split_whitespace().any(|word| word == name);
+        let is_listed = |list: &str, name: &str| list.split_whitespace().any(|word| word == name);
 
         let known = target.call(0, &[b"COMMAND", b"LIST"], |reply| reply.to_string())?;
         let known = known.to_lowercase();
         warn(
-            &|name| !has(&known, name) && !has(IGNORED, name),
+            &|name| !is_listed(&known, name) && !is_listed(IGNORED, name),
             "which kv lacks",
         );
 
-        // Only a shard counts keys by slot, so this tells it from a plain group.
+        // Only a shard answers `CLUSTER COUNTKEYSINSLOT` with a number; an unsharded group does
+        // not.
         let mut is_sharded = false;
         target.push(0, &[b"CLUSTER", b"COUNTKEYSINSLOT", b"0"]);
         target.flush(|_, reply| is_sharded = number(reply).is_some())?;
         // The applications of a source with several masters already keep to one slot per command.
         if is_sharded && source.map.masters.len() == 1 {
             warn(
-                &|name| has(MULTI_KEY, name),
+                &|name| is_listed(MULTI_KEY, name),
                 "whose keys need a common hash tag on shards",
             );
             self.queues(keys);
@@ -178,7 +187,10 @@ impl Findings {
         Ok(())
     }
 
-    /// Finds BullMQ's queues that have no hash tag, by their keys `PREFIX:QUEUE:meta` and `:id`.
+    /// Warns of queues of BullMQ, a job queue library, that have no hash tag. Its scripts use
+    /// several keys of a queue at once, so on shards these keys must share a slot.
+    ///
+    /// A queue is recognised by its keys `PREFIX:QUEUE:meta` and `PREFIX:QUEUE:id`.
     fn queues(&mut self, keys: &[Key]) {
         let stems = |suffix: &'static [u8]| {
             let names = keys.iter().map(|key| key.name(End::Target));

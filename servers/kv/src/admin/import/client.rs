@@ -1,6 +1,9 @@
-//! A blocking, pipelining client of one server or of all masters of a cluster.
+//! The import's blocking, pipelining client of one server or of all masters of a cluster.
 //!
-//! A [`Client`] knows the slots' owners as they were when it connected. A redirection, an election
+//! An import has two *ends*, the source and the target. Each end has one [`Side`], which holds its
+//! settings and opens a [`Client`] for each worker thread.
+//!
+//! A `Client` knows the slots' owners as they were when it connected. A redirection, an election
 //! and a broken connection are all the error [`Lost`], after which the caller drops the client,
 //! connects again, and repeats its work from the start.
 
@@ -27,7 +30,7 @@ const TRANSIENT: &str = "MOVED ASK TRYAGAIN CLUSTERDOWN UNCERTAIN LOADING BUSY M
 /// Error codes that concern only one request. A key that changes while it is read can cause them.
 const PER_REQUEST: &str = "ERR WRONGTYPE NOGROUP BUSYGROUP";
 
-/// The most requests that are sent at once, since a send has a timeout.
+/// The maximum number of requests in one send. A longer send could run into its timeout.
 const WINDOW: usize = 8192;
 
 /// How to reach the source or the target.
@@ -62,10 +65,11 @@ pub(super) struct Side {
     pub(super) refusal: Mutex<Option<String>>,
 }
 
-/// The masters, and for each slot the index of its owner among them.
+/// The slot map of one end. A server that is not a cluster is one master that owns all slots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Map {
     pub(super) masters: Vec<Endpoint>,
+    /// For each slot, the index of its owner in `masters`.
     pub(super) owners: Vec<usize>,
 }
 
@@ -73,11 +77,13 @@ pub(super) struct Map {
 pub(super) struct Client {
     pub(super) map: Map,
     side: Arc<Side>,
+    /// The connections, in the order of `map.masters`.
     connections: Vec<Connection>,
     /// The master of each queued request, and the number of its words.
     queued: Vec<(usize, usize)>,
     /// The range in `text` of each word of the queued requests.
     words: Vec<Range<usize>>,
+    /// The bytes of all queued words, back to back.
     text: Vec<u8>,
     runtime: Runtime,
 }
@@ -101,8 +107,8 @@ impl Side {
         }
     }
 
-    /// The error for a failed connection: [`Lost`], which is retried, once this end has been
-    /// reached.
+    /// Makes the error for a failed connection. Once this end has been reached, it is [`Lost`],
+    /// which is retried. Before that it is final, and has advice on the options.
     fn lost(&self, node: &Endpoint, reason: impl ToString) -> anyhow::Error {
         let (name, prefix) = self.labels();
         let reason = reason.to_string();
@@ -160,7 +166,8 @@ impl Side {
         received.await.map_err(|error| self.lost(node, error))?
     }
 
-    /// Sends one request, for which every error reply is an error.
+    /// Sends one request, and passes its reply to `handle`. Fails on any error reply, even a
+    /// [`PER_REQUEST`] one.
     async fn call<T>(
         &self,
         (node, connection): (&Endpoint, &mut Connection),
@@ -202,6 +209,7 @@ impl Side {
 
         if let Some(password) = &access.password {
             let mut is_accepted = false;
+            // Servers differ in whether trailing blanks of the password count, so try each form.
             for spelling in password.spellings() {
                 let words = [Some("AUTH"), self.server.user.as_deref(), Some(spelling)];
                 let words = Vec::from_iter(words.into_iter().flatten().map(str::as_bytes));
@@ -228,8 +236,8 @@ impl Side {
             self.call((node, &mut connection), &words, |_| ()).await?;
         }
         if self.end == End::Source {
-            // Reading every key would hide from eviction which ones are in use. Redis before 7.2
-            // refuses this, which is no reason to stop.
+            // `NO-TOUCH` keeps the import's reads out of the access statistics by which the source
+            // evicts keys. Redis before 7.2 refuses the command, which is no reason to stop.
             let asked = connection.call(&[b"CLIENT", b"NO-TOUCH", b"ON"], |_| ());
             asked.await.map_err(|error| self.lost(node, error))?;
         }
@@ -243,9 +251,11 @@ impl Side {
         let is_cluster = field(&info.await?, "cluster_enabled") == Some("1");
         self.is_reached.store(true, Relaxed);
         if !is_cluster {
-            let (masters, owners) = (vec![node.clone()], vec![0; SLOTS.into()]);
+            let masters = vec![node.clone()];
+            let owners = vec![0; SLOTS.into()];
             return Ok(Map { masters, owners });
         }
+
         let parse = |reply: &Reply<'_>| self.parse_map(node, reply);
         let map = self.call((node, connection), &[b"CLUSTER", b"SLOTS"], parse);
         let map = map.await?;
@@ -370,7 +380,8 @@ impl Client {
         })
     }
 
-    /// Asks one master, while nothing is queued. Every error reply is an error.
+    /// Sends one request to the master with this index, and fails on any error reply. No request
+    /// may be queued.
     pub(super) fn call<T>(
         &mut self,
         master: usize,
@@ -392,6 +403,7 @@ impl Client {
     /// Sends a `PING` to each master, and passes all push messages before its reply to `handle`.
     pub(super) fn drain(&mut self, mut handle: impl FnMut(&[Reply<'_>])) -> Result<()> {
         for (node, connection) in self.map.masters.iter().zip(&mut self.connections) {
+            // Returns whether the reply is a push message, which is an array, unlike `PONG`.
             let mut handle = |reply: &Reply<'_>| items(reply).map(&mut handle).is_some();
             self.runtime.block_on(async {
                 let pinged = self.side.call((node, connection), &[b"PING"], &mut handle);
@@ -405,8 +417,10 @@ impl Client {
         Ok(())
     }
 
-    /// Fails unless all masters agree with this client on the slots' owners. Requests without a
-    /// key get no redirection, so their replies count only if this holds after them.
+    /// Fails unless all masters agree with this client on the slots' owners.
+    ///
+    /// A request without a key is never redirected, so its reply may come from a former owner. Call
+    /// this after such requests, before relying on their replies.
     pub(super) fn confirm(&mut self) -> Result<()> {
         for (node, connection) in self.map.masters.iter().zip(&mut self.connections) {
             if self.runtime.block_on(self.side.map(node, connection))? != self.map {
@@ -421,7 +435,8 @@ impl Client {
         Ok(())
     }
 
-    /// Sums each of the named figures of `INFO keyspace` for this database over all masters.
+    /// Returns the named numbers of `INFO keyspace`, such as `keys`, for this database. Each is
+    /// summed over all masters.
     pub(super) fn figures<const N: usize>(&mut self, names: [&str; N]) -> Result<[u64; N]> {
         let db = format!("db{}", self.side.server.db.unwrap_or(0));
         let infos = self.ask_all("INFO keyspace")?;
@@ -431,13 +446,13 @@ impl Client {
         }))
     }
 
-    /// The number of keys without an expiry, and with one.
+    /// Returns the number of keys without an expiry, and the number with one.
     pub(super) fn count(&mut self) -> Result<(u64, u64)> {
         let [keys, expiring] = self.figures(["keys", "expires"])?;
         Ok((keys.saturating_sub(expiring), expiring))
     }
 
-    /// The names of all keys, some perhaps twice. `progress` gets their number so far.
+    /// Returns the names of all keys, some perhaps twice. `progress` gets their number so far.
     pub(super) fn scan(&mut self, progress: impl Fn(usize)) -> Result<Vec<Box<[u8]>>> {
         let mut names = Vec::new();
         for master in 0..self.map.masters.len() {

@@ -1,8 +1,10 @@
 //! The end of an import: follows the source's writes, and then cuts over.
 //!
-//! The cut-over succeeds in a round in which all keys are verified, the source has not changed, and
-//! both ends have the same number of keys. Removing the marker then releases the target to the
-//! applications.
+//! The *cut-over* is the switch of the applications from the source to the target. It runs in
+//! rounds. Each round copies the *backlog*, the keys that have changed or still differ. The
+//! cut-over succeeds in a round in which all keys are verified, the source has not changed, and
+//! both ends have the same number of keys. Removing the import's [marker key](super::marker) then
+//! releases the target to the applications.
 
 use core::time::Duration;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -54,9 +56,9 @@ impl Import<'_> {
     }
 
     /// Empties the backlog, and finishes the import if the source has not changed meanwhile.
-    /// Otherwise it tries again, for at most [`ROUNDS_MAX`] failed rounds.
+    /// Otherwise it tries again, for at most [`ROUNDS_MAX`] failed rounds. Returns the result line.
     pub(super) fn cut_over(&mut self, mode: &Mode, pause: Option<Duration>) -> Result<String> {
-        let mut rounds = 0;
+        let mut failed_rounds = 0;
         let progress = Progress::new(self.workers.report);
         loop {
             let start = Instant::now();
@@ -80,10 +82,12 @@ impl Import<'_> {
                 }
                 changes = self.changes()?;
             }
+
+            // `None` means that notifications were lost, and all keys had to be compared again.
             let Some(names) = changes else {
-                rounds += 1;
+                failed_rounds += 1;
                 ensure!(
-                    rounds < ROUNDS_MAX,
+                    failed_rounds < ROUNDS_MAX,
                     "the source keeps being flushed, disconnected or reconfigured: stop that, and \
                      run the import again"
                 );
@@ -94,8 +98,9 @@ impl Import<'_> {
             let mut written = Key::sorted(names, self.renames);
             self.read("comparing", &mut written, |_| None)?;
             let written = self.verify(&mut written)?;
-            self.postpone(written);
+            self.add_to_backlog(written);
 
+            // Finish, or else find the reason why this round has failed.
             let names = examples(self.backlog.iter().map(|name| &**name));
             let problem = if !written.is_empty() {
                 let line = format!("the source is still being written to, at {names}");
@@ -122,12 +127,13 @@ impl Import<'_> {
                     Err(problem) => problem,
                 }
             };
-            rounds += 1;
-            ensure!(rounds < ROUNDS_MAX, problem);
+            failed_rounds += 1;
+            ensure!(failed_rounds < ROUNDS_MAX, problem);
         }
     }
 
-    /// The number of the source's keys that are skipped, and of those among them without an expiry.
+    /// Returns the number of the source's keys that `--skip` leaves out, and how many of those have
+    /// no expiry.
     fn count_skipped(&self, source: &mut Client) -> Result<(usize, u64)> {
         if self.skips.is_empty() {
             return Ok((0, 0));
@@ -137,13 +143,15 @@ impl Import<'_> {
         for key in &keys {
             source.push(key.slot(End::Source), &[b"PTTL", key.name(End::Source)]);
         }
+
+        // `PTTL` gives -1 for a key without an expiry.
         let mut lasting = 0;
         source.flush(|_, reply| lasting += u64::from(matches!(reply, Reply::Integer(-1))))?;
         Ok((keys.len(), lasting))
     }
 
-    /// Compares the numbers of keys at both ends. Returns the result line, or the reason why the
-    /// import cannot finish.
+    /// Compares the numbers of keys at both ends. The inner result is the result line, or the
+    /// reason why the import cannot finish. A *lasting* key is one without an expiry.
     ///
     /// All of the source's keys are verified, so equal numbers mean that the target has no others.
     fn compare_counts(

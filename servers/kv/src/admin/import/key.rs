@@ -1,4 +1,8 @@
 //! The import's record of a key: its names at both ends, and a summary of its value at the source.
+//!
+//! The import keeps a [`Key`] for each key of the source, but not the value. It verifies a copy by
+//! comparing the [`Summary`] that it read at the source with the one that it reads at the target.
+//! The module also has the `--rename` rules, and quotes key names for messages.
 
 use core::str::FromStr;
 use std::sync::LazyLock;
@@ -67,19 +71,22 @@ pub(super) enum Misfit {
     FieldExpiry,
     /// Its name at the target is the marker's, or could also be another key's.
     Name,
-    /// It would be renamed, but belongs to a BullMQ flow, whose jobs hold each other's keys.
+    /// It would be renamed, but belongs to a flow of the job queue library BullMQ. The jobs of a
+    /// flow store each other's key names, which renaming would break.
     Flow,
 }
 
 /// The result of reading a key at one end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Content {
+    /// The key does not exist.
     #[default]
     Absent,
     /// A digest of the type and all items.
     Digest(u64),
     /// The key changed while it was read, or a read was refused.
     Unknown,
+    /// The target cannot take the key.
     Misfit(Misfit),
 }
 
@@ -87,11 +94,12 @@ pub(super) enum Content {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Summary {
     pub(super) content: Content,
-    /// The earliest and the latest time at which it can expire, given the latency of `PTTL`.
+    /// The earliest and the latest time at which the key can expire, on the clock of [`now`]. It is
+    /// a range because of the latency of `PTTL`. `None` if the key has no expiry.
     pub(super) expiry: Option<(u64, u64)>,
     /// For a stream, the digest of its groups and its last id, which change without a notification.
     pub(super) groups: Option<u64>,
-    /// An estimate of the bytes that it counts towards kv's `--max-memory`.
+    /// An estimate of the bytes that the key counts towards kv's `--max-memory`.
     pub(super) memory: usize,
 }
 
@@ -105,7 +113,9 @@ impl Summary {
         };
         let expires_alike = match (self.expiry, other.expiry) {
             // The two intervals overlap, or are at most the slack apart.
-            (Some(one), Some(two)) => one.0.max(two.0) <= one.1.min(two.1) + EXPIRY_SLACK,
+            (Some((start, end)), Some((other_start, other_end))) => {
+                start.max(other_start) <= end.min(other_end) + EXPIRY_SLACK
+            }
             (one, two) => one == two,
         };
         let is_equal = matches!(self.content, Content::Digest(_)) && self.content == other.content;
@@ -136,6 +146,7 @@ impl Key {
         names: impl IntoIterator<Item = Box<[u8]>>,
         rules: &[Rename],
     ) -> Vec<Self> {
+        // Each element is the slot at the target, the name at the source, and the new name, if any.
         let mut names = Vec::from_iter(names.into_iter().map(|name| {
             let renamed = replace(&name, rules.iter().map(|rule| (&rule.old, &rule.new)));
             (slot_of(renamed.as_ref().unwrap_or(&name)), name, renamed)
@@ -175,12 +186,15 @@ impl Key {
     /// Why the key cannot be imported, as far as its name and the latest read show.
     pub(super) fn misfit(&self, rules: &[Rename]) -> Option<Misfit> {
         let name = self.name(End::Target);
-        // If renaming can be undone for every key, no two keys get the same name.
+        // Apply the rules backwards. If that restores the name of every key, no two keys get the
+        // same name at the target.
         let undone = replace(name, rules.iter().map(|rule| (&rule.new, &rule.old)));
-        let flows: [&[u8]; 2] = [b":dependencies", b":waiting-children"];
+        let flow_suffixes: [&[u8]; 2] = [b":dependencies", b":waiting-children"];
         if name == MARKER || undone.as_deref().unwrap_or(name) != &*self.name {
             Some(Misfit::Name)
-        } else if self.renamed.is_some() && flows.iter().any(|suffix| name.ends_with(suffix)) {
+        } else if self.renamed.is_some()
+            && flow_suffixes.iter().any(|suffix| name.ends_with(suffix))
+        {
             Some(Misfit::Flow)
         } else if let Content::Misfit(misfit) = self.summary.content {
             Some(misfit)
@@ -205,7 +219,8 @@ pub(super) fn examples<'a>(mut names: impl Iterator<Item = &'a [u8]>) -> String 
     }
 }
 
-/// As [`examples`]. If those leave out a name or a part of one, each name follows on its own line.
+/// Quotes names as [`examples`] does. If that leaves out or shortens a name, all names follow in
+/// full, one on each line.
 pub(super) fn listing(names: &[&[u8]]) -> String {
     let mut text = examples(names.iter().copied());
     if names.len() > EXAMPLES_MAX || names.iter().any(|name| name.len() > EXAMPLE_BYTES_MAX) {

@@ -13,11 +13,13 @@ use super::client::Client;
 use super::reply::bytes;
 use crate::state::store::slot_of;
 
+/// The name of the marker key.
 pub(super) const MARKER: &[u8] = b"kv:import";
 
-/// The marker's value, whose two parts are separated by a space.
+/// This run's value of the marker key. It is stored as `RUN SOURCE`.
 pub(super) struct Marker {
-    /// A random id. An earlier run that is still alive finds another id in the marker, and stops.
+    /// A random id of this run. An earlier run that is still alive sees that its id was replaced,
+    /// and stops.
     run: u64,
     /// The options that decide which keys the target gets.
     source: String,
@@ -39,6 +41,7 @@ impl Marker {
         for rule in &options.renames {
             source += &format!(" --rename {}={}", rule.old, rule.new);
         }
+        // `RandomState` has random keys, so any hash is a random number.
         let run = RandomState::new().hash_one(());
         Self { run, source }
     }
@@ -51,20 +54,20 @@ impl Marker {
     pub(super) fn obstacle(&self, target: &mut Client) -> Result<Option<String>> {
         let value = call(target, &[b"GET", MARKER])?;
         if let Some((_, other)) = value.as_ref().and_then(|value| value.split_once(' ')) {
-            let line = format!(
+            let reason = format!(
                 "the target holds an unfinished import with {}: repeat that, or empty the target",
                 other.escape_debug()
             );
-            return Ok((other != self.source).then_some(line));
+            return Ok((other != self.source).then_some(reason));
         }
 
         // Without a marker, any keys belong to an application.
         let (lasting, expiring) = target.count()?;
         target.confirm()?;
         let count = lasting + expiring;
-        let line =
+        let reason =
             format!("the target has {count} keys and no unfinished import: it must be empty");
-        Ok((count > 0).then_some(line))
+        Ok((count > 0).then_some(reason))
     }
 
     /// Claims the target for this run, replacing the marker of an earlier run from the same source.

@@ -1,8 +1,9 @@
-//! Reads a batch of keys at either end, summarises them, and on request writes them to the target.
+//! Reads a batch of keys at the source or the target of an import, computes a [`Summary`] of each,
+//! and on request writes the keys to the target.
 //!
 //! Checking, copying and verifying all use this reader, so their digests are comparable. The keys
 //! of a batch share their round trips: one reads all short strings, and each later one reads a page
-//! of every other value.
+//! of every other value. [`Pages`] tracks the progress through such a value.
 
 use anyhow::Result;
 use hashring::hash::xx64;
@@ -32,7 +33,7 @@ pub(super) struct ReadOptions {
     pub(super) string_bytes_max: usize,
 }
 
-/// A value as a word of a command.
+/// Formats a value as an argument of a command.
 pub(super) fn text(value: impl ToString) -> Vec<u8> {
     value.to_string().into_bytes()
 }
@@ -47,7 +48,7 @@ pub(super) fn digest(seed: u64, words: &[&[u8]]) -> u64 {
     words.iter().fold(seed, |seed, word| xx64(seed, word))
 }
 
-/// Splits items of `width` words into runs that fit one write each.
+/// Splits `words`, in which each item takes `width` words, into runs that fit one write each.
 fn runs<'a, 'b>(mut words: &'a [&'b [u8]], width: usize) -> impl Iterator<Item = &'a [&'b [u8]]> {
     core::iter::from_fn(move || {
         let mut bytes = 0;
@@ -113,6 +114,7 @@ enum Kind {
     Hash,
     Set,
     List,
+    /// A sorted set.
     Sorted,
     Stream(Box<Stream>),
 }
@@ -124,7 +126,7 @@ struct Pages {
     kind: Kind,
     /// The cursor of `HSCAN` or `SSCAN`.
     cursor: Vec<u8>,
-    /// The fields of a hash's last page, while their times to live have to be asked for.
+    /// The fields of a hash's last page. If there are any, the next request is their `HPTTL`.
     fields: Vec<Vec<u8>>,
     /// How many items, or bytes of a string, have been read.
     position: usize,
@@ -210,13 +212,15 @@ impl Pages {
             self.cursor = bytes(items(reply)?.first()?)?.to_vec();
             self.is_done = self.cursor == b"0";
         }
+        // kv packs a hash of at most 2048 bytes, which saves the overhead for each field.
         let is_small = self.position == 0 && self.is_done && encoded_len(&words) <= 2048;
         if options.has_field_expiry && matches!(self.kind, Kind::Hash) {
             self.fields = Vec::from_iter(words.iter().step_by(2).map(|field| field.to_vec()));
             self.is_done &= self.fields.is_empty();
         }
 
-        // The overheads in bytes are those of `state/store/footprint.rs` and of the value types.
+        // Estimate kv's memory for each item, with the overheads of `state/store/footprint.rs` and
+        // of the value types. A member of up to 22 bytes is stored inline.
         let member_memory = |word: &[u8]| {
             if word.len() <= 22 {
                 32
@@ -249,8 +253,9 @@ impl Pages {
         Some(())
     }
 
-    /// Handles the reply to `TYPE`.
+    /// Handles the reply to `TYPE`: sets the kind, and starts the digest.
     fn begin(&mut self, type_name: &[u8], sink: &mut Sink<'_>) {
+        // The overhead is the fixed number of bytes that kv counts for a value of this type.
         let (kind, overhead) = match type_name {
             b"string" => (Kind::String, 0),
             b"hash" => (Kind::Hash, 96),
@@ -425,7 +430,8 @@ fn read_strings(
     client.flush(|run, reply| {
         let mut pairs = Vec::new();
         for (index, value) in slots[run].iter().zip(items(reply).unwrap_or_default()) {
-            let (key, summary) = (&keys[*index], &mut summaries[*index]);
+            let key = &keys[*index];
+            let summary = &mut summaries[*index];
             let name = key.name(End::Target);
             // `MGET` returns null for other types. Those, and long strings, are read by pages.
             let Some(value) = bytes(value).filter(|value| name.len() + value.len() < PAGE_BYTES)
@@ -442,7 +448,8 @@ fn read_strings(
             };
             sink.add(0, &[value]);
 
-            // `MSET` cannot set an expiry, so a key that has one gets a `SET` of its own.
+            // When copying, a key with an expiry gets a `SET` of its own, since `MSET` cannot set
+            // one.
             match sink.target.as_ref().map(|_| sink.time_to_live()) {
                 Some(Some(millis)) => sink.write(&[b"SET"], &[value, b"PX", &millis]),
                 Some(None) => pairs.extend([name, value]),

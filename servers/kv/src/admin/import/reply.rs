@@ -1,4 +1,5 @@
-//! Extracts values from replies, and from the text of `INFO`.
+//! Extracts values from RESP replies, and from the text of `INFO`, for the other modules of the
+//! import. A reply of another type than expected gives `None`.
 
 use resp::reply::Reply;
 

@@ -1,7 +1,11 @@
-//! Reads a stream with its groups, consumers and pending entries, and rebuilds it.
+//! Reads a Redis stream with its consumer groups, consumers and pending entries, and rebuilds it at
+//! the target of an import.
+//!
+//! [`Stream`] is a state machine, which `read.rs` drives with one request and one reply
+//! at a time. It passes the data to a [`Sink`], which computes the digest and queues the writes.
 //!
 //! Only an entry that exists can be made pending. So the groups are read first, and a pending entry
-//! that was deleted or trimmed is added without its fields, claimed, and removed again.
+//! that was deleted or trimmed is added as an empty *placeholder*, claimed, and removed again.
 
 use std::collections::BTreeSet;
 
@@ -28,13 +32,14 @@ fn format_id((millis, sequence): Id) -> Vec<u8> {
     format!("{millis}-{sequence}").into_bytes()
 }
 
-/// The start of the range that follows an id, or of the whole stream.
+/// The start argument of a range: `(ID` to begin after an id, or `-` to begin at the first entry.
 fn after(id: Option<Id>) -> Vec<u8> {
     id.map_or(b"-".to_vec(), |id| [b"(", &format_id(id)[..]].concat())
 }
 
 /// A field of a reply of `XINFO`.
 fn info_field<'a, 'b>(reply: &'a Reply<'b>, name: &str) -> Option<&'a Reply<'b>> {
+    // The reply is a flat array of names and values.
     let mut pairs = items(reply)?.as_chunks().0.iter();
     pairs.find_map(|[field, value]| (bytes(field)? == name.as_bytes()).then_some(value))
 }
@@ -71,14 +76,17 @@ struct Delivery {
     consumer: Vec<u8>,
     /// How often it was delivered.
     count: u64,
-    /// For how many milliseconds it had been idle, and when that was read.
-    idle: (u64, u64),
+    /// For how many milliseconds the entry had been idle at `read_at`.
+    idle_millis: u64,
+    /// When the idle time was read, on the clock of [`now`].
+    read_at: u64,
 }
 
 /// The state of reading one stream.
 #[derive(Default)]
 pub(super) struct Stream {
     step: Step,
+    /// Whether to stop after the groups.
     skips_entries: bool,
     /// The last id that the stream has generated.
     last: Id,
@@ -87,7 +95,7 @@ pub(super) struct Stream {
     /// The highest id that was deleted.
     deleted: Id,
     groups: Vec<Group>,
-    /// The pending ids that the entries have not reached yet.
+    /// The pending ids that come after the latest entry that was read.
     pending_ahead: BTreeSet<Id>,
     /// The pending ids that have no entry. The target gets a temporary entry for each.
     placeholders: Vec<Id>,
@@ -144,6 +152,9 @@ impl Stream {
 
     /// Handles the reply to [`Stream::request`], and returns whether the stream is complete.
     /// Returns `None` if the reply is not what was asked for.
+    ///
+    /// The numbers that it adds to `summary.memory` are the bytes that kv counts for a group, a
+    /// consumer and a pending entry.
     pub(super) fn handle_reply(
         &mut self,
         reply: &Reply<'_>,
@@ -195,7 +206,8 @@ impl Stream {
                         id: parse_id(id)?,
                         consumer: bytes(consumer)?.to_vec(),
                         count: number(count)?,
-                        idle: (number(idle).unwrap_or(0), now()),
+                        idle_millis: number(idle).unwrap_or(0),
+                        read_at: now(),
                     });
                     sink.summary.memory += 64;
                 }
@@ -206,6 +218,7 @@ impl Stream {
                 for entry in page {
                     self.handle_entry(entry, sink)?;
                 }
+                // The entries end with a short page, or at the last id that `Head` has read.
                 if page.len() < count || self.range.is_some_and(|(_, latest)| latest == self.last) {
                     self.finish(sink);
                     return Some(true);
@@ -215,7 +228,8 @@ impl Stream {
         Some(false)
     }
 
-    /// Goes on to a group, or after the last one to the entries. Returns whether nothing is left.
+    /// Goes on to the group with this index, or after the last group to the entries. Returns
+    /// whether the stream is complete, which happens here only if the entries are skipped.
     fn begin_group(&mut self, index: usize, sink: &mut Sink<'_>) -> bool {
         if index < self.groups.len() {
             self.step = Step::Consumers(index);
@@ -244,12 +258,16 @@ impl Stream {
             sum = parts.fold(sum, u64::wrapping_add);
         }
         sink.summary.groups = Some(sum);
+        // The first argument keeps the parts of the digest apart: 0 for the groups, 1 for an entry,
+        // and 2 for the highest deleted id.
         sink.add(0, &[&sum.to_le_bytes()]);
 
         self.step = Step::Entries;
         self.skips_entries
     }
 
+    /// Adds one entry of an `XRANGE` reply to the digest, and writes it. Returns `None` if it is
+    /// malformed.
     fn handle_entry(&mut self, entry: &Reply<'_>, sink: &mut Sink<'_>) -> Option<()> {
         let [id, fields] = items(entry)? else {
             return None;
@@ -334,7 +352,7 @@ impl Group {
             sink.write(&[b"XGROUP", b"CREATECONSUMER"], &[&self.name, consumer]);
         }
         for delivery in &self.pending {
-            let idle = text(delivery.idle.0 + now() - delivery.idle.1);
+            let idle = text(delivery.idle_millis + now() - delivery.read_at);
             let id = format_id(delivery.id);
             let count = text(delivery.count);
             let claim: [&[u8]; 4] = [&self.name, &delivery.consumer, b"0", &id];

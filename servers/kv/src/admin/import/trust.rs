@@ -1,8 +1,10 @@
-//! Trust in the source's certificate: a pinned key, and the reasons for a refusal in words.
+//! TLS to the source of an import: the verifier for `--from-tls-pin`, and readable messages for a
+//! refused certificate.
 //!
-//! `redis-cli` checks no names, and accepts version 1 of X.509 and a CA's own certificate. rustls
-//! refuses all three. With a pin, the source instead has to prove that it has the private key of a
-//! certificate that the operator has named.
+//! `redis-cli` checks no host names, and accepts X.509 version 1 and a CA's own certificate. rustls
+//! refuses all three, so a source that works with `redis-cli` may fail the ordinary verification.
+//! With a *pin*, the source instead has to prove that it has the private key of a certificate that
+//! the operator has named.
 
 use std::io;
 use std::path::Path;
@@ -19,7 +21,8 @@ use tokio_rustls::rustls::{
 
 use crate::base::tls;
 
-/// Accepts a server that has the key of one of some certificates, whatever their names and dates.
+/// A verifier that accepts a server with the key of any pinned certificate, whatever the
+/// certificate's names and dates.
 #[derive(Debug)]
 pub struct Pinned {
     certificates: RootCertStore,
@@ -38,18 +41,21 @@ impl Pinned {
         }))
     }
 
-    /// The certificate's `SubjectPublicKeyInfo` in DER, if that key is pinned.
+    /// Returns the certificate's `SubjectPublicKeyInfo` in DER. Fails unless that key is pinned.
     fn key(&self, certificate: &CertificateDer<'_>) -> Result<Vec<u8>, Error> {
-        // Only the parser of trust anchors reads version 1.
-        let mut shown = RootCertStore::empty();
-        shown.add(certificate.clone())?;
+        // Parse the server's certificate as a trust anchor, because only that parser reads X.509
+        // version 1.
+        let mut presented = RootCertStore::empty();
+        presented.add(certificate.clone())?;
         let pins = self.certificates.roots.iter();
         let key = pins
             .map(|pin| &pin.subject_public_key_info)
-            .find(|key| **key == shown.roots[0].subject_public_key_info)
+            .find(|key| **key == presented.roots[0].subject_public_key_info)
             .ok_or(CertificateError::ApplicationVerificationFailure)?;
 
-        // A trust anchor lacks the header of the key's SEQUENCE.
+        // A trust anchor stores the key without its DER header, so restore that: 0x30 for a
+        // SEQUENCE, and then the length. A length below 128 is one byte. Otherwise 0x81 or 0x82
+        // announces one or two bytes of length.
         let header: &[u8] = match key.len().to_be_bytes() {
             [.., 0, low @ ..0x80] => &[0x30, low],
             [.., 0, low] => &[0x30, 0x81, low],
@@ -104,8 +110,9 @@ pub(super) fn explain(error: &io::Error) -> String {
         Some(Error::InvalidMessage(_)) => return "it does not speak TLS".into(),
         _ => return error.to_string(),
     };
-    // rustls passes some causes on as types of webpki, which it does not export.
-    let is = |name| format!("{cause:?}").contains(name);
+    // rustls wraps some causes in types of webpki that it does not export, so they can only be
+    // recognised by their `Debug` text.
+    let is_cause = |name| format!("{cause:?}").contains(name);
     let reason = match cause {
         CertificateError::ApplicationVerificationFailure => {
             return "its certificate is not in --from-tls-pin".into();
@@ -116,10 +123,10 @@ pub(super) fn explain(error: &io::Error) -> String {
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
             "its certificate does not have this host as a subjectAltName"
         }
-        CertificateError::Other(_) if is("CaUsedAsEndEntity") => {
+        CertificateError::Other(_) if is_cause("CaUsedAsEndEntity") => {
             "its certificate is self-signed, or that of a CA"
         }
-        CertificateError::Other(_) if is("UnsupportedCertVersion") => {
+        CertificateError::Other(_) if is_cause("UnsupportedCertVersion") => {
             "its certificate has version 1 of X.509, which needs a pin and TLS 1.3"
         }
         CertificateError::Other(_) => "its certificate breaks a rule for those of servers",

@@ -1,5 +1,9 @@
 //! Runs the steps of an import: spreads a pass over the keys across threads, retries a step whose
 //! connection was lost, and reports progress.
+//!
+//! A *step* is a closure that uses one connection to the source and one to the target
+//! ([`Clients`]). It must be safe to repeat. [`Workers::retry`] runs one step, and
+//! [`Workers::pass`] runs a step on every batch of a list of keys.
 
 use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use core::time::Duration;
@@ -15,19 +19,20 @@ use super::read::{PAGE_BYTES, measure};
 use crate::base::lock;
 use crate::io::client::Lost;
 
-/// Each thread has one batch in flight, so the source and the target's shards work at the same
-/// time.
+/// The number of worker threads. Each has one batch in flight, so the source and the target's
+/// shards work at the same time.
 const THREADS: usize = 6;
 const BATCH_KEYS_MAX: usize = 4096;
 const BATCH_BYTES_MAX: usize = 4 * PAGE_BYTES;
 /// How long a step may go on failing: far longer than an election.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
-/// One attempt at a large key can take longer than [`OUTAGE_MAX`], and must still be repeated.
+/// A step gets at least this many attempts, because a single attempt at a large key can take longer
+/// than [`OUTAGE_MAX`].
 const ATTEMPTS_MIN: usize = 5;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Takes a line for the operator.
+/// A callback that shows a line to the operator.
 pub type Report<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// Reports the progress of one activity, at intervals. A short activity reports nothing.
@@ -44,6 +49,8 @@ impl<'a> Progress<'a> {
         }
     }
 
+    /// Reports `line`, unless the previous line or the start was less than [`PROGRESS_INTERVAL`]
+    /// ago.
     pub(super) fn show(&self, line: core::fmt::Arguments<'_>) {
         let mut reported = lock(&self.reported_at);
         if reported.elapsed() >= PROGRESS_INTERVAL {
@@ -75,6 +82,7 @@ pub(super) struct Workers<'a> {
     pub(super) report: Report<'a>,
     /// The connections that no step is using.
     idle: Mutex<Vec<Clients>>,
+    /// Limits how often retries are reported.
     retries: Progress<'a>,
 }
 
@@ -99,7 +107,7 @@ impl<'a> Workers<'a> {
                 result => return result,
             };
 
-            // The other connections have the same outdated map.
+            // The idle connections have the same outdated slot map, so drop them too.
             lock(&self.idle).clear();
             attempts += 1;
             let outage = failing_since.get_or_insert_with(Instant::now).elapsed();
@@ -139,10 +147,11 @@ impl<'a> Workers<'a> {
         let done = AtomicUsize::new(0);
         let progress = Progress::new(self.report);
 
+        // A thread takes one chunk at a time, measures its keys, and splits it into batches.
         let chunks = keys.chunks_mut(total.div_ceil(THREADS).clamp(16, BATCH_KEYS_MAX));
         let mut chunks = Vec::from_iter(chunks.enumerate());
-        // Neighbouring chunks belong to the same shard. In bit-reversed order, the chunks that are
-        // processed at the same time lie far apart.
+        // The keys are sorted by slot, so neighbouring chunks belong to the same shard. In
+        // bit-reversed order, the chunks that are processed at the same time lie far apart.
         chunks.sort_by_key(|(index, _)| index.reverse_bits());
         let threads = chunks.len().min(THREADS);
         let chunks = Mutex::new(chunks);
@@ -172,6 +181,7 @@ impl<'a> Workers<'a> {
 }
 
 /// Splits off the first keys whose names and first pages fit one batch, but at least one key.
+/// Returns `None` if no key is left.
 fn split_batch<'a>(keys: &mut &'a mut [Key]) -> Option<&'a mut [Key]> {
     let mut bytes = 0;
     let fitting = keys.iter().take_while(|key| {

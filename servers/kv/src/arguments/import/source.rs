@@ -1,4 +1,4 @@
-//! The value of `--from`: `HOST:PORT`, or a URL such as `rediss://USER:PASSWORD@HOST:PORT/DB`.
+//! Parses `kv import --from`: `HOST:PORT`, or a URL such as `rediss://USER:PASSWORD@HOST:PORT/DB`.
 //!
 //! A URL may hold a password, so no message here quotes any part of it.
 
@@ -54,11 +54,13 @@ impl FromStr for Source {
 
         // Split at the last @, so that no part of a password with an @ or a / becomes the host.
         let (credentials, rest) = rest.rsplit_once('@').unwrap_or((":", rest));
-        // redis-cli reads a single word as the password, and most libraries as the user.
+        // Credentials without a colon are ambiguous, and so refused: redis-cli reads them as the
+        // password, and most libraries as the user.
         let (user, password) = credentials
             .split_once(':')
             .ok_or("write :PASSWORD@ for a password, and USER:PASSWORD@ or USER:@ for a user")?;
         let (host, db) = rest.split_once('/').unwrap_or((rest, ""));
+        // Without a port, use Redis's default.
         let address = host.parse().or_else(|_| format!("{host}:6379").parse());
         let db = (!db.is_empty()).then(|| db.parse()).transpose();
         Ok(Self {
@@ -71,8 +73,8 @@ impl FromStr for Source {
     }
 }
 
-/// Replaces each argument that may hold a password in one of clap's messages, which quote values.
-/// That includes a URL that was given to another flag, or to none.
+/// Returns one of clap's error messages with `<hidden>` in place of each argument that may hold a
+/// password. Those messages quote values, even a URL that was given to the wrong flag, or to none.
 pub(crate) fn hide_urls(message: &str, arguments: impl Iterator<Item = String>) -> String {
     let mut values: Vec<String> = arguments
         .map(|argument| match argument.split_once('=') {

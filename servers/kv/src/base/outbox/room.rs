@@ -14,7 +14,7 @@ use super::{Inner, Outbox, ReplyHandle, Slot};
 use crate::base::backlog::{BACKLOG_BYTES_MAX, Backlog, KEPT_BYTES_MAX};
 use crate::base::budget::{EXCEEDED, NO_ROOM, REPLY_DROPPED, STEPS_MAX};
 
-/// The budget that an accepted request has even if the backlog is full. Any single item fits.
+/// The steps that an accepted request may spend even if the backlog is full. Any single item fits.
 const GRANTED: usize = 2 * KEPT_BYTES_MAX;
 /// A reply may always exceed its reservation by this much. Any status or number fits.
 const SLACK: usize = 1024;
@@ -72,7 +72,7 @@ impl Outbox {
         self.0.borrow_mut().share = backlog.share();
     }
 
-    /// The steps that the next request may cost.
+    /// The steps that the next request may cost: the backlog's free room, within fixed bounds.
     pub fn budget(&self) -> usize {
         self.0
             .borrow()
@@ -107,8 +107,8 @@ impl Outbox {
         result
     }
 
-    /// Whether the reply with `before` replies [waiting](Self::waiting) ahead of it is still
-    /// pending.
+    /// Whether the slot at position `before` in the queue still waits for its reply. Pass the value
+    /// that [`waiting`](Self::waiting) had before the request was accepted.
     pub fn is_reserved(&self, before: usize) -> bool {
         matches!(self.0.borrow().slots.get(before), Some(Slot::Waiting(_)))
     }
@@ -136,7 +136,8 @@ impl ReplyHandle {
             .backlog()
             .room()
             .max(GRANTED.saturating_sub(inner.kept()));
-        // Replies that are costly but short use no room, so they need a limit of their own.
+        // A reply that takes much work but few bytes does not fill the backlog. So the steps that
+        // this connection has spent beyond its reservations are limited separately.
         let room = room.min(BACKLOG_BYTES_MAX.saturating_sub(inner.overdrawn));
         drop(inner);
 

@@ -3,6 +3,10 @@
 //!
 //! While slots move from shard 1 to the new shard, the leaders of both are killed. At the end,
 //! every write is read back from the shard that owns its slot by then.
+//!
+//! The input, the record of the writes' outcomes (the *ledger*) and the table of results are those
+//! of [`kv demo`](super). The writers differ: each is a [`Router`], which follows redirects between
+//! shards.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -25,6 +29,7 @@ use crate::base::protocol::Protocol;
 use crate::chaos::groups;
 use crate::chaos::router::Router;
 
+/// The number of concurrent writers, and later of readers.
 const CLIENTS: usize = 32;
 /// The limit on writes per second. It bounds memory, because the nodes keep all data in memory.
 const RATE: u32 = 10_000;
@@ -49,6 +54,7 @@ pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<Summar
     .await
 }
 
+/// Runs the demo on four groups that have not started yet. The last one is the spare.
 async fn demonstrate(
     protocol: Protocol,
     options: &Options,
@@ -79,8 +85,8 @@ async fn demonstrate(
 
     say(&cluster.add(&groups[3].addresses()[0].into()).await?);
     let source = cluster.shard(1)?.clone();
-    // Each old shard gives away a quarter of its data. Spread that over seconds, so that the kills
-    // happen during the move.
+    // Each old shard gives away a quarter of its data. At an eighth of its bytes per second that
+    // takes about two seconds, so that the kills happen during the move.
     let rate = usize::try_from(source.leader().await?.1.bytes / 8)?.max(20_000);
     let (balanced, failovers) = tokio::try_join!(
         cluster.balance(Limits { rate, large: false }),
@@ -148,7 +154,8 @@ async fn write(load: Arc<Load>, mut router: Router) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Once shard 1 has begun to move slots, kills its leader, and then that of shard 4.
+/// Waits until shard 1, the `source`, has begun to move slots. Then kills and restarts its leader,
+/// and then the leader of shard 4. Returns the two failovers.
 async fn kill_leaders(
     groups: &mut [Group],
     source: &Shard,
@@ -186,6 +193,7 @@ async fn kill_leaders(
 /// Reads all keys with `CLIENTS` concurrent readers, and compares them with the ledger.
 async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Findings> {
     let outcomes = load.ledger().outcomes().to_vec();
+    // Reader `first` reads every `CLIENTS`-th write, starting at that number.
     let readers = (0..CLIENTS).map(|first| {
         let load = Arc::clone(load);
         let mut router = Router::new(nodes.to_vec());

@@ -1,8 +1,10 @@
 //! The demo's input: the lines of a file, of nearby text files, or of this program's README.
 //!
-//! Write n is line n, wrapping around into a new round when the lines run out. Its key names the
-//! file, line and round, so keys are unique and every write can be read back. Its value is the
-//! number and the line, so a value under the wrong key is detected.
+//! Write n uses line n, wrapping around into a new round when the lines run out. Its key is
+//! `FILE:LINE:ROUND`, so keys are unique and every write can be read back. Its value is the number
+//! n and the line's text, so a value under the wrong key is detected.
+//!
+//! Both follow from n alone, so the check at the end computes them again instead of storing them.
 
 use std::fs;
 use std::io::{self, Read as _, Write as _};
@@ -20,6 +22,7 @@ const INPUT_LEN_MAX: u64 = 256 * 1024 * 1024;
 /// How many directory levels below the current one are searched for Markdown files.
 const DEPTH_MAX: usize = 4;
 
+/// The input if no Markdown file is found.
 const README: &str = include_str!("../../../README.md");
 
 /// One line of the input, and its origin.
@@ -35,6 +38,7 @@ struct Line {
 /// The lines from which writes are made. There is at least one.
 #[derive(Clone, Debug)]
 pub struct Input {
+    /// The files' names, as they appear in keys.
     files: Vec<String>,
     lines: Vec<Line>,
 }
@@ -71,7 +75,7 @@ impl Input {
     /// none. Unreadable files are skipped.
     pub fn from_texts(directory: &Path) -> Self {
         let mut paths = Vec::new();
-        find_texts(directory, DEPTH_MAX, &mut paths);
+        find_markdown_files(directory, DEPTH_MAX, &mut paths);
         paths.sort();
 
         let mut input = Self::empty();
@@ -101,6 +105,7 @@ impl Input {
         }
     }
 
+    /// Appends the lines of one file.
     fn add(&mut self, name: String, text: &[u8]) {
         let file = self.files.len();
         self.files.push(name);
@@ -153,7 +158,7 @@ impl Input {
 }
 
 /// Collects the Markdown files below a directory, without hidden directories and build products.
-fn find_texts(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
+fn find_markdown_files(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
     let Ok(entries) = fs::read_dir(directory) else {
         return;
     };
@@ -167,7 +172,7 @@ fn find_texts(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
         if kind.is_file() && name.ends_with(".md") {
             found.push(path);
         } else if kind.is_dir() && depth > 0 && !name.starts_with('.') && name != "target" {
-            find_texts(&path, depth - 1, found);
+            find_markdown_files(&path, depth - 1, found);
         }
     }
 }

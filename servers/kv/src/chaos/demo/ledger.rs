@@ -1,4 +1,5 @@
-//! The outcome of every write: the demo's only source of truth.
+//! The *ledger* of `kv demo`: the outcome and latency of every write, as its client saw them. The
+//! writers fill it, and the data that is read back at the end is compared with it.
 //!
 //! A write is acknowledged when its `+OK` arrives, and only then must it survive. If the connection
 //! broke first, its outcome stays unknown: a retry would hide the loss of the first attempt. A
@@ -38,7 +39,7 @@ pub struct Pending {
     pub since: Instant,
 }
 
-/// The times at which a leader was killed.
+/// The moments just before and just after one kill of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kill {
     /// Just before the signal was sent.
@@ -55,6 +56,7 @@ pub struct Ledger {
     unknown: usize,
     refused: usize,
     first_refusal: Option<String>,
+    /// The latencies of acknowledged writes, in microseconds.
     latencies: Histogram<u64>,
     /// The latest kill of a leader, until a write sent after it is acknowledged.
     kill: Option<Kill>,
@@ -80,7 +82,7 @@ impl Default for Ledger {
 }
 
 impl Ledger {
-    /// Starts the next write.
+    /// Records the start of the next write, and returns the handle for recording its outcome.
     pub fn begin(&mut self, now: Instant) -> Pending {
         let number = self.outcomes.len();
         self.outcomes.push(Outcome::Open);

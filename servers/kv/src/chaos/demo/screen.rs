@@ -1,4 +1,7 @@
-//! The demo's progress display: bars in a terminal, plain lines elsewhere.
+//! The progress display of `kv demo`, `kv cluster demo` and `kv storm`.
+//!
+//! In a terminal it shows a progress bar and a status line for each node, below a log of events.
+//! Elsewhere it prints only the events, as plain lines on the standard error.
 
 use core::time::Duration;
 use std::time::Instant;
@@ -64,7 +67,8 @@ impl Screen {
         self.progress.set_message(text);
     }
 
-    /// Shows the status that each node reports.
+    /// Shows the status that each node reports. `views` is in the order of `nodes`, with `None` for
+    /// a node that does not answer.
     pub fn show_nodes(&self, nodes: &[Node], views: &[Option<View>]) {
         let commit = views.iter().flatten().map(|view| view.commit).max();
         for ((bar, node), view) in self.nodes.iter().zip(nodes).zip(views) {

@@ -1,4 +1,7 @@
-//! The table of results that the demo prints at the end.
+//! The table of results that `kv demo` and `kv cluster demo` print at the end.
+//!
+//! A [`Summary`] combines the outcomes that the writers recorded in the [`Ledger`], the failovers,
+//! and the result of reading all writes back. [`Summary::is_flawless`] decides the exit code.
 
 use core::fmt;
 use core::time::Duration;
@@ -10,7 +13,7 @@ use super::ledger::Ledger;
 pub struct Failover {
     /// The node that was killed.
     pub node: u64,
-    /// A description of the group's state at the time of the kill.
+    /// A description of the moment of the kill, such as `at 20 %`.
     pub circumstance: String,
     /// From the kill to the first acknowledgement of a write sent after it. With shards, to the
     /// election of a new leader.
@@ -56,7 +59,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// The writers' results, before anything is read back.
+    /// Summarises the writers' results. The caller adds the failovers and the read-backs.
     pub fn of(ledger: &Ledger, elapsed: Duration, rate: Option<u32>) -> Self {
         let (refused, first_refusal) = ledger.refused();
         Self {
@@ -91,6 +94,7 @@ impl Summary {
             && self.read_back.iter().all(complete)
     }
 
+    /// The acknowledged writes per second.
     fn per_second(&self) -> u128 {
         let acknowledged = u128::try_from(self.acknowledged).unwrap_or(u128::MAX);
         let millis = self.elapsed.as_millis().max(1);

@@ -1,4 +1,5 @@
-//! Reads back every write from one node, and compares it with the ledger.
+//! The last phase of `kv demo`: reads back every write from one node, and compares it with the
+//! outcome that its writer recorded in the [ledger](super::ledger).
 //!
 //! Keys are fetched in pipelined `MGET` batches. An acknowledged write whose key is missing is
 //! lost. A key with a value other than the one written is wrong, whatever the write's outcome. A
@@ -76,6 +77,7 @@ impl Findings {
                 self.unknown_found += 1;
                 return;
             }
+            // These writes need not be present.
             (Outcome::Open, _) | (Outcome::Unknown | Outcome::Refused, None) => return,
         };
 
@@ -122,6 +124,7 @@ pub async fn read_back(
         connection.send().await?;
         let answer =
             |reply: &Reply<'_>| compare(input, outcomes, batch(start), reply, &mut findings);
+        // The outer error is a broken connection, and the inner one a refused read.
         connection.receive(answer).await??;
         progress(batch(start).end);
         if let Some(start) = unsent.next() {

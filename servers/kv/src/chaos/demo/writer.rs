@@ -1,4 +1,5 @@
-//! Streams pipelined writes to the leader over several connections.
+//! The load generator of `kv demo`: streams pipelined writes to the leader over several
+//! connections, and records each outcome in the [`Ledger`].
 //!
 //! Each writer has one connection, with up to a window of requests in flight. On `MOVED` it drains
 //! the outstanding replies and then follows the redirect. If the connection breaks, the outcome of
@@ -34,7 +35,7 @@ pub struct Load {
     nodes: Vec<SocketAddr>,
     /// The index in `nodes` of the presumed leader.
     leader: AtomicUsize,
-    /// No write is begun from this number on.
+    /// No write is begun from this number on. It is `usize::MAX` until the load is stopped.
     end: AtomicUsize,
     /// The maximum number of requests in flight on each connection.
     window: usize,
@@ -45,6 +46,7 @@ pub struct Load {
 
 /// The meaning of a reply to a write.
 enum Answer {
+    /// The write was acknowledged.
     Done,
     /// The write had no effect, and the node redirects to the leader.
     Moved(Option<SocketAddr>),
@@ -168,15 +170,18 @@ impl Load {
         }
     }
 
-    /// Writes over one connection until it breaks or must be left. The requests that remain in
-    /// `sent` got no reply.
+    /// Writes over one connection until it breaks, the node redirects, or the load is over.
+    ///
+    /// `unsent` has the writes that must be retried, and `sent` the requests in flight. The
+    /// requests that remain in `sent` afterwards got no reply.
     async fn pump(
         &self,
         connection: &mut Connection,
         unsent: &mut VecDeque<Pending>,
         sent: &mut VecDeque<Sent>,
     ) -> Result<Exit, Lost> {
-        // Once this is set, nothing more is sent, and the outstanding replies are drained.
+        // `Some` once the node has turned a write away, with the leader's address if the node gave
+        // one. From then on nothing more is sent, and the outstanding replies are drained.
         let mut redirected = None;
         loop {
             // Refill half a window at a time, so that requests go out in batches under load.
@@ -236,8 +241,8 @@ impl Load {
         let mut ledger = self.ledger();
         while sent.len() < self.window {
             // Retries come first, and are not subject to the rate limit or to `stop`.
-            let fresh = || (ledger.len() < end).then(|| ledger.begin(at));
-            let Some(pending) = unsent.pop_front().or_else(fresh) else {
+            let begin_new = || (ledger.len() < end).then(|| ledger.begin(at));
+            let Some(pending) = unsent.pop_front().or_else(begin_new) else {
                 return;
             };
             self.input.key(pending.number, &mut key);

@@ -1,4 +1,8 @@
-//! The invariants of a cluster whose faults have ended, checked against the reports of all nodes.
+//! The invariants of a sharded cluster whose faults have ended, checked against the reports of all
+//! nodes.
+//!
+//! `kv storm --shards` runs [`audit`] after each round of faults. The module
+//! [`shards`](super::shards) lists all invariants, including those that the clients check.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -65,7 +69,8 @@ async fn observe(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<Ve
             });
         }
 
-        // The sizes can be compared with the owned slots only if those did not change meanwhile.
+        // `SHARD SIZES` lists the slots that hold keys. They can be compared with the owned slots
+        // only if those did not change meanwhile, so read the status before and after.
         let status: Status = call(connection, &["SHARD", "STATUS"]).await?.parse()?;
         let sizes = call(connection, &["SHARD", "SIZES"]).await?;
         let after: Status = call(connection, &["SHARD", "STATUS"]).await?.parse()?;
@@ -128,9 +133,9 @@ fn check_converged(nodes: &[Node]) -> anyhow::Result<()> {
 
     // One redirect is enough to reach a node that serves the key.
     for node in nodes {
-        for (key, next) in node.redirects.iter().enumerate() {
+        for (key_index, next) in node.redirects.iter().enumerate() {
             let serves =
-                |other: &Node| Some(other.address) == *next && other.redirects[key].is_none();
+                |other: &Node| Some(other.address) == *next && other.redirects[key_index].is_none();
             ensure!(
                 next.is_none() || nodes.iter().any(serves),
                 "{} redirects to {next:?}, which does not serve the key",

@@ -1,4 +1,11 @@
-//! The test clients. Each sends one request at a time to the presumed leader and records the reply.
+//! The clients of the fault injection test.
+//!
+//! Each client takes its next operation from the shared [`Histories`], sends it to the presumed
+//! leader, and records the reply with the times of the call and the return. It has one operation in
+//! flight at a time.
+//!
+//! An *object* is a group of three keys with one history. The client that completes an object's
+//! history also checks it for linearizability.
 
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicUsize, Ordering};
@@ -49,6 +56,7 @@ pub struct Tally {
     pub longest_pause: Duration,
     /// A counterexample to linearizability, if one was found.
     pub violation: Option<String>,
+    /// When any client last got a reply.
     last_answer: Option<Instant>,
 }
 
@@ -66,6 +74,7 @@ pub struct Clients {
     tally: Mutex<Tally>,
     /// Allows one check for each core, so that checks do not starve the nodes.
     checks: Semaphore,
+    /// The total number of permits in `checks`.
     cores: usize,
 }
 
@@ -202,6 +211,7 @@ impl Clients {
         connection: &mut Option<Connection>,
         rng: &mut Random,
     ) -> Option<Record> {
+        // `chance` takes a probability in thousandths.
         if self.stale_reads && operation.is_read() && rng.chance(700) {
             return self.read_stale(operation, leader, rng).await;
         }
@@ -209,10 +219,10 @@ impl Clients {
         // The connection is put back only after a success or an abort. After a timeout, a late
         // reply would be mistaken for that of the next request.
         let index = leader.load(Ordering::Relaxed) % self.nodes.len();
-        let mut open = match connection.take() {
-            Some(open) => open,
+        let mut active = match connection.take() {
+            Some(existing) => existing,
             None => match Connection::open(self.nodes[index]).await {
-                Ok(open) => open,
+                Ok(opened) => opened,
                 Err(_) => {
                     self.change_leader(leader, index, None).await;
                     return None;
@@ -223,7 +233,7 @@ impl Clients {
         // A transaction commits only if its watched key is unchanged. So the read of that key must
         // still hold at the commit, and is recorded as the transaction's first request.
         let watched_read = match &operation.watched {
-            Some(key) => match self.watch(operation.object, key, &mut open).await {
+            Some(key) => match self.watch(operation.object, key, &mut active).await {
                 Some(watched_read) => Some(watched_read),
                 None => {
                     self.change_leader(leader, index, None).await;
@@ -233,13 +243,15 @@ impl Clients {
             None => None,
         };
 
+        // In the record, `call` and `end` are the times of the request and of its reply, and `deed`
+        // is the operation itself. An unknown outcome has neither an end nor replies.
         let call = self.now();
-        let outcome = ask(&mut open, operation).await;
+        let outcome = ask(&mut active, operation).await;
         let end = self.now();
         let answers = match outcome {
             Outcome::Executed(answers) => answers.into_iter().map(Some).collect(),
             Outcome::Aborted => {
-                *connection = Some(open);
+                *connection = Some(active);
                 return None;
             }
             Outcome::Refused(address) => {
@@ -261,7 +273,7 @@ impl Clients {
             }
         };
 
-        *connection = Some(open);
+        *connection = Some(active);
         self.note_answer();
         let deed = Transaction(
             watched_read
@@ -274,6 +286,7 @@ impl Clients {
     }
 
     /// Watches a key and reads it. The read is recorded as an operation of its own, and returned.
+    /// Returns `None` if the node refuses or does not answer.
     async fn watch(&self, object: u64, key: &str, connection: &mut Connection) -> Option<Request> {
         let call = self.now();
         connection.push([b"WATCH", key.as_bytes()].into_iter());
@@ -307,8 +320,10 @@ impl Clients {
     ) -> Option<Record> {
         let call = self.now();
         let leader = leader.load(Ordering::Relaxed);
-        // Choose one of the other nodes of the leader's group.
-        let follower = leader / NODES * NODES + (leader + 1 + rng.index(NODES - 1)) % NODES;
+        // Choose one of the other nodes of the leader's group. `nodes` lists the groups one after
+        // the other, with `NODES` addresses each.
+        let group_start = leader / NODES * NODES;
+        let follower = group_start + (leader + 1 + rng.index(NODES - 1)) % NODES;
         let mut connection = Connection::open(self.nodes[follower]).await.ok()?;
 
         connection.push([&b"READONLY"[..]].into_iter());
@@ -340,8 +355,11 @@ impl Clients {
         tally.answered += 1;
     }
 
-    /// Changes the presumed leader from the node at `index` to the node at `to`, or else to the
-    /// next one, unless another client has already changed it. Without a known address, also waits.
+    /// Replaces the presumed leader, the node at `index`, unless another client has already done
+    /// so.
+    ///
+    /// The new one is the node at the address `to`. If there is no such node, it is the next node
+    /// in the list, and the client waits a moment.
     async fn change_leader(&self, leader: &AtomicUsize, index: usize, to: Option<SocketAddr>) {
         let redirect_index = self.nodes.iter().position(|node| Some(*node) == to);
         let next = redirect_index.unwrap_or((index + 1) % self.nodes.len());

@@ -1,4 +1,11 @@
-//! Requests on hashes and streams, and their reference model.
+//! The fault injection test's requests on hashes and streams, and their reference model.
+//!
+//! [`requests`](super::requests) fills in the templates. The linearizability check replays each
+//! request on the [model](super::model), which passes those on hashes and streams to this module.
+//! The model covers only the forms in the templates.
+//!
+//! Replies are compared as text: `+OK`, `-ERR …`, `:1` for an integer, `null`, and one line for
+//! each element of an array.
 
 use std::collections::BTreeMap;
 
@@ -54,10 +61,11 @@ pub(super) struct Collections {
     stream: Option<Stream>,
 }
 
-/// A stream with at most one consumer group. An id is stored as its first number, because the
-/// second is always 0. All entries have the same contents.
+/// A stream with at most one consumer group, named `g`. An id is stored as its first number,
+/// because the second is always 0. Every entry has the one field `f` with the value `v`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Stream {
+    /// The ids of the entries, in ascending order.
     ids: Vec<u64>,
     /// The last id that was added or set. A new entry must have a higher one.
     last: u64,
@@ -111,6 +119,7 @@ impl Collections {
 
     /// Deletes a key. Returns whether it held a hash or a stream.
     pub(super) fn remove(&mut self, key: &str) -> bool {
+        // The command that reads a key tells the key's type.
         match read_command(key)[0] {
             "HGETALL" => !core::mem::take(&mut self.fields).is_empty(),
             "XRANGE" => self.stream.take().is_some(),
@@ -141,8 +150,10 @@ impl Collections {
 }
 
 impl Stream {
+    /// Executes a stream command, and returns the reply as text.
     fn answer(&mut self, words: &[&str]) -> String {
         let missing = |key| format!("-NOGROUP No such key '{key}' or consumer group 'g'");
+        // The second element is `Some` if the consumer group exists.
         match (words, self.read) {
             (["XRANGE", ..], _) => lines(self.ids.iter().map(|id| format!("{id}-0\nf\nv"))),
             (["XADD", _, id, ..], _) if number(id) <= self.last => {
@@ -155,12 +166,14 @@ impl Stream {
                 format!("{id}-0")
             }
             (["XDEL", _, id], _) => {
-                let was_there = self
+                let removed = self
                     .ids
                     .extract_if(.., |entry_id| *entry_id == number(id))
                     .count();
-                self.deleted = self.deleted.max(number(id) * was_there as u64);
-                count(was_there)
+                if removed > 0 {
+                    self.deleted = self.deleted.max(number(id));
+                }
+                count(removed)
             }
             (["XTRIM", _, _, len], _) => {
                 let surplus = self.ids.len().saturating_sub(number(len) as usize);

@@ -1,7 +1,14 @@
-//! Requests on lists, sets and sorted sets, and their reference model.
+//! The fault injection test's requests on lists, sets and sorted sets (*containers*), and their
+//! reference model.
 //!
-//! `E` is one of a few members. The other placeholders are those of
-//! [`REQUESTS`](super::requests::REQUESTS).
+//! [`requests`](super::requests) fills in the templates. The linearizability check replays each
+//! request on the [model](super::model), which passes those on containers to this module. The model
+//! covers only the forms in the templates, and returns replies as text. A key's name ends in its
+//! type, as in `a:list`.
+//!
+//! In a template, `A`, `B` and `C` are keys, `V` is a new value, `W` a recent value, `N` a small
+//! number, and `E` one of a few members. A template that is listed several times is chosen more
+//! often.
 
 use std::collections::BTreeMap;
 
@@ -146,13 +153,14 @@ impl Containers {
                 to,
                 ..,
             ] => {
+                // All templates move from the back of one list to the front of another.
                 let item = self.items(from).pop();
                 self.items(to).splice(..0, item.clone());
                 item.map_or("null".into(), |(_, value)| value)
             }
             ["LINSERT", key, _, pivot, value] => {
                 let items = self.items(key);
-                let Some(index) = items.iter().position(|item| item.1 == pivot) else {
+                let Some(index) = items.iter().position(|(_, member)| member == pivot) else {
                     return Some(":-1".into());
                 };
                 items.insert(index, (0, value.into()));
@@ -169,7 +177,7 @@ impl Containers {
             }
             ["SORT", from, "STORE", to] => {
                 let mut items = self.items(from).clone();
-                items.sort_by_key(|item| item.1.parse::<u64>().ok());
+                items.sort_by_key(|(_, member)| member.parse::<u64>().ok());
                 self.store(to, items)
             }
             ["LRANGE" | "SMEMBERS" | "ZRANGE", key, ..] => show(key, self.items(key)),
@@ -192,7 +200,7 @@ impl Containers {
                 count(pairs.chunks_exact(2).filter(is_new).count())
             }
             ["ZINCRBY", key, by, member] => {
-                let old_score = self.take(key, member).pop().map_or(0, |item| item.0);
+                let old_score = self.take(key, member).pop().map_or(0, |(score, _)| score);
                 let sum = old_score + by.parse::<u64>().ok()?;
                 self.add(key, sum, member);
                 sum.to_string()
@@ -203,6 +211,7 @@ impl Containers {
             }
             // The model cannot predict a random choice, so the count is chosen to pop all members.
             ["SPOP", key, "999"] => show(key, &core::mem::take(self.items(key))),
+            // The script changes nothing, and returns 1 if the set exists.
             ["EVAL", PUT_BACK, "1", key] => flag(self.0.contains_key(key)),
             ["ZREMRANGEBYLEX", key, "-", "+"] => count(self.items(key).drain(..).count()),
             ["ZREMRANGEBYRANK", key, "3", "-1"] => {
@@ -211,7 +220,11 @@ impl Containers {
             }
             ["ZREMRANGEBYSCORE", key, "0", max] => {
                 let max: u64 = max.parse().ok()?;
-                count(self.items(key).extract_if(.., |item| item.0 <= max).count())
+                count(
+                    self.items(key)
+                        .extract_if(.., |(score, _)| *score <= max)
+                        .count(),
+                )
             }
             ["ZRANGESTORE", to, from, "0", "2"] => {
                 let items = self.items(from).iter().take(3).cloned().collect();
@@ -233,6 +246,7 @@ impl Containers {
             return Some(if name.starts_with("ZPOP") { "" } else { "null" }.into());
         };
 
+        // The command's name or one of its arguments says which end is popped.
         let means_back = |word: &&str| {
             ["RPOP", "RIGHT", "MAX"]
                 .iter()
@@ -254,6 +268,7 @@ impl Containers {
     /// The union, intersection or difference of two keys, as the command `name` says. Scores are
     /// added.
     fn combine(&mut self, name: &str, keys: [&str; 2]) -> Vec<Item> {
+        // Each member's score in the first and in the second key, or `None` where it is absent.
         let mut scores = BTreeMap::<String, [Option<u64>; 2]>::new();
         for (side, key) in keys.into_iter().enumerate() {
             for (score, member) in self.items(key).clone() {
@@ -286,7 +301,7 @@ impl Containers {
     /// Removes and returns all items with this member.
     fn take(&mut self, key: &str, member: &str) -> Vec<Item> {
         self.items(key)
-            .extract_if(.., |item| item.1 == member)
+            .extract_if(.., |(_, name)| name.as_str() == member)
             .collect()
     }
 

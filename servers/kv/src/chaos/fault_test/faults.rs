@@ -1,4 +1,10 @@
-//! The faults of one group: injects them, mostly at the leader, and heals them.
+//! The faults of one group in the fault injection test: injects them, mostly at the leader, and
+//! heals them.
+//!
+//! The scheduler in `nemesis.rs` calls [`Faults::inject`] and [`Faults::heal`] in each round.
+//! Process, clock and disk faults go through the [`Group`], which runs the processes. Partitions
+//! and delays go through the [`Network`], a proxy between the nodes. A *victim* is a node with a
+//! fault.
 
 use core::fmt;
 use core::time::Duration;
@@ -109,6 +115,7 @@ pub struct Faults<'a> {
     possible: &'a [Fault],
     /// The active fault of each affected node, by node index.
     victims: BTreeMap<usize, Fault>,
+    /// How often each fault was injected.
     counts: BTreeMap<Fault, usize>,
     /// For each fault, how often the affected node itself reported it.
     confirmed: BTreeMap<Fault, usize>,
@@ -154,8 +161,8 @@ impl<'a> Faults<'a> {
         &self.confirmed
     }
 
-    /// Declares the group a shard, which always owns the slot of `unused_key`, and skews its
-    /// clocks.
+    /// Marks the group as shard `number`, and skews its clocks against those of other shards. The
+    /// shard must always own the slot of `unused_key`.
     ///
     /// # Errors
     /// A process has exited.
@@ -181,6 +188,7 @@ impl<'a> Faults<'a> {
     pub async fn inject(&mut self, rng: &mut Random) -> anyhow::Result<()> {
         let fault = rng.pick(self.possible);
         let random_node = rng.index(self.group.nodes().len());
+        // `chance` takes a probability in thousandths.
         let is_at_leader = rng.chance(600);
         let leader = self.group.leading().await;
         let victim = leader.filter(|_| is_at_leader).unwrap_or(random_node);
@@ -240,6 +248,7 @@ impl<'a> Faults<'a> {
     fn disrupt_links(&self, fault: Fault, node: u64) {
         let ids = self.group.nodes().iter().map(|node| node.id);
         let others = ids.filter(|id| *id != node).chain([OTHER_SHARDS]);
+        // A link is a pair of the sender's and the receiver's id.
         let links = others.flat_map(|other| {
             let inbound = (fault != Fault::Silence).then_some((other, node));
             let outbound = (fault != Fault::Deafen).then_some((node, other));
@@ -298,6 +307,7 @@ impl<'a> Faults<'a> {
             return false;
         };
 
+        // The first line of the reply to `TIME` is the node's clock, in seconds since 1970.
         let seconds = answer.lines().next().and_then(|line| line.parse().ok());
         let wrong_by = |seconds| Duration::from_secs(seconds).abs_diff(wall_clock());
         match fault {
@@ -367,15 +377,15 @@ impl<'a> Faults<'a> {
     async fn replace(&mut self, victim: usize) -> anyhow::Result<()> {
         let mut attempts = 0;
         loop {
-            let leadership = self.ensure_removed(victim).await?;
-            let Err(error) = self.group.join_again(victim, leadership.0).await else {
+            let leadership @ (leader, _) = self.ensure_removed(victim).await?;
+            let Err(error) = self.group.join_again(victim, leader).await else {
                 return Ok(());
             };
 
             attempts += 1;
-            let is_explained =
+            let is_due_to_election =
                 error.is::<CommandFailed>() && self.group.leadership().await != Some(leadership);
-            if !is_explained || attempts == JOIN_ATTEMPTS_MAX {
+            if !is_due_to_election || attempts == JOIN_ATTEMPTS_MAX {
                 bail!("{error:#}; the logs end with:\n{}", self.group.log_tails());
             }
             let label = &self.label;
@@ -384,7 +394,8 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Returns the index and term of a leader that does not have this node as a member.
+    /// Repeats the removal of a node until a stable leader confirms it. Returns that leader's index
+    /// and term.
     async fn ensure_removed(&mut self, victim: usize) -> anyhow::Result<(usize, u64)> {
         let node = self.group.nodes()[victim].id;
         let end = Instant::now() + WAIT_TIME_MAX;

@@ -1,4 +1,8 @@
-//! External programs that use the group during a run, such as a client library with its locks.
+//! The *guests* of `kv storm --guest`: external programs that use the group during a run, such as a
+//! test of a client library's locks.
+//!
+//! A guest checks its own invariants. It runs until its standard input is closed, and must then
+//! exit with 0, or the run fails.
 
 use core::net::SocketAddr;
 use std::process::Stdio;
@@ -30,8 +34,8 @@ impl Guests {
             .map(Self)
     }
 
-    /// Closes the standard input of all programs, and waits for them to exit. Fails if one of them
-    /// does.
+    /// Closes the standard input of all programs, and waits for them to exit. Fails if any exit
+    /// code is not 0.
     pub(super) async fn end(mut self) -> anyhow::Result<()> {
         for (_, child) in &mut self.0 {
             drop(child.stdin.take());

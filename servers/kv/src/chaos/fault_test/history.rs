@@ -1,10 +1,14 @@
 //! Records the clients' histories for the linearizability check.
 //!
 //! Some commands and all transactions change several keys, and the check gets slower as a history
-//! grows. So keys are grouped into objects of three, and only a few objects are active at a time.
+//! grows. So keys are grouped into *objects* of three, and only a few objects are active at a time.
 //! After `OPERATIONS_MAX` operations an object is retired. Much later it is read once more in full
 //! and deleted, and its history is checked. This catches late losses of acknowledged writes, keeps
 //! histories short, and bounds memory however long the run lasts.
+//!
+//! All clients share one [`Histories`]. A client gets its next operation from [`Histories::begin`],
+//! and reports the outcome to [`Histories::end`]. Times are nanoseconds since the run began. A
+//! *clear* is a `FLUSHALL`.
 
 use std::collections::BTreeMap;
 
@@ -60,6 +64,7 @@ impl Operation {
 struct Object {
     /// When the object's first operation began.
     created: u64,
+    /// Generates the object's key names and commands.
     names: Names,
     history: Vec<Record>,
     /// The number of operations started.
@@ -74,7 +79,8 @@ struct Object {
 #[derive(Debug)]
 struct Clear {
     record: Record,
-    /// The time after which it can no longer take effect, or `u64::MAX` while that is unknown.
+    /// The time after which the `FLUSHALL` can no longer take effect, or `u64::MAX` while that is
+    /// unknown.
     over: u64,
     /// With shards, the hash tags whose keys it removed, once that is known.
     tags: Option<Vec<usize>>,
@@ -87,7 +93,8 @@ pub struct Histories {
     /// The ids of the active objects. All others are retired.
     active: Vec<u64>,
     /// The id of the newest object.
-    next: u64,
+    newest: u64,
+    /// The `FLUSHALL` commands that may belong to a remaining history.
     clears: Vec<Clear>,
     is_over: bool,
     /// Whether objects get their final read as soon as they are retired.
@@ -105,7 +112,8 @@ impl Histories {
         }
     }
 
-    /// Gives the keys of each later object one of [`TAGS`] hash tags.
+    /// Switches to a sharded cluster: the keys of each later object get one of [`TAGS`] hash tags,
+    /// so that they share a slot.
     pub fn shard(&mut self) {
         self.is_sharded = true;
     }
@@ -117,8 +125,8 @@ impl Histories {
             .filter(|_| self.is_sharded)
     }
 
-    /// A client's next operation, or `None` once the run is over and no final read is left to
-    /// start.
+    /// Generates a client's next operation. Returns `None` once the run is over and no final read
+    /// is left to start.
     pub fn begin(&mut self, now: u64, rng: &mut Random) -> Option<Operation> {
         // A final read goes to the oldest retired object that has no operation in flight.
         if self.is_over || self.checks_early || self.objects.len() > RETIRED_MAX + ACTIVE {
@@ -137,18 +145,18 @@ impl Histories {
         // Choose an active object. If it has reached a limit, a new one takes its place.
         let slot = rng.index(ACTIVE);
         let in_use = self.active.get(slot).copied();
-        let is_fresh = |id: &u64| {
+        let is_within_limits = |id: &u64| {
             let object = self.objects.get(id);
             object
                 .is_some_and(|object| object.begun < OPERATIONS_MAX && object.unknown < UNKNOWN_MAX)
         };
-        let id = in_use.filter(is_fresh).unwrap_or_else(|| {
-            self.next += 1;
+        let id = in_use.filter(is_within_limits).unwrap_or_else(|| {
+            self.newest += 1;
             match self.active.get_mut(slot) {
-                Some(active) => *active = self.next,
-                None => self.active.push(self.next),
+                Some(active) => *active = self.newest,
+                None => self.active.push(self.newest),
             }
-            self.next
+            self.newest
         });
         let tag = self.tag(id);
         let object = self.objects.entry(id).or_insert_with(|| Object {
@@ -162,6 +170,8 @@ impl Histories {
         object.begun += 1;
         object.in_flight += 1;
 
+        // One operation in five is a transaction, and half of those watch a key. `chance` takes a
+        // probability in thousandths.
         let is_transaction = rng.chance(200);
         let count = if is_transaction { rng.between(1, 4) } else { 1 };
         let commands = (0..count).map(|_| object.names.random_command(rng));
@@ -214,6 +224,7 @@ impl Histories {
         history.extend(clears.filter_map(|clear| {
             let record = clear.record.clone();
             match (self.tag(operation.object), &clear.tags) {
+                // Without shards, a `FLUSHALL` removes all keys.
                 (None, _) => Some(record),
                 // It is not known yet which slots were emptied, so it may have missed this object.
                 (Some(_), None) => Some(Timed {
@@ -315,8 +326,11 @@ pub fn single_request(words: &[&str], answer: &str) -> Transaction {
     }])
 }
 
-/// The expiry that a command with a TTL may cause. It is recorded with an unknown outcome: it
-/// happens at any time after the TTL has passed, or never.
+/// Returns the record of the expiry that a command may cause, or `None` if it sets no short TTL.
+/// `call` is when the command was sent.
+///
+/// The record has an unknown outcome: the expiry happens at any time after the TTL has passed, or
+/// never.
 fn expiry(command: &Command, call: u64) -> Option<Record> {
     let millis = command.ttl?;
     Some(Timed {

@@ -1,4 +1,10 @@
-//! The sequential reference model against which the group's replies are checked.
+//! The sequential reference model against which the fault injection test checks the group's
+//! replies.
+//!
+//! The linearizability checker tries orders of the recorded [`Transaction`]s, and applies each to a
+//! [`Map`] through the trait [`Deed`], its sequential specification. Replies are compared as text:
+//! `+OK`, `-ERR …`, `:1` for an integer, `null`, and one line for each element of an array. The
+//! model covers only the forms that [`requests`](super::requests) generates.
 //!
 //! The keys of one [object](super::history) form one state, because some commands and all
 //! transactions change several of them. Each TTL is unique, and so identified by its value. Expiry
@@ -44,12 +50,12 @@ impl Request {
     /// Whether the request makes the history of `key` depend on another key, so that it cannot be
     /// checked alone.
     pub fn entangles(&self, key: &str) -> bool {
-        let has_several = match self.words[0].as_str() {
+        let links_keys = match self.words[0].as_str() {
             "RENAME" | "RENAMENX" | "COPY" | "BITOP" => true,
             "DEL" => false,
             _ => self.words.iter().filter(|word| is_container(word)).count() > 1,
         };
-        has_several && self.words.iter().any(|word| word == key)
+        links_keys && self.words.iter().any(|word| word == key)
     }
 
     /// Whether the client's reply, if it got one, equals the model's `answer`.
@@ -66,12 +72,13 @@ impl Request {
         }
     }
 
-    /// The request's projection onto one key, if it concerns that key. For an unanswered `MSETNX`,
-    /// it assumes that the other keys were absent.
+    /// Reduces the request to its effect on `key`, for shrinking a counterexample. Returns `None`
+    /// if the request says nothing about that key. For an unanswered `MSETNX`, it assumes that the
+    /// other keys were absent.
     pub fn project(&self, key: &str) -> Option<Self> {
         let (name, keys) = self.words.split_first()?;
         let position = keys.iter().position(|word| word == key);
-        let only = |words: &[&str], answer: Option<&str>| {
+        let reduced = |words: &[&str], answer: Option<&str>| {
             Some(Self {
                 words: words.iter().map(|word| (*word).to_owned()).collect(),
                 answer: answer.map(str::to_owned),
@@ -82,14 +89,14 @@ impl Request {
             ("FLUSHALL", ..) => Some(self.clone()),
             // The replies of `EXISTS` and of a failed `MSETNX` may be due to the other keys.
             (_, None, _) | ("EXISTS", ..) | ("MSETNX", _, Some(":0")) => None,
-            ("MGET", Some(position), answer) => only(
+            ("MGET", Some(position), answer) => reduced(
                 &["GET", key],
                 answer.and_then(|answer| answer.lines().nth(position)),
             ),
             // The reply may count other keys too, so it is dropped.
-            ("DEL" | "UNLINK", ..) => only(&["DEL", key], None),
+            ("DEL" | "UNLINK", ..) => reduced(&["DEL", key], None),
             ("MSET" | "MSETNX", Some(position), answer) => {
-                only(&[name, key, keys.get(position + 1)?], answer)
+                reduced(&[name, key, keys.get(position + 1)?], answer)
             }
             _ => Some(self.clone()),
         }
@@ -120,8 +127,11 @@ impl Deed for Transaction {
 /// The state of one object's keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Map {
+    /// The string keys.
     strings: BTreeMap<String, Entry>,
+    /// The hash and the stream.
     collections: Collections,
+    /// The lists, sets and sorted sets.
     containers: Containers,
 }
 
@@ -191,9 +201,11 @@ impl Map {
             [name @ ("RENAME" | "RENAMENX" | "COPY"), from, to, ..] => {
                 self.transfer(name, from, to)
             }
-            ["SETBIT", key, "1", "1"] => count(self.count_bits(key, 0).0.into()),
+            // The bit commands always set bit 1, which is 0x40 or `@`, and count in the two lowest
+            // bits. So each value is one of the letters `@`, `A`, `B` and `C`.
+            ["SETBIT", key, "1", "1"] => count(self.add_to_letter(key, 0).0.into()),
             ["BITFIELD", key, .., by] => {
-                let (was_set, counter) = self.count_bits(key, by.parse().unwrap_or(0));
+                let (was_set, counter) = self.add_to_letter(key, by.parse().unwrap_or(0));
                 format!("{}\n{}", flag(was_set), count(counter.into()))
             }
             ["BITOP", "OR", to, one, other] => {
@@ -228,7 +240,7 @@ impl Map {
                 let is_met = self.has(key) && self.value(key) != value;
                 flag(is_met && self.strings.remove(key).is_some())
             }
-            // The only script that is left here releases a lock.
+            // `SWAP` has matched above, so this `EVAL` is the script that releases a lock.
             ["DELEX", key, "IFEQ", value]
             | ["DELIFEQ", key, value]
             | ["EVAL", _, "1", key, value] => {
@@ -302,7 +314,7 @@ impl Map {
 
     /// Adds `by` to the counter in the two lowest bits of a letter. Returns whether the key
     /// existed, and the new counter.
-    fn count_bits(&mut self, key: &str, by: u8) -> (bool, u8) {
+    fn add_to_letter(&mut self, key: &str, by: u8) -> (bool, u8) {
         let current = self.letter(key);
         let counter = (current.unwrap_or(0) + by) % 4;
         self.set(key, &char::from(b'@' + counter).to_string(), &[]);
@@ -321,6 +333,7 @@ impl Map {
     /// Executes `SET` with its options.
     fn set(&mut self, key: &str, value: &str, mut options: &[&str]) -> String {
         let before = self.value(key);
+        // Whether the command's condition holds, if it has one.
         let mut is_met = true;
         let mut wants_before = false;
         let mut ttl = None;

@@ -1,4 +1,5 @@
-//! The schedule of faults: one fault, a second soon after it, and then both are healed.
+//! The fault injection test's schedule of faults. Each round injects one fault, a second soon after
+//! it, and then heals both. [`Faults`] carries them out.
 //!
 //! The second fault arrives while the nodes deal with the first, because that is where bugs are.
 
@@ -16,10 +17,10 @@ use crate::chaos::demo::screen::Screen;
 
 /// The range of the delay before the second fault, in milliseconds.
 const SECOND_FAULT_DELAY: (u64, u64) = (20, 900);
-/// How long both faults then last: longer than an election, and sometimes than the clients'
-/// timeout.
+/// The range of the time for which both faults then last, in milliseconds. It can exceed both an
+/// election and the clients' timeout.
 const FAULT_DURATION: (u64, u64) = (200, 2200);
-/// The time without faults before each round.
+/// The range of the time without faults before each round, in milliseconds.
 const QUIET_TIME: (u64, u64) = (100, 500);
 
 /// Injects faults into one group, or into all shards. The name is Jepsen's.
@@ -43,6 +44,7 @@ impl Nemesis<'_> {
             None => self.inject(None).await?,
             Some(shards) => tokio::select! {
                 injected = self.inject(Some(shards)) => injected?,
+                // `keep_moving` never returns. It is dropped when `inject` ends.
                 never = shards.keep_moving(&mut rng) => match never {},
             },
         }
@@ -64,6 +66,7 @@ impl Nemesis<'_> {
         Ok(())
     }
 
+    /// Injects two faults, each into a random group, and leaves them active.
     async fn inject(&mut self, shards: Option<&Shards>) -> anyhow::Result<()> {
         self.wait(QUIET_TIME).await;
         for time in [SECOND_FAULT_DELAY, FAULT_DURATION] {

@@ -1,4 +1,8 @@
 //! A proxy between the nodes that injects partitions and delays.
+//!
+//! The fault injection test routes all peer connections of a group through a [`Network`], which can
+//! block or delay each direction of each [`Link`]. The proxy is implemented in `server_kit`. This
+//! module re-exports it, and tests it against kv's peer handshake.
 
 pub use server_kit::kv::network::{Link, LinkFault, Network, OTHER_SHARDS};
 

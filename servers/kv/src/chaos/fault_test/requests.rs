@@ -1,7 +1,9 @@
-//! The generated requests: every command that changes keys, and some that read them.
+//! The requests that the fault injection test generates: every command that changes keys, and some
+//! that read them.
 //!
-//! A request is made from a random template, whose placeholders are filled with an object's keys
-//! and with generated numbers. A template that is listed several times is chosen more often.
+//! An *object* is a group of three keys whose [history](super::history) is checked as a whole. A
+//! request is made from a random template, whose placeholders are filled with an object's keys and
+//! with generated numbers. A template that is listed several times is chosen more often.
 
 use proof_kit::Random;
 
@@ -17,6 +19,7 @@ use super::model::SWAP;
 /// - `T` is a short TTL in milliseconds.
 /// - `L`, `S` and `M` are distant times: in seconds from now, and in seconds and milliseconds
 ///   since 1970.
+/// - `RELEASE` and `SWAP` stand for the scripts of those names.
 pub const REQUESTS: [&str; 63] = [
     "GET A",
     "GET A",
@@ -111,14 +114,14 @@ const KINDS: [Kind; 8] = [
     (["a", "b", "c"], &BIT_REQUESTS),
 ];
 
-/// Releases a lock as client libraries do.
+/// A script that releases a lock as client libraries do.
 const RELEASE: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 
 /// The number of values remembered for use in later requests.
 const VALUES: usize = 4;
 /// The distance between new values. It leaves room for increments, so that values stay distinct.
 const VALUE_STEP: u64 = 100;
-/// The base of a short TTL.
+/// The base of a short TTL. A counter is added, so that each TTL is unique.
 const SHORT_TTL_MILLIS: u64 = 40;
 
 /// A generated command that has not been sent yet.
@@ -135,6 +138,7 @@ pub struct Command {
 #[derive(Clone, Debug)]
 pub struct Names {
     object: u64,
+    /// With shards, the hash tag that all the keys begin with.
     tag: Option<usize>,
     /// A counter that makes each generated value and TTL unique.
     counter: u64,
@@ -160,7 +164,7 @@ impl Names {
         self
     }
 
-    /// The object's three keys.
+    /// The object's three keys, such as `12:a`, or `{5}12:a` with a hash tag.
     pub fn keys(&self) -> [String; 3] {
         let (names, _) = self.kind();
         let tag = self
@@ -186,7 +190,8 @@ impl Names {
 
     /// Generates a random command.
     pub fn random_command(&mut self, rng: &mut Random) -> Command {
-        self.fill(rng.pick(self.kind().1), rng)
+        let (_, templates) = self.kind();
+        self.fill(rng.pick(templates), rng)
     }
 
     fn kind(&self) -> Kind {
@@ -195,6 +200,7 @@ impl Names {
 
     /// Replaces the placeholders of a template.
     fn fill(&mut self, template: &str, rng: &mut Random) -> Command {
+        // `H` and `Q` occur only in the templates of the kind whose keys are a hash and a stream.
         let [hash, stream, _] = self.keys();
         // `A`, `B` and `C` are a random permutation of the keys.
         let mut keys = self.keys();
@@ -204,7 +210,7 @@ impl Names {
         }
 
         let mut ttl = None;
-        let mut word = |word: &str| {
+        let mut substitute = |word: &str| {
             self.counter += 1;
             let number = match word {
                 "A" => return keys[0].clone(),
@@ -228,6 +234,7 @@ impl Names {
                 "W" => rng.pick(&self.values),
                 "N" => rng.between(1, 9),
                 "T" => *ttl.insert(SHORT_TTL_MILLIS + self.counter),
+                // These times are never reached: over a day from now, and the year 2096.
                 "L" => 100_000 + self.counter,
                 "S" => 4_000_000_000 + self.counter,
                 "M" => 4_000_000_000_000 + self.counter,
@@ -235,7 +242,7 @@ impl Names {
             };
             number.to_string()
         };
-        let words = template.split(' ').map(&mut word).collect();
+        let words = template.split(' ').map(&mut substitute).collect();
         Command { words, ttl }
     }
 }

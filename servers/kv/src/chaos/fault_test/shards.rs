@@ -10,6 +10,9 @@
 //! | 5. Moves end, views agree, and no redirection loops. | the audit |
 //! | 6. A fault stops no other shard. | a write to each healthy shard before the faults are healed |
 //!
+//! Each tag has a *marker*: a stream in the tag's slot, whose last id and expiry must survive every
+//! move. Each shard has a *home key*, whose slot never moves.
+//!
 //! `FLUSHALL` empties only the slots that its shard owns at that moment, which no client knows. The
 //! markers tell afterwards: a slot was emptied if and only if its marker is gone.
 
@@ -42,6 +45,7 @@ const MOVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The time part of a marker's ids. It is far in the future, so that the next id depends only on
 /// the last one.
 const MARKER_TIME: &str = "9000000000000-";
+/// A marker's TTL, over eleven days, so that no marker expires during a run.
 const MARKER_TTL_MILLIS: u128 = 1_000_000_000;
 /// How early a marker may expire: half the skew between two shards. A node's time drifts a little
 /// while its wall clock is wrong.
@@ -50,12 +54,13 @@ const DRIFT_MILLIS_MAX: u128 = 200;
 /// The shards under test.
 pub(super) struct Shards {
     shards: Vec<Shard>,
+    /// The client addresses of all nodes, shard by shard.
     nodes: Vec<SocketAddr>,
     /// For each shard, a key whose slot never moves.
     pub(super) home_keys: Vec<String>,
     /// The sequence number of each marker's last id, and when its time to live was set.
     markers: [(u64, Instant); TAGS],
-    /// The last known owner of each tag.
+    /// The last known owner of each tag, as an index into `shards`.
     owners: [Cell<Option<usize>>; TAGS],
     /// How often a tag was seen at a new owner.
     pub(super) moves: Cell<usize>,
@@ -83,6 +88,7 @@ impl Shards {
         let mut home_keys = Vec::new();
         for number in (1..).take(groups.len()) {
             let key = home_key(number);
+            // The tags are dealt out in turn. `shards.len()` is the index of this shard.
             let tags = (0..TAGS).filter(|tag| tag % groups.len() == shards.len());
             let slots = tags.map(slot_of).chain([slot(key.as_bytes())]).collect();
             cluster
@@ -134,6 +140,8 @@ impl Shards {
             self.moves.set(self.moves.get() + usize::from(has_moved));
         }
 
+        // Move each slot with a probability of 60 %. Shards are numbered from 1, and the last
+        // argument, a rate of 0, means no limit.
         let slots: SlotSet = tags
             .into_iter()
             .filter(|_| rng.chance(600))
@@ -193,6 +201,7 @@ impl Shards {
             let id = router
                 .call_idempotent(&["XADD", &key, "NOMKSTREAM", "MAXLEN", "0", "*", "f", "v"])
                 .await?;
+            // With `NOMKSTREAM`, null means that the marker is gone.
             if id == "null" {
                 router
                     .call_idempotent(&["XADD", &key, &format!("{MARKER_TIME}0"), "f", "v"])

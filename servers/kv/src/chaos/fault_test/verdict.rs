@@ -1,4 +1,11 @@
 //! Checks a history for linearizability, and shrinks it to a small counterexample if it fails.
+//!
+//! The clients of the fault injection test call [`check_history`] for each *object*, a group of
+//! three keys. The search for a valid order is `proof_kit`'s [`explain`], and the sequential
+//! specification is the [model](super::model).
+//!
+//! In a [`Record`], `deed` is the transaction, `call` the time of its request, and `end` the time
+//! of its reply, or `None` if the outcome is unknown. `is_idle` means read-only.
 
 use proof_kit::linear::search::explain;
 use proof_kit::linear::{Deed, Timed};
@@ -47,6 +54,7 @@ fn shrink(history: &[Record]) -> Vec<Record> {
     keys.sort_unstable();
     keys.dedup();
     let requests = || history.iter().flat_map(|record| &record.deed.0);
+    // A key that shares a command such as `RENAME` with another key cannot be checked alone.
     keys.retain(|key| !requests().any(|request| request.entangles(key)));
     let mut single_key = keys.into_iter().map(|key| project(history, key));
     let single_key = single_key.find(|history| fails(history.clone()));
@@ -59,8 +67,9 @@ fn shrink(history: &[Record]) -> Vec<Record> {
     let end = ends.get(first_failure).copied().unwrap_or(u64::MAX);
     let mut history = until(history, end);
 
-    // Third, remove operations one by one. Reads come first, or they would remain without the
-    // writes that they saw. Then come the oldest operations, which matter least.
+    // Third, remove operations one by one. Reads are tried first, or they would remain without the
+    // writes that they saw. Among reads and among writes, the oldest come first, because they
+    // matter least.
     history.sort_by_key(|record| (!record.deed.is_idle(), record.call));
     let mut index = 0;
     let mut removed_writes = Vec::new();

@@ -1,5 +1,8 @@
 //! Recent key changes, for watchers that reconnect.
 //!
+//! A *watcher* subscribes to the changes of a key, and can resume after the last position that it
+//! saw. See the [parent module](super).
+//!
 //! The log does not say what an entry changed: a condition may have failed, and keys expire along
 //! the way. So each node records the changes as it applies the log, at a few bytes plus the key
 //! each. They are kept in pages, and the oldest page is dropped when the history is full.
@@ -36,7 +39,8 @@ impl Place {
         Some(Self { index, number })
     }
 
-    /// The position of the next change, `entries` entries later.
+    /// The position of the next change, which is `entries` log entries later, or in the same entry
+    /// if that is 0.
     fn step(self, entries: u64) -> Self {
         let number = if entries == 0 { self.number + 1 } else { 1 };
         let index = self.index + entries;
@@ -67,6 +71,7 @@ pub(super) struct History {
     last: Place,
     /// The total capacity of the pages, in bytes.
     len: usize,
+    /// The limit on `len`.
     len_max: usize,
     /// The event names seen so far. A page stores an event as an index into this list.
     events: Vec<&'static str>,
@@ -115,14 +120,14 @@ impl History {
         }
 
         let known = self.events.iter().position(|known| *known == event);
-        let number = known.unwrap_or_else(|| {
+        let event_index = known.unwrap_or_else(|| {
             self.events.push(event);
             self.events.len() - 1
         });
         let entries = entry.value().saturating_sub(self.last.index);
         if let Some(page) = self.pages.back_mut() {
             let key_len = key.map_or(0, |key| key.len() + 1);
-            for number in [entries, number as u64, key_len as u64] {
+            for number in [entries, event_index as u64, key_len as u64] {
                 push_varint(&mut page.bytes, number);
             }
             page.bytes.extend_from_slice(bytes);
@@ -182,6 +187,8 @@ fn push_varint(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
+/// Removes a varint from the front of `rest`, and returns it. Returns `None` at the end of the
+/// page.
 fn take_varint(rest: &mut &[u8]) -> Option<u64> {
     let len = rest.iter().position(|byte| *byte < 0x80)? + 1;
     let bytes = rest.split_off(..len)?.iter().rev();

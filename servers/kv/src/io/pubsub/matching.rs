@@ -4,6 +4,9 @@
 //! work beyond that, all patterns share one budget per entry. If the budget runs out, the match
 //! cannot be decided, so the pattern's subscribers are disconnected. That tells them that they may
 //! have missed a message.
+//!
+//! A client chooses its own glob patterns, and matching runs on the thread that applies the log.
+//! Without a bound, one subscriber could stall the node.
 
 use core::cell::Cell;
 use std::rc::Rc;
@@ -32,6 +35,7 @@ impl Matching {
     /// Whether `name` matches `pattern`. If the budget runs out, disconnects the subscribers of the
     /// pattern's `topics` and returns `false`.
     pub(super) fn matches(&self, pattern: &[u8], name: &[u8], topics: &Named<Rc<Topic>>) -> bool {
+        // The constant gives short names some free steps too.
         let free = FREE_STEPS_PER_BYTE * (name.len() + 64);
         let left = TURN_STEPS_MAX.saturating_sub(self.spent.get());
         if let Some((is_match, steps)) = glob::matches_within(pattern, name, free + left) {

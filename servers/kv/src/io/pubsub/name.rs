@@ -1,4 +1,9 @@
 //! Parses channel names and patterns into what they subscribe to.
+//!
+//! Besides ordinary channels there are Redis's keyspace notifications (*notices*), whose names
+//! begin with `__key`, and *watchers*. A watcher subscribes to `__changes@PLACE__:KEY`, and
+//! receives each change of the key after that position in the log (a [`Place`]). The
+//! [`Hub`](super::Hub) keeps each kind in a table of its own.
 
 use super::Place;
 use crate::state::command::SubscriptionKind;
@@ -8,8 +13,8 @@ pub(super) const KEYSPACE: &[u8] = b"__keyspace@0__:";
 /// The prefix of Redis's notification channel for an event, whose messages are keys.
 pub(super) const KEYEVENT: &[u8] = b"__keyevent@0__:";
 
-/// The shard of a position that names none. An unsharded group becomes shard 1 when it is sharded,
-/// so its earlier positions stay valid there.
+/// The shard that is assumed if a position has no `@SHARD`. An unsharded group becomes shard 1 when
+/// it is sharded, so its earlier positions stay valid there.
 const UNSHARDED: u16 = 1;
 
 /// The kinds of subscription. Each kind is looked up in a table of its own.
@@ -33,6 +38,7 @@ pub(super) enum Table {
 }
 
 impl Table {
+    /// The number of variants.
     pub(super) const COUNT: usize = 7;
 
     /// The tables of one subscribe command. `Name::new` relies on their order: ordinary
@@ -77,6 +83,7 @@ impl<'a> Name<'a> {
         let table = match (Table::of(kind), text.strip_prefix(b"__changes@")) {
             ([_, _, watchers], Some(rest)) => {
                 let (place, rest) = rest.split_at(memchr::memmem::find(rest, b"__:")?);
+                // Skip the separator `__:`.
                 target = rest.get(3..)?;
                 // The position is `now`, `INDEX-NUMBER` or `INDEX-NUMBER@SHARD`.
                 if !place.eq_ignore_ascii_case(b"now") {
@@ -87,6 +94,7 @@ impl<'a> Name<'a> {
                 *watchers
             }
             ([_, notices, _], None) if text.starts_with(b"__key") => *notices,
+            // An ordinary name, or any sharded channel.
             (tables, _) => *tables.first()?,
         };
         Some(Self {
@@ -98,8 +106,8 @@ impl<'a> Name<'a> {
         })
     }
 
-    /// The name as `shard` interprets it. A position in another shard's log means nothing here, so
-    /// it is replaced by one that precedes the whole history.
+    /// Returns the name as `shard` interprets it. A position in another shard's log means nothing
+    /// here, so it is replaced by one that precedes the whole history.
     pub fn at(mut self, shard: Option<u16>) -> Self {
         if self.shard != shard.unwrap_or(UNSHARDED) {
             self.after = self.after.map(|_| Place::default());

@@ -1,5 +1,9 @@
 //! A queue of the latest messages published on this shard, for relaying to the other shards.
 //!
+//! A `PUBLISH` must reach the subscribers of all shards. The replication engine adds each message
+//! here when it applies the entry, and one relay task for each other shard (`run/shard/relay.rs`)
+//! sends the messages from its [`Cursor`] on.
+//!
 //! Every node keeps the queue, so that a new leader can send the messages that its predecessor did
 //! not. The queue grows beyond its usual size while the node has yet to send messages of its own
 //! clients, and at a limit it makes publishers wait.
@@ -13,7 +17,8 @@ use crate::base::version::Version;
 use crate::state::operation::Layout;
 use crate::state::store::{Item, Store};
 
-/// The size of the queue that every node keeps, whether or not the messages have been sent.
+/// The usual size of the queue. Every node keeps this much, whether or not the messages have been
+/// sent.
 const KEPT_BYTES: usize = 4 << 20;
 /// Publishers wait while the queue is larger than this.
 const KEPT_BYTES_MAX: usize = 2 * KEPT_BYTES;
@@ -79,7 +84,8 @@ impl Outgoing {
             });
         let published = Vec::from_iter(published);
         let is_numbered = store.version() >= Version::SEVENTH;
-        // Without numbers, only the node that answers the client sends a message.
+        // Without sequence numbers, a receiver could not detect duplicates. So only the node that
+        // answers the client then relays a message.
         if published.is_empty() || !(is_numbered || is_own) {
             return;
         }
@@ -123,7 +129,8 @@ impl Outgoing {
 
     /// Drops the oldest messages down to the usual size, but none that a shard is waiting for.
     pub(crate) fn trim(&mut self) {
-        // A cursor holds messages back only while some from this node's own clients are unsent.
+        // Find the oldest position that has to stay. A cursor holds messages back only while it has
+        // yet to pass some from this node's own clients.
         let waiting = self.cursors.values().filter(|cursor| !cursor.is_given_up);
         let oldest = waiting
             .map(|cursor| cursor.next)
@@ -148,8 +155,8 @@ impl Outgoing {
         self.start + self.messages.len() as u64
     }
 
-    /// The messages from `position` on, and the position of the first of them. That is later than
-    /// `position` if messages have been dropped.
+    /// Returns the position of the first message at or after `position`, and the messages from
+    /// there on. That position is later than `position` if messages have been dropped.
     pub(crate) fn since(&self, position: u64) -> (u64, impl Iterator<Item = &Message>) {
         let first = position.clamp(self.start, self.end());
         (first, self.messages.range((first - self.start) as usize..))

@@ -1,4 +1,9 @@
 //! Notifies subscribers when hash slots move to or from this shard.
+//!
+//! Two kinds of subscriber depend on a slot: *watchers*, which follow the changes of a key (see the
+//! [parent module](super)), and subscribers of sharded channels (`SSUBSCRIBE`). A watcher gets the
+//! event `moved` if its key has left, and `missed` if changes of its key may have happened
+//! elsewhere.
 
 use std::rc::Rc;
 
@@ -10,8 +15,9 @@ use super::{Hub, Inner, Place, Topic, format_record, notice};
 use crate::state::store::{Shard, Store, slot_of};
 
 impl Hub {
-    /// Adopts the shard of `store`, which is up to date as of entry `last`. Watchers of keys in
-    /// slots that the shard does not hold receive `moved`.
+    /// Records which shard `store` belongs to, if any, after the store was loaded or became a
+    /// shard. `last` is its last applied entry. Watchers of keys in slots that the shard does not
+    /// hold receive `moved`.
     pub fn update_shard(&self, last: LogIndex, store: &Store) {
         let inner = &mut *self.inner.borrow_mut();
         inner.shard = store.shard().map(Shard::id);
@@ -44,7 +50,8 @@ impl Inner {
         }
         self.batch.flush();
 
-        // Only a connection can update its `Subscriber`, so wake it to finish unsubscribing.
+        // Only a connection's own task can update its `Subscriber`, so wake the task to finish
+        // unsubscribing.
         for topic in self.topics(Table::Shards, &is_gone) {
             for (_, listener) in topic.listeners.take() {
                 listener.moved.borrow_mut().push(topic.name.clone());

@@ -1,4 +1,11 @@
 //! The subscriptions of one client.
+//!
+//! A connection creates its [`Subscriber`] at its first subscribe command. The subscriber sends the
+//! confirmations, accounts for the memory of the names, and registers them in the node's [`Hub`],
+//! which delivers the messages.
+//!
+//! A *watcher* subscribes to the changes of a key, and may resume from an earlier position in the
+//! log (a [`Place`]). It has to catch up on past changes before its subscription goes live.
 
 use core::cell::{Cell, RefCell};
 use core::ops::Range;
@@ -19,6 +26,7 @@ pub const SUBSCRIBED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The memory that is counted for a subscription, besides its name.
 const SUBSCRIPTION_BYTES: usize = 256;
 
+/// The kinds of subscription, in the order of `Subscriber::names`.
 const KINDS: [SubscriptionKind; 3] = [
     SubscriptionKind::Channel,
     SubscriptionKind::Pattern,
@@ -29,12 +37,14 @@ const KINDS: [SubscriptionKind; 3] = [
 #[derive(Debug)]
 pub struct Subscriber {
     hub: Rc<Hub>,
+    /// The client's id.
     id: u64,
+    /// The part of the connection to which the hub delivers messages.
     listener: Rc<Listener>,
     /// The subscribed names, indexed by `SubscriptionKind`: channels, patterns and sharded
     /// channels.
     names: [BTreeSet<Box<[u8]>>; 3],
-    /// The memory that is counted for all subscriptions.
+    /// The memory that is counted for all subscriptions, in bytes.
     size: usize,
     /// Memory beyond `KEPT_BYTES_MAX` counts against the budget that all clients share.
     share: Share,
@@ -85,7 +95,8 @@ impl Subscriber {
     }
 
     /// Records and confirms a subscription. It receives no messages until the caller has let it
-    /// [catch up](Self::catch_up) from the returned position.
+    /// [catch up](Self::catch_up) from the returned position. `now` is the current position in the
+    /// log.
     pub fn subscribe(&mut self, kind: SubscriptionKind, name: &Name<'_>, now: Place) -> Place {
         let is_new = self.names[kind as usize].insert(name.text.into());
         self.confirm(kind, "subscribe", Some(name.text));
@@ -141,6 +152,7 @@ impl Subscriber {
         }
     }
 
+    /// Sets the memory of all subscriptions, and charges the excess to the shared budget.
     fn resize(&mut self, size: usize) {
         self.size = size;
         self.share.set(size.saturating_sub(KEPT_BYTES_MAX));
@@ -158,6 +170,7 @@ impl Subscriber {
         let protocol = self.listener.protocol.get();
         self.listener.outbox.reply(|out| {
             let mut encoder = Encoder::new(out, protocol);
+            // The header of three items: an array in RESP2, and a push message in RESP3.
             encoder.encoded(match protocol {
                 Protocol::Resp2 => b"*3\r\n",
                 Protocol::Resp3 => b">3\r\n",
