@@ -1,13 +1,19 @@
-//! `--max-memory`: the leader refuses writes that store new data once the map has reached a size.
+//! `--max-memory`: the leader refuses writes that store new data once the *map* (the replicated
+//! key-value state) has reached a size.
 //!
 //! The quota is no part of the replicated state. Replicas apply whatever is in the log, so nodes
-//! with different quotas stay equal. Writes in flight count as if they replaced nothing, and so the
-//! map exceeds the quota by about one write, however many clients there are.
+//! with different quotas stay equal. Admission control (`admit`) calls `judge` with a write's
+//! estimated `Cost`, and `reserve` once the write is in the log. Writes in flight count as if they
+//! replaced nothing, so the map exceeds the quota by about one write, however many clients there
+//! are.
 //!
-//! New consumers and longer names of keys may take an eighth more, so that fresh workers can drain
-//! a full queue. Pending entries are never refused.
+//! *Bookkeeping* (new stream consumers, and renames to longer keys) may exceed the quota by an
+//! eighth, so that fresh workers can drain a full queue. The pending entries of a consumer group
+//! are never refused.
 //!
-//! A batch of slots that another shard sends reserves the memory of its keys before it is copied.
+//! In a sharded cluster, a *move* transfers hash slots from a *source* shard in *pieces* (chunks),
+//! which the target *stages* until the move is decided. The target reserves the memory of those
+//! keys with `reserve_move` before they are copied.
 
 use core::cell::{Cell, RefCell};
 use core::num::NonZeroUsize;
@@ -28,21 +34,25 @@ pub(super) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory
 /// A reservation ends if its source is silent for this long before its last piece.
 const RESERVATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The limit on the map, and what this leader's writes in flight will add to it.
+/// The limit on the map's memory, and the memory that writes and moves in flight will add.
 #[derive(Debug, Default)]
 pub(crate) struct Quota {
+    /// The quota in bytes, or `None` for no limit.
     max: Cell<Option<NonZeroUsize>>,
-    /// The limit for arriving slots if the quota is higher, or off.
+    /// Three quarters of the memory that the system allows, if that is known. It limits arriving
+    /// moves even if the quota is higher, or off.
     ceiling: Cell<Option<usize>>,
     in_flight: RefCell<InFlight>,
     /// The memory reserved for arriving slots, by source shard.
     reservations: RefCell<BTreeMap<u16, Reservation>>,
+    /// The number of writes that were refused.
     refusals: Cell<u64>,
 }
 
+/// The memory that is set aside for one arriving move.
 #[derive(Debug)]
 struct Reservation {
-    /// The number of the move.
+    /// The move's sequence number at its source.
     number: u64,
     bytes: usize,
     renewed_at: Instant,
@@ -57,7 +67,8 @@ struct InFlight {
     writes: VecDeque<(LogIndex, usize, usize)>,
     /// The bytes that the writes add, according to their costs.
     bytes: usize,
-    /// By how much more any key may grow, because values are renamed or copied to it.
+    /// The bytes by which any key may be larger than in the applied map, because writes in flight
+    /// rename or copy values to it.
     copy_margin: usize,
 }
 
@@ -76,8 +87,9 @@ impl InFlight {
         }
     }
 
-    /// By how much the copies that a write makes may exceed its cost, which was computed on the
-    /// applied map.
+    /// Returns the bytes by which a write's copies may exceed its `cost`, which was computed on the
+    /// applied map. Each copied key may have grown by all writes in flight. The result is capped at
+    /// the budget of one request, `STEPS_MAX`.
     fn copy_margin_of(&self, cost: &Cost) -> usize {
         cost.copies
             .saturating_mul(self.bytes + self.copy_margin)
@@ -90,13 +102,13 @@ impl InFlight {
 pub(super) enum Verdict {
     Pass,
     Refuse,
-    /// Its size is known only once the writes in flight are applied.
+    /// Try again later: the write's size is known only once the writes in flight are applied.
     Wait,
 }
 
 impl Quota {
-    /// Sets the limit in bytes as the operator gave it, where 0 means none. The default is half of
-    /// what the system allows the process.
+    /// Sets the limit in bytes, where `Some(0)` means no limit. `None` selects the default, which
+    /// is half of the memory that the system allows the process.
     pub(crate) fn configure(&self, max: Option<usize>) {
         let allowed = memory::allowed();
         let max = max.or(allowed.map(|bytes| bytes / 2));
@@ -186,15 +198,16 @@ impl Quota {
 
         // Called only to drop the reservations that have ended.
         self.reserved(shard);
-        let earlier = self.reservations.borrow_mut().remove(&source);
+        let existing = self.reservations.borrow_mut().remove(&source);
         let mut reservation = Reservation {
             number,
             bytes,
             renewed_at: Instant::now(),
         };
-        match earlier {
+        match existing {
             // The request is from an older move, whose late piece the log will refuse.
             Some(later) if later.number > number => reservation = later,
+            // A renewal that needs no more memory keeps its bytes, without another check.
             Some(same) if same.number == number && same.bytes >= bytes => {
                 reservation.bytes = same.bytes
             }

@@ -3,6 +3,11 @@
 //! A replica takes client requests, peer frames and storage completions, and the loop in
 //! [`node`](crate::run::node) drives it. [`engine`](crate::replicate::engine) implements it with
 //! Raft, and [`paxos`](crate::replicate::paxos) with Paxos.
+//!
+//! The *map* is the replicated key-value state. Input methods only queue work; a *turn*
+//! ([`Replica::pump`]) then does all that is due. A client's replies go to its [`Outbox`], at once
+//! or in a later turn. Each write is an *operation* with a [`Version`], which keeps entries that
+//! older releases cannot decode out of the log during a rolling upgrade.
 
 use core::fmt::Debug;
 use std::rc::Rc;
@@ -41,10 +46,12 @@ pub enum Taken {
     NoRoom,
 }
 
-/// Whether a node can predict its map once the whole log is applied.
+/// Whether a node can predict the state of its map once the whole log is applied. Scripts run
+/// against that prediction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outlook {
-    /// The node leads, and can [show](Replica::show_log) the entries in flight.
+    /// The node leads, and can [show](Replica::show_log) the entries in flight. The horizon says
+    /// where they begin and end.
     Clear(Horizon),
     /// Not yet: ask again after a turn.
     Soon,
@@ -67,7 +74,8 @@ pub trait Replica: Debug {
         self.common().is_loading
     }
 
-    /// Whether reads that this node would answer alone get `LOADING`.
+    /// Whether the map is loading or may be incomplete, so that local reads get the error
+    /// `LOADING`.
     fn lacks_data(&self) -> bool {
         self.is_loading() || self.common().may_lack_data()
     }
@@ -124,8 +132,9 @@ pub trait Replica: Debug {
 
     // ----- for clients -----
 
-    /// Why an operation of this version must not enter the log now, if so. Only this check admits a
-    /// version newer than any in the log.
+    /// Returns the error text if an operation of this version must not enter the log now. Otherwise
+    /// raises the version that peers must support to `version`, and returns `None`. Only this check
+    /// admits a version newer than any in the log.
     fn objection(&mut self, version: Version) -> Option<String> {
         if let Some(why) = Founding::obstacle(self) {
             return Some(format!("TRYAGAIN {why}"));
@@ -160,7 +169,7 @@ pub trait Replica: Debug {
         &self.common().pending.slow_log
     }
 
-    /// The latest version that the log has or could get, judging by the members that are connected.
+    /// The latest version that the log has, or that all connected members can decode.
     fn readable(&self) -> Version {
         let links = &self.common().links;
         let members = self.members();
@@ -187,7 +196,7 @@ pub trait Replica: Debug {
         protocol: Protocol,
     ) -> Taken;
 
-    /// Whether scripts can run here now.
+    /// Whether this node can predict its map, as it must to run scripts.
     fn outlook(&mut self) -> Outlook;
 
     /// Calls `show` with each operation that follows the entry `after`, which is applied or in
@@ -216,7 +225,8 @@ pub trait Replica: Debug {
     /// Submits an operator's `RAFT.*` command.
     fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol);
 
-    /// Like `operate`, but refuses a command that would leave the group without a sound majority.
+    /// Like `operate`, but refuses to remove or demote a voter if the remaining voters that are
+    /// healthy and caught up would be no majority.
     fn operate_guarded(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol) {
         if let Raft::Remove { id } | Raft::Demote { id } = *command
             && let Some(text) = self.common().health.objection_to_removal(id)
@@ -237,10 +247,11 @@ pub trait Replica: Debug {
         self.common().facts(self.raft_facts())
     }
 
-    /// Why no clients should be sent to this node now, if so.
+    /// The reason why no clients should be sent to this node now, or `None` if it is ready.
     fn obstacle(&self) -> Option<String>;
 
-    /// Writes the reply to a request that only the leader can serve.
+    /// Writes the error for a request that only the leader can serve: a redirection that names the
+    /// hash slot of `key`, if a leader is known.
     fn redirect(&self, key: Option<&[u8]>, out: &mut Vec<u8>, protocol: Protocol) {
         let slot = super::gate::own_slot(self.store().shard(), key);
         Encoder::new(out, protocol).error(&self.topology().redirection(slot));
@@ -279,8 +290,9 @@ pub trait Replica: Debug {
         self.links().hint(hello);
     }
 
-    /// A peer's address, according to the group, the operator or the peer itself. These may differ
-    /// after it has moved, so attempts rotate through them.
+    /// The address at which to dial a peer in this `attempt`, or `None` if none is known. The
+    /// group, the operator and the peer itself may name different addresses after the peer has
+    /// moved, so attempts rotate through them.
     fn peer_address(&mut self, peer: NodeId, attempt: usize) -> Option<Box<str>> {
         let known = self.store().address(peer.value());
         let known = known.map(|address| address.peer.clone());
@@ -327,7 +339,7 @@ pub trait Replica: Debug {
         self.common().is_removed
     }
 
-    /// Begins to transfer the leadership. Returns whether another member will take over.
+    /// Begins to transfer the leadership. Returns whether another member was asked to take over.
     fn hand_over(&mut self) -> bool;
 
     /// The leader, if it is known and is not this node.

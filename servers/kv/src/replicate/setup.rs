@@ -1,4 +1,13 @@
 //! Sets up a node's data directory: bootstrapping a group, joining one, or reopening a node.
+//!
+//! `kv init` calls [`init`], and `kv join` calls [`join`]. `kv serve` starts a node in three steps:
+//! [`locate`] locks the directory and reads the settings, [`Located::open`] replays the *journal*
+//! (the write-ahead log), and [`RestoredNode::start`] starts the engine. The steps for Raft are
+//! here, and those for Paxos in [`paxos::setup`].
+//!
+//! The *machine* is the consensus state machine, and its *window* is the tail of the log that it
+//! keeps in memory. The *map* is the replicated key-value state. An *incarnation* is a random
+//! number that tells a node from earlier ones with the same id.
 
 mod admission;
 mod joining;
@@ -53,6 +62,7 @@ pub fn init(directory: &Path, settings: &Settings, protocol: Protocol) -> anyhow
     bootstrap().inspect_err(|_| new_directory.undo())
 }
 
+/// Stores a Raft node that is the only member of a new group.
 fn bootstrap_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Result<()> {
     let window = vec![0; SMALL_WINDOW_BYTES];
     let raft: Machine = Raft::found(
@@ -64,7 +74,8 @@ fn bootstrap_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Resu
     create(directory, settings, raft)
 }
 
-/// Joins the group that serves clients at `member`.
+/// Creates a new node's data directory, and asks a group to add the node. `member` is the client
+/// address of any member of that group.
 ///
 /// # Errors
 /// A one-line message with the reason. If the group refused, nothing was changed.
@@ -109,6 +120,7 @@ fn create_newcomer(
     }
 }
 
+/// Stores a Raft node that is not a member of `group` yet, and returns its incarnation.
 pub(super) fn join_raft(
     directory: &NewDirectory,
     settings: &Settings,
@@ -175,7 +187,8 @@ impl RestoredNode {
         self.stored.0.journal.identity()
     }
 
-    /// Starts its engine and storage threads.
+    /// Starts the node's engine and storage threads, with a window of `window_len` bytes. Returns
+    /// the engine, and the channel on which the storage threads report finished jobs.
     ///
     /// # Errors
     /// A thread cannot be spawned.
@@ -199,12 +212,9 @@ impl RestoredNode {
                 info!("node {id} of group {group}: {keys} keys, log up to entry {last}");
                 Ok((Box::new(Engine::new(*raft, common)), reports))
             }
-            Restored::Paxos(member) => {
-                info!(
-                    "node {id} of group {}, which agrees by Paxos",
-                    member.group()
-                );
-                Ok((Box::new(paxos::Engine::new(member, common)), reports))
+            Restored::Paxos(node) => {
+                info!("node {id} of group {}, which agrees by Paxos", node.group());
+                Ok((Box::new(paxos::Engine::new(node, common)), reports))
             }
         }
     }
@@ -219,7 +229,9 @@ pub(crate) struct JournalSummary {
     pub(crate) standing: Option<String>,
     /// The term and the index of its last entry.
     pub(crate) last: (u64, u64),
+    /// Its commit index.
     pub(crate) commit: u64,
+    /// Its current term.
     pub(crate) term: u64,
 }
 
@@ -228,6 +240,7 @@ pub(crate) struct JournalSummary {
 pub struct Located {
     /// Its settings, with the changes that it was given.
     pub settings: Settings,
+    /// The node's consensus protocol, as its settings record it.
     pub(crate) kind: Kind,
     pub(crate) directory: DataDirectory,
     /// The settings differ from the stored ones.
@@ -277,18 +290,19 @@ impl Located {
         let Kind::Paxos { group, incarnation } = self.kind else {
             return self.open_raft(window_len, timing);
         };
-        let (member, stored) =
+        let (node, stored) =
             paxos::setup::open(self.directory, &self.settings, group, incarnation, timing)?;
         Ok(RestoredNode {
             settings: self.settings,
             stored,
-            machine: Restored::Paxos(member),
+            machine: Restored::Paxos(node),
         })
     }
 
-    /// Refuses the first start of a recovered shard at another peer address than the one that it is
-    /// pinned to: it may be a copy there, which the other shards would take for the shard itself. A
-    /// start at the right address removes the pin.
+    /// Refuses the first start of a recovered shard at any peer address but the one that
+    /// `kv recover` has *pinned* it to. At another address the directory may be a copy, which the
+    /// other shards would mistake for the shard itself. A start at the right address removes the
+    /// pin.
     fn check_pin(&self) -> anyhow::Result<()> {
         let mut folder = self.directory.snapshots().folder();
         let shown = self.directory.shown();
@@ -308,6 +322,7 @@ impl Located {
         Ok(history::pin(&mut folder, None)?)
     }
 
+    /// Restores a Raft node from its journal, and rebuilds its map.
     fn open_raft(mut self, window_len: usize, timing: Timing) -> anyhow::Result<RestoredNode> {
         let (recovered, index) = self.replay_raft(window_len)?;
         let config = self.settings.config(timing)?;
@@ -324,7 +339,7 @@ impl Located {
         })
     }
 
-    /// Reads the journal of a Raft node.
+    /// Reads the journal of a Raft node. Returns the recovered log, and the journal's index.
     pub(crate) fn replay_raft(
         &mut self,
         window_len: usize,
@@ -332,8 +347,9 @@ impl Located {
         let mut recovered = Recovered::new(vec![0; window_len])
             .with_context(|| format!("a window of {window_len} bytes"))?;
 
-        // Only the last window has to fit, since a full record needs no earlier one. So after a
-        // record that is too large, skip to the next one that has a base.
+        // Only the last window has to fit into memory. A record that has a base (the position at
+        // which its window begins) needs no earlier record. So after a record that is too large,
+        // skip to the next one that has a base.
         let mut too_large = None;
         let index = self.directory.replay(&Records, |record| {
             if too_large.is_none() || Records.base(record).is_some() {

@@ -4,6 +4,10 @@
 //! The leader counts a member as sound if it is connected, [reports](super::health) itself online,
 //! and keeps up with the log. The leader sends that list with its own report, so all nodes of a
 //! group show the same health.
+//!
+//! `health` owns a `Soundness`, and calls it at each *tick*, ten times a second. The results say
+//! whether a node may be stopped, and keep an operator from removing a voter that the quorum needs.
+//! Safety does not depend on them.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +17,8 @@ use quorum::NodeId;
 use super::info::RaftFacts;
 use crate::io::slots::Health;
 
-/// The ticks between two samples of the leader's commit index. A member keeps up if it has reached
-/// the sample before last.
+/// The ticks between two samples of the leader's commit index. A member keeps up if its log has
+/// reached the older of the last two samples.
 const SAMPLE_TICKS: u32 = 15;
 /// A leader is not ready once entries have waited for more than this many ticks without any commit.
 const STALL_TICKS_MAX: u32 = 30;
@@ -27,8 +31,8 @@ const DOUBT_TICKS_MAX: u32 = 20;
 pub(super) struct Soundness {
     /// The verdict on each voter, as of the latest tick.
     pub(super) health: GroupHealth,
-    /// The sound voters in the leader's latest report. A leader that runs commit 639d299d sends no
-    /// such list.
+    /// The ids of the sound voters in the leader's latest report. `None` if the report had no such
+    /// list, as with a leader of an earlier release.
     pub(super) from_leader: Option<Vec<u64>>,
     /// The last two samples of the commit index, the older one first.
     commit_samples: [u64; 2],
@@ -119,10 +123,11 @@ impl Soundness {
         self.stalled_ticks > STALL_TICKS_MAX
     }
 
-    /// At the leader: the error for a command that would remove or demote the voter `id`, if the
-    /// sound voters that remain would be no majority.
+    /// At the leader: returns the error text for a command that would remove or demote the voter
+    /// `id`, if the sound voters that remain would be no majority. Otherwise returns `None`.
     pub(super) fn objection_to_removal(&self, id: u64) -> Option<String> {
         let voters = || self.health.voters().iter().map(|(voter, _)| voter.value());
+        // A sound voter has no count, and `None` is less than any `Some`.
         let is_unsound = |voter: &u64| self.unsound_ticks.get(voter) > Some(&DOUBT_TICKS_MAX);
         let remaining: Vec<u64> = voters().filter(|voter| *voter != id).collect();
         let unsound: Vec<u64> = remaining.iter().copied().filter(is_unsound).collect();

@@ -8,6 +8,11 @@
 //! If a password is set, an unauthenticated client has lower limits and is disconnected unless it
 //! authenticates in time. Otherwise any host that reaches the port could exhaust connections and
 //! memory.
+//!
+//! [`server`](super::server) spawns one task for each client, which runs `Connection::poll`. That
+//! decodes requests and passes each to `Service`. Replies collect in request order in the client's
+//! [`Outbox`], which the *engine* (the node's Raft or Paxos replica) fills as writes commit. The
+//! *backlog* is the memory budget that all clients share for their buffers.
 
 mod requests;
 mod waiting;
@@ -61,7 +66,8 @@ const BUFFER_BYTES: usize = 16 * 1024;
 pub const NO_TLS: &[u8] =
     b"-ERR this port takes only TLS, as with redis-cli --tls --cacert FILE\r\n";
 
-/// Serves a client until its connection ends.
+/// Serves a client until its connection ends. `address` is the client's, and `ticket` lets the port
+/// evict the connection until the client has authenticated.
 pub(crate) async fn run(
     node: Rc<Node>,
     routing: Rc<Routing>,
@@ -137,6 +143,7 @@ impl Drop for ClientGuard {
     }
 }
 
+/// Whether a connection still takes requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Open,
@@ -186,6 +193,7 @@ struct Connection {
     routing: Rc<Routing>,
     /// Present if the node runs with `--forward`.
     forwarder: Option<Box<Forwarder>>,
+    /// The client is a forwarding node, and has been sent the last line; see `send_farewell`.
     has_sent_farewell: bool,
 }
 
@@ -241,14 +249,17 @@ impl Connection {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
 
+        // The node dismisses a client to make it reconnect, for example after a change of leader.
         if client.is_dismissed() || self.has_left_while_blocked(context)? {
             self.state = State::Closing;
         }
+        // End the subscriptions whose hash slots have moved to another shard.
         if let Some(subscriber) = &mut *client.subscriber.borrow_mut() {
             subscriber.drop_moved();
         }
 
         loop {
+            // Take requests until one has to wait, and advance those that are waiting.
             let pause = match self.state {
                 State::Open if !self.is_blocked() => self.take_requests(node, client),
                 State::Open | State::Closing => Pause::NothingLeft,
@@ -268,6 +279,8 @@ impl Connection {
 
             self.lift_limits_if_authenticated();
             self.send_farewell();
+
+            // Send the replies that are ready.
             let stream = &mut self.stream;
             let sent = self.outbox.poll_send(context, |context, bytes| {
                 Pin::new(&mut *stream).poll_write(context, bytes)
@@ -286,6 +299,7 @@ impl Connection {
                 .iter()
                 .for_each(Subscriber::account_unread);
 
+            // Decide whether to end, to wait, to take more requests, or to read more input.
             let has_pending = sent.is_pending() || self.outbox.waiting() > 0 || self.is_blocked();
             match (self.state, pause) {
                 (State::Closing, _) if has_pending => return Poll::Pending,
@@ -318,7 +332,8 @@ impl Connection {
         }
     }
 
-    /// Runs a script again that was aborted because a key had changed, if there is one.
+    /// Runs a script again that was aborted because a key had changed, if there is one. Returns
+    /// `Pause::NoRoom` if the script cannot run yet, and otherwise `None`.
     fn retry_script(&mut self, node: &Node, client: &Client) -> Option<Pause> {
         let job = self.outbox.job()?;
         let served = node.with_engine(|engine| {
@@ -372,19 +387,20 @@ impl Connection {
         !self.update_share() && load.unread > KEPT_BYTES_MAX
     }
 
-    /// Counts this client's long transaction and long request in the shared backlog, and returns
-    /// whether that has room for more. The outbox counts the replies itself.
+    /// Counts this client's queued transaction and read buffer in the shared backlog, as far as
+    /// they exceed what each client may keep anyway. Returns whether the backlog has room for more.
+    /// The outbox counts the replies itself.
     fn update_share(&mut self) -> bool {
         let queued = self
             .session
             .transaction
             .queued()
             .saturating_sub(KEPT_BYTES_MAX);
-        let long = self
+        let oversize = self
             .buffer
             .len()
             .saturating_sub(2 * Limits::TRUSTED.request_len_max);
-        self.share.set(queued + long);
+        self.share.set(queued + oversize);
         self.share.backlog().has_room()
     }
 

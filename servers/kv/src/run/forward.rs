@@ -5,8 +5,13 @@
 //! client. The connection identifies itself as a forwarder's, and a node never forwards requests
 //! that arrive on such a connection, so there are no loops.
 //!
-//! A request keeps its slot in the client's outbox until it is answered, which bounds the queue. If
-//! this node is elected meanwhile, it forwards the rest of the queue to itself.
+//! A request keeps its slot in the client's *outbox* (its ordered reply buffer) until it is
+//! answered, which bounds the queue. If this node is elected meanwhile, it forwards the rest of the
+//! queue to itself.
+//!
+//! `serve::forward` decides which requests to push here, and the client's connection polls the
+//! `Forwarder`. `link` does the I/O, and `queue` decides which requests may be sent again after a
+//! failure. The *backlog* is the memory budget that all clients share for their buffers.
 
 mod link;
 mod queue;
@@ -60,8 +65,10 @@ pub(crate) struct Forwarder {
     /// A copy of the client's only unanswered request, if this node has taken it as the leader. It
     /// is forwarded if this node loses its leadership and refuses the request.
     fallback: Option<Request>,
-    /// Since when requests have waited for a leader, and when to try again.
+    /// While no leader takes the requests: when the search for one began, and the earliest time of
+    /// the next dial.
     search: Option<(Instant, Instant)>,
+    /// Wakes the task to check the timeouts and the leadership.
     alarm: Pin<Box<Sleep>>,
     /// Counts the bytes of an incomplete reply in the shared backlog.
     share: Share,
@@ -84,6 +91,7 @@ impl Forwarder {
         }
     }
 
+    /// Whether all forwarded requests are answered.
     pub(super) fn is_idle(&self) -> bool {
         self.queue.len() == 0
     }
@@ -93,6 +101,7 @@ impl Forwarder {
         self.queue.blocking().is_some()
     }
 
+    /// The state of the client's `WATCH` commands at the leader.
     pub(super) fn watch(&self) -> Watch {
         self.queue.watch
     }
@@ -102,6 +111,7 @@ impl Forwarder {
         self.queue.unwatch();
     }
 
+    /// Queues a request for the leader, and reserves its slot in the outbox.
     pub(super) fn push(&mut self, request: Request) {
         self.queue.push(request, &self.outbox);
     }
@@ -191,7 +201,8 @@ impl Forwarder {
         }
     }
 
-    /// Dials the leader while requests wait, and fails them if none is reached in time.
+    /// Dials `leader` (a node id) while requests wait, and fails them if no leader is reached in
+    /// time.
     fn connect(&mut self, node: &Node, leader: Option<u64>, context: &mut Context<'_>) {
         if self.is_idle() || matches!(self.upstream, Upstream::Open(_)) {
             return;
@@ -273,6 +284,8 @@ impl Forwarder {
         if leads {
             link.led_at = now;
         }
+        // A former leader's silence counts only from the end of its leadership. For the current
+        // leader the result is zero.
         let draining = silence.min(now.saturating_duration_since(link.led_at));
         ensure!(draining < DRAIN_TIME_MAX, "the former leader is silent");
 

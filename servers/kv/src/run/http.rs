@@ -42,6 +42,7 @@ const TIME_MAX: Duration = Duration::from_secs(10);
 const HEAD_BYTES_MAX: usize = 8 * 1024;
 
 const PLAIN: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
+/// The content type of Prometheus's text format.
 const EXPOSITION: HeaderValue = HeaderValue::from_static(prometheus::TEXT_FORMAT);
 
 /// Serves one connection until it ends, times out, or is evicted to make room for another.
@@ -65,9 +66,12 @@ pub async fn run(
         Ok(Err(error)) => debug!("a request for metrics failed: {error}"),
         Err(_) => debug!("a request for metrics took too long"),
     }
+    // The ticket is held to the end, so that the port may evict this connection at any time.
     drop(ticket);
 }
 
+/// Routes a request by its path. `access` holds the credentials that `/ok-to-stop` needs to query
+/// the nodes as a client.
 async fn answer(
     node: &Node,
     access: &Access,
@@ -102,18 +106,19 @@ async fn answer(
     }
 }
 
-/// Asks whether this node may be stopped, by connecting to its own client port.
+/// Asks whether this node may be stopped, by connecting to its own client port. The error says why
+/// it may not be.
 async fn ask_ok_to_stop(node: &Node, access: &Access, query: Option<&str>) -> anyhow::Result<()> {
     let small_groups = server_kit::health::small_groups(query).map_err(anyhow::Error::msg)?;
-    let own = node.look(|engine| engine.settings().client()).parse();
-    let own = own.map_err(anyhow::Error::msg)?;
+    let own_address = node.look(|engine| engine.settings().client()).parse();
+    let own_address = own_address.map_err(anyhow::Error::msg)?;
     let access = Access {
         tls: node.tls().map(|tls| tls.for_nodes().1.into()),
         ..access.clone()
     };
 
     let id = Some(node.id().value());
-    ok_to_stop::ask(&own, &access, id, small_groups)
+    ok_to_stop::ask(&own_address, &access, id, small_groups)
         .await
         .map(drop)
 }
@@ -122,11 +127,15 @@ fn plain(status: StatusCode, text: impl Into<Bytes>) -> Response<Full<Bytes>> {
     respond(status, PLAIN, text)
 }
 
-fn respond(status: StatusCode, kind: HeaderValue, text: impl Into<Bytes>) -> Response<Full<Bytes>> {
+fn respond(
+    status: StatusCode,
+    content_type: HeaderValue,
+    text: impl Into<Bytes>,
+) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(text.into()));
     *response.status_mut() = status;
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, kind);
+    headers.insert(CONTENT_TYPE, content_type);
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }

@@ -6,6 +6,10 @@
 //!
 //! Everything runs on one thread, and no borrow is held across an await, so a task never finds the
 //! engine borrowed.
+//!
+//! A connection whose request cannot be taken yet registers its waker here. It is *stalled* if it
+//! waits for room, as in the log or in this turn's time budget, and *postponed* if it waits for
+//! this node to apply more entries. The *map* is the replicated key-value state.
 
 mod effort;
 mod expire;
@@ -52,7 +56,7 @@ use turns::Turns;
 /// How long the loop sleeps when nothing is due.
 const IDLE_TIME: core::time::Duration = core::time::Duration::from_secs(3600);
 
-/// The engine of one server, and what its tasks share.
+/// The engine of one server, and the state that its tasks share.
 #[derive(Debug)]
 pub struct Node {
     engine: RefCell<Box<dyn Replica>>,
@@ -70,6 +74,7 @@ pub struct Node {
     postponed: RefCell<Vec<Waker>>,
     /// The first fatal error, with which the event loop ends.
     failure: RefCell<Option<anyhow::Error>>,
+    /// The id of the next client that connects.
     next_client: Cell<u64>,
     /// The connected clients.
     pub(crate) clients: Clients,
@@ -85,7 +90,9 @@ pub struct Node {
     pub(crate) demands: Demands,
     /// The limit on the map's memory.
     pub(crate) quota: Rc<Quota>,
+    /// The state of the tasks that talk to other shards.
     pub(super) sharding: Sharding,
+    /// Set when the shutdown begins.
     is_ending: watch::Sender<bool>,
     /// Notified when this node has been removed from its group.
     removal: Notify,
@@ -249,10 +256,12 @@ impl Node {
         self.postponed.borrow_mut().push(waker.clone());
     }
 
+    /// Wakes the tasks that have called `postpone`.
     fn wake_postponed(&self) {
         self.postponed.take().into_iter().for_each(Waker::wake);
     }
 
+    /// Wakes the tasks that have called `stall`.
     pub(super) fn wake_stalled(&self) {
         let mut stalled = core::mem::take(&mut *self.stalled.borrow_mut());
         // The first task to be woken may take all the room again, so rotate the order.
@@ -269,7 +278,8 @@ impl Node {
         }
     }
 
-    /// Runs the engine until it fails.
+    /// Runs the engine until it fails. `reports` yields the jobs that the storage threads have
+    /// finished.
     ///
     /// # Errors
     /// The fatal error.
@@ -314,10 +324,11 @@ impl Node {
                 return Err(failure);
             }
 
+            // Run the turn. A write that is too long for one entry adds its next part to the log.
             self.look(|engine| engine.metrics().turns.inc());
             let pumped = self.engine.borrow_mut().pump();
             let has_room = pumped?;
-            let has_advanced = long::advance(&mut **self.engine.borrow_mut());
+            let has_long_write_advanced = long::advance(&mut **self.engine.borrow_mut());
             turns.end();
             self.look(gate::after_turn);
             let applied = self.look(|engine| engine.applied());
@@ -338,7 +349,7 @@ impl Node {
             }
             // A commit makes room too, because the uncommitted entries are limited to the smallest
             // log window of any voter.
-            if has_room || is_exhausted || has_applied || has_advanced {
+            if has_room || is_exhausted || has_applied || has_long_write_advanced {
                 self.wake_stalled();
             }
 
@@ -349,6 +360,9 @@ impl Node {
                 }
                 (engine.is_behind(), engine.take_members_changed())
             };
+
+            // The member list for the peer layer depends on whether this node has caught up; see
+            // `publish_members`.
             let has_caught_up = had_caught_up || self.look(|engine| engine.has_caught_up());
             if have_members_changed || has_caught_up != had_caught_up {
                 had_caught_up = has_caught_up;
@@ -357,7 +371,7 @@ impl Node {
             }
 
             // Work is left, so take another turn as soon as the other tasks have run.
-            if is_behind || has_advanced {
+            if is_behind || has_long_write_advanced {
                 self.is_due.set(true);
                 yield_now().await;
             }

@@ -3,6 +3,8 @@
 //! Clients without cluster support do not understand `MOVED`, and a subscriber cannot tell a quiet
 //! group from a partitioned node. Both reconnect when their connection is closed.
 //!
+//! `Routing::follow` is the task that does this; to *dismiss* a client is to close its connection.
+//! The task also drives the node's health checks, and announces failovers as Redis Sentinel does.
 //! Time is counted in ticks, so a process that was suspended hears its peers before it acts.
 
 use core::time::Duration;
@@ -22,6 +24,7 @@ use crate::replicate::info::PeerFacts;
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 
+/// The interval between two checks.
 const TICK: Duration = Duration::from_millis(100);
 /// A leader that was not heard for longer counts as lost, as in `/readyz`.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -73,13 +76,16 @@ impl Routing {
 
     /// Checks the leadership and the health of the group at every tick, as long as the node runs.
     pub(super) async fn follow(self: Rc<Self>, node: Rc<Node>) {
+        // The last known leader, which Sentinel calls the master.
         let mut master = None;
+        // When this node was last seen leading.
         let mut led_until = None;
         let mut leaderless_ticks = 0u32;
         loop {
             sleep(TICK).await;
             node.look(health::tick);
             let leader = node.look(live_leader);
+            // Record for the sharding code whether this node has lost contact with its group.
             node.look(|engine| engine.common().gate.is_cut_off.set(leader.is_none()));
 
             let Some(leader) = leader else {
@@ -107,7 +113,8 @@ impl Routing {
         }
     }
 
-    /// Disconnects all subscribers, and tells the watchers that they may have missed changes.
+    /// Disconnects all subscribers. Those that follow the changes of keys are first told that they
+    /// may have missed some.
     fn dismiss_subscribers(node: &Node) {
         let count = node.clients.dismiss(Client::is_subscriber);
         if count > 0 {

@@ -4,6 +4,10 @@
 //! ask for the address and for `SENTINELS`, and subscribe to `+switch-master`. All three move on to
 //! the next Sentinel if the master is null or `s_down`. node-redis asks again at any of several
 //! events, which it subscribes to as patterns.
+//!
+//! `serve` calls `answer` for each `SENTINEL` command. The replies use Sentinel's terms: a follower
+//! is a *slave*, and `s_down` (subjectively down) flags a node that this node considers
+//! unavailable.
 
 use resp::encode::Encoder;
 
@@ -12,7 +16,7 @@ use crate::replicate::replica::Replica;
 use crate::run::routing::live_leader;
 use crate::state::command::Sentinel;
 
-/// Answers a question about the master that is called `name`.
+/// Answers a `SENTINEL` command. `name` is the master name by which clients know this group.
 pub(super) fn answer(
     question: &Sentinel<'_>,
     name: &str,
@@ -25,7 +29,7 @@ pub(super) fn answer(
     // Without a live leader, some member is still named as the master, and flagged as down.
     let master = leader.or_else(|| topology.owner());
 
-    // Writes the fields of one node. `more` are the fields of its role, and begin with `name`.
+    // Writes the fields of one node. `more` are specific to its role, and begin with `name`.
     let describe = |encoder: &mut Encoder<'_>, node: &Node, role: &str, more: &[(&str, String)]| {
         let is_down = match role {
             "master" => leader.is_none(),

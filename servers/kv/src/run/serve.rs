@@ -4,6 +4,11 @@
 //! linearizable reads go to the engine, which puts the reply into the client's outbox later. A
 //! request that cannot be taken now stays in the connection's buffer, and [`Served`] says when to
 //! try it again.
+//!
+//! The *engine* is the node's Raft or Paxos replica, and a *turn* is one pass of it over all due
+//! work. The *outbox* is the client's ordered reply buffer. `connection` calls `Service::serve` for
+//! each request. The submodules enforce budgets (`admit`), decide where a request is served
+//! (`route`, `forward`), and serve the commands that have more than one step.
 
 mod admit;
 mod forward;
@@ -53,6 +58,7 @@ pub(crate) enum Served {
     Later,
 }
 
+/// The request is taken, and the connection goes on with the next.
 const PROCEED: Served = Served::Yes(Next::Continue);
 
 /// One client's state and the node's, borrowed for as long as it takes to serve a request.
@@ -68,14 +74,16 @@ pub(crate) struct Service<'a> {
 }
 
 impl Service<'_> {
-    /// Serves a request. `args` are its decoded arguments, and `request` its bytes.
+    /// Serves a request. `args` are its decoded arguments, and `request` its bytes. `forwarder` is
+    /// present if the node runs with `--forward`.
     pub(crate) fn serve(
         &mut self,
         args: Args<'_>,
         request: &[u8],
         mut forwarder: Option<&mut Forwarder>,
     ) -> Served {
-        // A fallback is valid only while its request is the client's latest.
+        // The fallback is a copy of the previous request, kept to be forwarded if this node loses
+        // its leadership. It is valid only while that request is the client's latest.
         if let Some(forwarder) = &mut forwarder {
             forwarder.set_fallback(None);
         }
@@ -100,7 +108,7 @@ impl Service<'_> {
         if !self.session.is_authenticated() && !matches!(command, Command::Session(_)) {
             return self.reply(ClientSession::refuse);
         }
-        if let Some(text) = admit::excess(&command, args, request) {
+        if let Some(text) = admit::length_error(&command, args, request) {
             return self.refuse(&text);
         }
         if self.client.is_subscriber()
@@ -173,7 +181,7 @@ impl Service<'_> {
             }
             Command::Shard(command) => {
                 let protocol = self.session.protocol();
-                operate::take(
+                operate::handle(
                     self.node,
                     self.engine,
                     (command, args),
@@ -207,11 +215,14 @@ impl Service<'_> {
         PROCEED
     }
 
+    /// Submits a write to the engine, through admission control.
     fn write(&mut self, write: &Write<'_>) -> Served {
         let reply = self.engine.hub().reply_to(write);
         served(self.admission().write(write, reply))
     }
 
+    /// Submits a linearizable read to the engine, or answers it from this node's possibly stale
+    /// state after `READONLY`.
     fn read(&mut self, read: &Read<'_>, args: Args<'_>) -> Served {
         let engine = &*self.engine;
         let key = read.first_key();
@@ -230,6 +241,7 @@ impl Service<'_> {
     fn answer_now(&mut self, command: &Command<'_>) -> Served {
         let budget = self.outbox.budget();
         let mut reply = Vec::new();
+        // `left` becomes `None` if the command exceeds the budget.
         let mut left = Some(budget);
         let next = self.answer_within(&mut left, command, &mut reply);
         self.reply(|encoder| match left {
@@ -239,7 +251,8 @@ impl Service<'_> {
         Served::Yes(next)
     }
 
-    /// Encodes the reply to a command that concerns only this node or this connection.
+    /// Encodes the reply to a command that concerns only this node or this connection. Returns
+    /// whether the connection continues or closes.
     fn answer(&mut self, command: &Command<'_>, encoder: &mut Encoder<'_>) -> Next {
         let engine = &*self.engine;
         match command {

@@ -1,4 +1,10 @@
 //! A running server: its ports, its tasks and its shutdown.
+//!
+//! [`serve`] is the body of `kv serve`. It restores the node from its data directory, opens the
+//! ports for clients, peers and metrics, and spawns all tasks on one thread. One of them runs the
+//! *engine*, the node's Raft or Paxos replica. The server runs until a signal arrives, the node is
+//! removed from its group, or the engine fails. Unless the engine has failed, it then answers the
+//! pending requests and closes the storage.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -37,14 +43,15 @@ use crate::run::routing::Routing;
 use crate::run::shutdown::Signals;
 use crate::run::{connection, http, shard, shutdown};
 
-/// Open files for peer connections. `node-io` keeps handshakes and non-members below this.
+/// The file descriptors that are reserved for accepted peer connections. `node-io` keeps handshakes
+/// and non-members below this.
 const PEERS_MAX: usize = 256;
 /// The limit on all connections other than those of clients, including the ones to other nodes.
 const OTHERS_MAX: usize = PEERS_MAX + MEMBERS_MAX + NON_MEMBERS_MAX + http::CONNECTIONS_MAX;
 
 /// How long a removed node keeps running, so that its last messages arrive and its clients are
 /// redirected.
-const DISMISSAL_TIME: Duration = Duration::from_secs(1);
+const REMOVAL_GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// How to run a node.
 #[derive(Clone, Debug)]
@@ -63,7 +70,7 @@ pub struct Options {
     pub protection: Protection,
     /// The election timeout, and whether reads use a lease.
     pub timing: Timing,
-    /// The limit on the map's bytes, if the operator sets one; 0 for no limit.
+    /// The limit on the bytes of the key-value data, if the operator sets one; 0 for no limit.
     pub max_memory: Option<usize>,
     /// Where to serve metrics, liveness and readiness, if anywhere.
     pub metrics: Option<SocketAddr>,
@@ -119,6 +126,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
         () = &mut end_of_stdin => bail!("the standard input is closed"),
     }
 
+    // Lock the data directory, and load the certificates, which `SIGHUP` reloads.
     let located = setup::locate(&options.directory, &options.changes)?;
     let settings = located.settings.clone();
     // Refuse unsafe options before the directory is changed or migrated.
@@ -129,15 +137,18 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     on_hangup(move || reloaded.reload_certificates())?;
     let routing = options.routing();
 
-    let found = located.open(options.window_len, options.timing)?;
+    // Replay the log, and open the ports. A node whose group was replaced by a restore or a
+    // recovery must not start.
+    let restored = located.open(options.window_len, options.timing)?;
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
-    let identity = found.identity().clone();
-    let network = Network::open(found.folder(), identity, &settings.peer(), security)?;
+    let identity = restored.identity().clone();
+    let network = Network::open(restored.folder(), identity, &settings.peer(), security)?;
     if let Some(stop @ Stop::Replaced { .. }) = network.peers().stop() {
         return Err(network.stop_error(stop, &settings));
     }
 
-    let (mut engine, reports) = found.start(options.window_len)?;
+    // Start the engine and the tasks for peers.
+    let (mut engine, reports) = restored.start(options.window_len)?;
     for (peer, at) in &options.peers {
         engine.links().expect(NodeId::new(*peer), at.as_str());
     }
@@ -162,6 +173,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
         ended.unwrap_or_else(|panic| resume_unwind(panic.into_panic()))
     });
 
+    // Run until there is a reason to shut down.
     tokio::select! {
         ended = &mut engine_task => ended?,
         name = signals.next() => info!("{name}: ending"),
@@ -172,7 +184,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
             );
             tokio::select! {
                 ended = &mut engine_task => ended?,
-                () = sleep(DISMISSAL_TIME) => {}
+                () = sleep(REMOVAL_GRACE_TIME) => {}
                 name = signals.next() => info!("{name}"),
             }
         }
@@ -188,8 +200,10 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     Ok((node, signals))
 }
 
-/// Runs the engine until it fails, and accepts clients until `stopped` completes. While a new group
-/// waits for an earlier one, the engine does not run, and clients wait in the port's backlog.
+/// Runs the engine until it fails, and accepts clients until `stopped` completes.
+///
+/// A new group first waits to be dialled by any earlier group that had its address. Meanwhile the
+/// engine does not run, and clients wait in the listen backlog.
 async fn run_engine(
     node: Rc<Node>,
     routing: Rc<Routing>,
@@ -277,6 +291,7 @@ struct Ports {
 }
 
 impl Ports {
+    /// Binds the ports, and requires TLS on those for clients and metrics if `tls` is given.
     async fn open(
         options: &Options,
         settings: &Settings,
@@ -311,6 +326,7 @@ impl Ports {
     /// Starts the tasks for peers, other shards and metrics, and returns the port for clients.
     fn serve(self, node: &Rc<Node>, access: Access) -> anyhow::Result<Port> {
         let mut listener = Listener::new(node.network().peers(), self.peers)?;
+        // Other shards connect to the peer port too. The listener diverts them by their first byte.
         shard::start(node, listener.divert());
         spawn_local(incoming::listen(Rc::clone(node), listener));
         if let Some(port) = self.metrics {
@@ -323,9 +339,11 @@ impl Ports {
     }
 }
 
-/// Waits for the end of standard input. A dedicated thread reads it, because a pending read would
-/// keep the runtime from shutting down. The line `clock N` sets this process's wall clock N
-/// milliseconds ahead, which is how `kv storm` injects clock jumps.
+/// Waits for the end of standard input, or for ever unless `is_watched`. A dedicated thread reads
+/// the input, because a pending read would keep the runtime from shutting down.
+///
+/// The line `clock N` sets this process's wall clock N milliseconds ahead, which is how the fault
+/// injection test `kv storm` makes clocks jump.
 async fn end_of_stdin(is_watched: bool) {
     if !is_watched {
         return core::future::pending().await;

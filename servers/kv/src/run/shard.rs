@@ -1,11 +1,15 @@
-//! A node's part in a cluster of shards: the tasks that talk to other shards.
+//! A node's part in a sharded cluster: the tasks that talk to other shards.
+//!
+//! A *shard* is a replication group that owns some of Redis Cluster's hash slots. A *plan* is an
+//! operator's instruction to move slots to another shard, which is done in *batches*. A *view* is
+//! one shard's knowledge of the cluster's members and of the owners of all slots.
 //!
 //! `gossip` exchanges views of the cluster, `mover` moves slots, `relay` passes on published
 //! messages, `host` serves the requests of other shards, and `operate` runs the operator's `SHARD`
 //! commands.
 //!
-//! The tasks use the engine as a client does, so they work with Raft and with Paxos. All state that
-//! must survive a failover is in the log; nothing here is stored.
+//! The tasks use the *engine* (the node's replica) as a client does, so they work with Raft and
+//! with Paxos. All state that must survive a failover is in the log; nothing here is stored.
 
 mod arrivals;
 mod caller;
@@ -53,19 +57,26 @@ type Answer<T = ()> = Result<T, String>;
 pub(crate) struct Sharding {
     /// Requests that were redirected or refused on arrival because of their slot.
     pub(super) refusals: Cell<u64>,
+    /// The encoded bytes of the batches that this node has moved to other shards.
     moved_bytes: Cell<u64>,
-    /// Batches that were unfrozen because their copy did not complete.
+    /// The moves that were aborted (thawed) because their copy did not complete.
     thaws: Cell<u64>,
+    /// The published messages that another shard may have missed.
     lost_messages: Cell<u64>,
     /// Makes the gossip tasks exchange views now, without waiting for their interval.
     view_changed: watch::Sender<()>,
     /// Wakes the mover after a `SHARD` command.
     planned: Notify,
+    /// The reasons why moves make no progress, for `SHARD STATUS`.
     troubles: RefCell<troubles::Troubles>,
-    /// For each group that sends unnumbered messages, the log index of its latest message.
+    /// For each group that relays published messages without sequence numbers, the index of its
+    /// latest message in that group's log.
     relayed: Mutex<BTreeMap<u64, u64>>,
-    orders: operate::Orders,
+    /// The `SHARD` commands that wait to be run.
+    commands: operate::CommandQueue,
+    /// Logs repeated failures without flooding the log.
     complaints: Complaints,
+    /// Lets tests stop the mover at a step.
     #[cfg(feature = "trial")]
     hold: mover::Hold,
 }
@@ -106,8 +117,8 @@ async fn raise_version(node: &Node) -> Answer {
 
 /// Commits a no-op, which proves that this node leads and has applied all earlier commits.
 async fn barrier(node: &Node) -> Answer {
-    let nothing = Write::Delete(Strings::from(&[][..]));
-    outcome(&*submit(node, &nothing).await).await
+    let no_op = Write::Delete(Strings::from(&[][..]));
+    outcome(&*submit(node, &no_op).await).await
 }
 
 /// Passes a write to the engine as soon as there is room. Returns the outbox for its reply.

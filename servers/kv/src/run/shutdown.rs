@@ -5,6 +5,9 @@
 //! told that their write is uncertain or their read unanswered. A leader then transfers leadership,
 //! so that the others need not wait for an election timeout. A second signal exits immediately,
 //! which is as safe as a crash.
+//!
+//! [`server`](super::server) waits for [`Signals`], and then calls [`drain`]. The *engine* is the
+//! node's Raft or Paxos replica.
 
 use core::time::Duration;
 use std::process::exit;
@@ -18,11 +21,11 @@ use crate::run::node::Node;
 /// How long pending requests may take to be answered.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(4);
 /// How long the last replies may take to be sent.
-const FAREWELL_TIME_MAX: Duration = Duration::from_secs(1);
+const LAST_REPLIES_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long to wait for a successor: longer than the Raft node tries to transfer leadership.
 const HANDOVER_TIME_MAX: Duration = Duration::from_secs(2);
 /// How often the shutdown checks its progress.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The signals that ask the process to shut down.
 #[derive(Debug)]
@@ -77,7 +80,7 @@ async fn hand_over(node: &Node) {
         loop {
             match node.look(|engine| engine.other_leader()) {
                 Some(leader) => break leader,
-                None => sleep(LOOK_INTERVAL).await,
+                None => sleep(POLL_INTERVAL).await,
             }
         }
     };
@@ -104,12 +107,12 @@ async fn answer_all(node: &Node) {
     warn!("{waiting} clients could not be answered in time");
     node.with_engine(|engine| engine.give_up());
     // A client that does not read its replies must not delay the exit.
-    let _ = timeout(FAREWELL_TIME_MAX, all_clients_gone(node)).await;
+    let _ = timeout(LAST_REPLIES_TIME_MAX, all_clients_gone(node)).await;
 }
 
 /// Waits until all connections have closed, which each does once it has no pending replies.
 async fn all_clients_gone(node: &Node) {
     while node.look(|engine| engine.clients() > 0) {
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

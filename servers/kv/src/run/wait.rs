@@ -1,6 +1,8 @@
-//! `WAIT`: how many followers hold the connection's earlier writes.
+//! Redis's `WAIT`, which returns how many followers hold the connection's earlier writes.
 //!
 //! An acknowledged write is on a majority already, so only a client that asks for more has to wait.
+//! `serve` creates a `Wait` on the leader, and the client's connection polls it. The followers'
+//! progress wakes no task, so a timer repeats the count.
 
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
@@ -24,6 +26,7 @@ pub(crate) struct Wait {
     index: u64,
     start: Instant,
     timeout: Duration,
+    /// Wakes the connection to count again.
     alarm: Pin<Box<Sleep>>,
 }
 
@@ -32,12 +35,13 @@ pub(super) fn replicas_with(index: u64, facts: &RaftFacts) -> usize {
     let peers = facts.peers.iter();
     let other_voters = peers.clone().filter(|peer| peer.is_voter).count();
     let reported = peers.filter(|peer| peer.matched() >= Some(index)).count();
-    // A Paxos follower reports its progress later than it votes, but a committed entry is known to
-    // be on a majority.
+    // A Paxos follower reports its progress later than it votes. But a committed entry is on a
+    // majority, and so on at least half of the other voters, rounded up.
     reported.max(other_voters.div_ceil(2))
 }
 
 impl Wait {
+    /// Starts to wait for `replicas` followers, with the timeout `block`.
     pub(super) fn new(replicas: usize, block: Block, engine: &dyn Replica) -> Self {
         Self {
             replicas,

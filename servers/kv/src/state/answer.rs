@@ -6,6 +6,10 @@
 //!
 //! Every reply has a [budget](crate::base::budget), counted in steps. The encoder charges it for
 //! the bytes written, and reads charge it for other work with `Encoder::spend`.
+//!
+//! The engines and `run::serve` call this module. The *map* ([`Store`]) is the replicated key-value
+//! state. An *operation* is a write as the log holds it, and its [`Outcome`] is the result of
+//! applying it.
 
 mod cursor;
 mod precomputed;
@@ -111,7 +115,10 @@ impl Reply {
                 replies.clear();
                 let steps = Encoder::new(replies, protocol).within(STEPS_MAX, apply);
                 match outcome {
+                    // A watched key has changed.
                     Outcome::Refused => AppliedReply::Each(None),
+                    // The transaction was not applied: it exceeds its budget, or this shard does
+                    // not serve its keys now.
                     Outcome::TooCostly | Outcome::Diverted(_) => AppliedReply::Outcome(outcome),
                     // The transaction was applied, but its replies exceeded the budget.
                     _ if steps.is_none() => {
@@ -195,6 +202,8 @@ impl PendingRead {
 
     /// Answers from the map as it is at `now`.
     pub fn answer(&self, store: &Store, now: Now, encoder: &mut Encoder<'_>) {
+        // The keys' hash slot may have moved to another shard while the read waited. `read` checks
+        // a single command itself.
         let refusal = refusal(store, |visit| match self {
             Self::One(_) => {}
             Self::Each(plan) => plan.keys_read(visit),
@@ -228,7 +237,8 @@ fn refusal(store: &Store, keys: impl FnOnce(&mut dyn FnMut(&[u8]))) -> Option<St
     store.shard()?.refusal_of(Access::Read, keys)
 }
 
-/// The steps for walking over an empty hash table. A shard's table has 16 times as many parts.
+/// The steps for walking over an empty map. Its hash table is split into 256 parts, or into 4,096
+/// in a shard, and visiting each part has a cost.
 fn table_steps(store: &Store) -> usize {
     store.shard().map_or(256, |_| 4096) * VISIT
 }
@@ -272,6 +282,8 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
         return encoder.error(&error);
     }
 
+    // Keys expire by the group's clock, which is `ahead` of the wall clock by that many
+    // milliseconds.
     let Now { time: now, ahead } = now;
     let type_of = |key: &[u8]| store.held(key, now).map_or("none", Value::type_name);
 
@@ -372,11 +384,12 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
 /// is `false` if that is exceeded.
 pub fn matches(pattern: &[u8], text: &[u8], encoder: &mut Encoder<'_>) -> bool {
     /// The steps for examining one byte of a pattern once.
-    const LOOK: usize = 2;
+    const STEPS_PER_BYTE: usize = 2;
 
-    let found = glob::matches_within(pattern, text, encoder.left() / LOOK);
-    let (is_match, looks) = found.unwrap_or((false, usize::MAX));
-    encoder.spend(looks.saturating_mul(LOOK).saturating_add(VISIT)) && is_match
+    let found = glob::matches_within(pattern, text, encoder.left() / STEPS_PER_BYTE);
+    let (is_match, bytes_examined) = found.unwrap_or((false, usize::MAX));
+    let steps = bytes_examined.saturating_mul(STEPS_PER_BYTE);
+    encoder.spend(steps.saturating_add(VISIT)) && is_match
 }
 
 /// The bytes from `first` to `last` inclusive, clamped as in Redis's `GETRANGE`. Negative positions
@@ -418,7 +431,8 @@ pub(crate) fn bulks(strings: &[&[u8]], encoder: &mut Encoder<'_>) {
     strings.iter().for_each(|string| encoder.bulk(string));
 }
 
-/// Answers `EXPIRETIME` or `PEXPIRETIME`: -2 for a missing key, -1 for a key without an expiry.
+/// Answers `EXPIRETIME` or `PEXPIRETIME`: -2 for a missing key (`None`), and -1 for a key without
+/// an expiry (`Some(None)`).
 ///
 /// Clients expect wall clock time, and the clock that keys expire by is `ahead` of it by that many
 /// milliseconds. `unit` converts from milliseconds to the unit of the reply.

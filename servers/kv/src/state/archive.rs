@@ -1,7 +1,11 @@
-//! The backup file: a group's map as of one log position.
+//! The backup file: a group's *map* (its key-value state) as of one log position.
 //!
-//! It begins with a human-readable line, `kv-backup 1 GROUP ENTRY TERM BYTES CHECKSUM`. The map
-//! follows as a node [saves](crate::state::store::Frozen::save) it, ending with its checksum.
+//! It begins with a human-readable line, `kv-backup 1 GROUP ENTRY TERM BYTES CHECKSUM`, in which
+//! the group and the checksum are hexadecimal. The map follows as a node
+//! [saves](crate::state::store::Frozen::save) it in a snapshot, ending with its checksum.
+//!
+//! The commands for backup, restore and recovery use this module. [`export`] turns a backup into
+//! Redis commands, for loading it into another server.
 
 mod commands;
 
@@ -113,9 +117,9 @@ pub fn read(path: &Path) -> anyhow::Result<(Origin, Store)> {
         .unwrap_or_default();
     let end = head.iter().position(|byte| *byte == b'\n');
     let line = end.and_then(|end| core::str::from_utf8(bytes.get(..end)?).ok());
-    let words = line.and_then(|line| line.strip_prefix(MAGIC));
-    let words = words.ok_or_else(|| anyhow!("{shown} is no backup of this program"))?;
-    let origin: Origin = words
+    let fields = line.and_then(|line| line.strip_prefix(MAGIC));
+    let fields = fields.ok_or_else(|| anyhow!("{shown} is no backup of this program"))?;
+    let origin: Origin = fields
         .parse()
         .with_context(|| format!("{shown} is damaged"))?;
 

@@ -1,6 +1,11 @@
 //! Bitmaps and HyperLogLogs. As in Redis, both are strings, which these commands edit in place.
 //!
 //! Bit 0 is the highest bit of the first byte. All bits beyond the end of a string read as zero.
+//!
+//! `command` parses a request into a [`BitChange`] or a [`BitRead`]. A change goes through the log,
+//! and the store estimates its cost and applies it on every replica. A read is answered on one
+//! node. Costs are counted in the *steps* of a request's [budget](crate::base::budget), and the
+//! `layout!` calls define the encoding in the log.
 
 mod command;
 mod field;
@@ -79,7 +84,7 @@ layout!(enum Operator { 1 And {} 2 Or {} 3 Xor {} 4 Not {} });
 /// A read of a string as a bitmap or a HyperLogLog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BitRead<'a> {
-    /// `GETBIT`.
+    /// `GETBIT`: the bit's offset.
     Get(u32),
     /// `BITCOUNT`.
     Count(Span),
@@ -95,6 +100,7 @@ pub enum BitRead<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     first: i64,
+    /// `None` if the client gave no end.
     last: Option<i64>,
     /// The number of bits per position: 1 for `BIT`, or 8 for `BYTE`.
     unit: usize,
@@ -153,6 +159,7 @@ impl<'a> BitChange<'a> {
         }
     }
 
+    /// Applies the change to the string at `key`, and returns the outcome for the reply.
     pub(crate) fn apply(self, store: &mut Store, key: &[u8]) -> Result<Outcome, WrongType> {
         match self {
             Self::Set { offset, bit } => {
@@ -202,8 +209,8 @@ fn combine(
     operator: Operator,
     sources: Strings<'_>,
 ) -> Result<Outcome, WrongType> {
-    let held = |source| Ok(store.string(source, store.clock())?.unwrap_or_default());
-    let operands: Vec<&[u8]> = sources.iter().map(held).collect::<Result<_, _>>()?;
+    let string_of = |source| Ok(store.string(source, store.clock())?.unwrap_or_default());
+    let operands: Vec<&[u8]> = sources.iter().map(string_of).collect::<Result<_, _>>()?;
     let lens = operands.iter().map(|bytes| bytes.len());
     let len = lens.clone().max().unwrap_or(0);
 
@@ -242,8 +249,8 @@ impl BitRead<'_> {
         now: Timestamp,
         encoder: &mut Encoder<'_>,
     ) -> Result<(), WrongType> {
-        let held = store.string(key, now)?;
-        let bytes = held.unwrap_or_default();
+        let string = store.string(key, now)?;
+        let bytes = string.unwrap_or_default();
         match self {
             Self::Get(offset) => encoder.count(is_set(bytes, offset as usize).into()),
             // Clamping could move both positions to 0, and make this empty range non-empty.
@@ -253,7 +260,7 @@ impl BitRead<'_> {
                 ..
             }) if last < first && first < 0 => encoder.count(0),
             // A missing key is all zeros: the first 0 is at offset 0, and there is no 1.
-            Self::Find(bit, _) if held.is_none() => encoder.integer(-i64::from(bit)),
+            Self::Find(bit, _) if string.is_none() => encoder.integer(-i64::from(bit)),
             // Charge for the scan first, and skip it if the budget is exceeded.
             Self::Count(span) | Self::Find(_, span)
                 if !encoder.spend(scan(span.bits(bytes).len() / 8)) => {}
@@ -280,12 +287,14 @@ impl BitRead<'_> {
     }
 }
 
+/// Reads the bit at `offset`. A bit beyond the end is zero.
 fn is_set(bytes: &[u8], offset: usize) -> bool {
     bytes
         .get(offset / 8)
         .is_some_and(|byte| byte & (0x80 >> (offset % 8)) != 0)
 }
 
+/// Writes the bit at `offset`, which must lie within `bytes`.
 fn set(bytes: &mut [u8], offset: usize, bit: bool) {
     if is_set(bytes, offset) != bit {
         bytes[offset / 8] ^= 0x80 >> (offset % 8);
@@ -313,6 +322,7 @@ fn count_ones(bytes: &[u8], bits: Range<usize>) -> usize {
 /// The offset of the first bit in a range that equals `bit`.
 fn find(bytes: &[u8], bits: Range<usize>, bit: bool) -> Option<usize> {
     let (before, words, after) = split(bytes, bits);
+    // Skip the whole words that cannot contain the bit, and then search bit by bit.
     let without_match = [if bit { 0 } else { u8::MAX }; 8];
     let skipped = words
         .iter()

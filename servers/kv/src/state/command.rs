@@ -9,6 +9,10 @@
 //! - everything else is answered from this node's local state.
 //!
 //! Arguments stay in the connection's buffer; a command borrows them.
+//!
+//! The *map* is the replicated key-value state, and an *operation* is a write as the log holds it.
+//! [`table`] lists every command with its parser. The parsers are in the other submodules, and
+//! beside each value type.
 
 mod admin;
 mod client;
@@ -90,8 +94,8 @@ pub enum Command<'a> {
 }
 
 impl Command<'_> {
-    /// The [budget] steps for answering the command from local state, besides
-    /// the bytes of the reply. Reads, writes and scripts are charged separately.
+    /// The cost of answering the command from local state, in the steps of a [budget], besides the
+    /// bytes of the reply. Reads, writes and scripts are charged separately.
     pub const fn steps(&self) -> usize {
         match self {
             Self::Write(_) | Self::Read(_) | Self::Script(Script::Run(_)) => 0,
@@ -244,7 +248,7 @@ pub enum Describe<'a> {
     Help(&'static str),
 }
 
-/// A command for operators of the replication group.
+/// A command for operators of the replication group. Groups that use Paxos take the same commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Raft<'a> {
     /// `RAFT.NODE ADD id incarnation peer-address client-address`.

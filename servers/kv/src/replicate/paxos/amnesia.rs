@@ -3,6 +3,11 @@
 //! Every message carries the end of its sender's decided prefix. A healthy member learns with the
 //! leader's next frame that the slots it holds are decided. A member that stays behind is told what
 //! it has acknowledged, and checks that against its own log, so a false suspicion is harmless.
+//!
+//! A *slot* is a position in the Paxos log, and the *decided prefix* is the part of the log that a
+//! node knows to be committed. `receive` calls `Suspects::observe` for each frame of a peer, and
+//! sends the *notice* (`Body::Acknowledged`). A member that finds that it has lost slots stops for
+//! good.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant as Clock};
@@ -13,14 +18,14 @@ use quorum::NodeId;
 /// release logs the notice as damaged, so a healthy one should get none.
 const STANDSTILL_MIN: Duration = Duration::from_secs(1);
 
-/// The members whose decided prefix is behind the slots that they have acknowledged. For each: the
-/// end of that prefix, and when it last moved or the member was last notified.
+/// The members whose decided prefix is behind the slots that they have acknowledged. Each has the
+/// end of its prefix, and the time of its last progress or its last notice.
 #[derive(Debug, Default)]
 pub(super) struct Suspects(BTreeMap<NodeId, (u64, Clock)>);
 
 impl Suspects {
     /// Records that `member` reports `decided` slots as decided, where the leader expects
-    /// `expected`. Returns whether to tell it what it has acknowledged.
+    /// `expected`. Returns whether the member is due to be sent a notice.
     pub(super) fn observe(
         &mut self,
         member: NodeId,
@@ -33,11 +38,11 @@ impl Suspects {
             return false;
         }
 
-        let (known, since) = self.0.entry(member).or_insert((decided, now));
-        let is_due = *known == decided && now >= *since + STANDSTILL_MIN;
+        let (last_decided, since) = self.0.entry(member).or_insert((decided, now));
+        let is_due = *last_decided == decided && now >= *since + STANDSTILL_MIN;
         // Both progress and a notice restart the timer.
-        if is_due || *known != decided {
-            *known = decided;
+        if is_due || *last_decided != decided {
+            *last_decided = decided;
             *since = now;
         }
         is_due

@@ -4,6 +4,14 @@
 //! leader keeps few slots in flight and batches meanwhile. A batch begins with the ballot in which
 //! it was first proposed. That and the slot identify it, so its proposer recognises it even if
 //! another leader completed it.
+//!
+//! A *slot* is a position in the Paxos log, and the *window* is the log's tail in memory. An entry
+//! is a batch, a no-op, or a *stop*, which changes the members. `requests` adds each client write
+//! (an *operation*) to a `BatchBuilder`, and `turn` seals and proposes the batch.
+//!
+//! ```text
+//! batch: ballot u64 | for each write: length u32 | encoded operation        (big-endian)
+//! ```
 
 use core::fmt;
 use std::sync::Arc;
@@ -18,13 +26,15 @@ use crate::state::operation::{Operation, version_of};
 
 /// The longest batch: it must fit a frame together with all headers.
 pub(super) const BATCH_BYTES_MAX: usize = FRAME_BYTES_MAX - 256;
-/// The most writes of one batch.
+/// The most writes of one batch. `write_index` has 16 bits for a write's number in its batch.
 pub(super) const OPERATIONS_MAX: u64 = 0xffff;
 
-/// Stands for the ballot of a no-op or a stop in a [history](crate::replicate::decided). It is the
-/// highest, so that a member which has writes in that slot is the one that stops.
+/// The ballot that a no-op or a stop has in a [history](crate::replicate::decided). When two
+/// histories conflict, the member with the lower ballot shuts down. This is the highest value, so
+/// that is the member that has writes in the slot.
 pub(super) const WITHOUT_BALLOT: u64 = u64::MAX;
 
+/// The size of the length prefix of a batch or a write.
 const LENGTH_BYTES: usize = 4;
 
 /// The bytes of a slot: a batch of writes, or the next members in a stop. Clones share them.
@@ -41,6 +51,7 @@ impl Batch {
     }
 
     /// Splits the batch into the ballot in which it was first proposed, and its encoded writes.
+    /// Returns `None` if it does not begin with a ballot.
     pub(super) fn read(&self) -> Option<(Ballot, Operations<'_>)> {
         let (ballot, rest) = Ballot::take(&self.0).ok()?;
         Some((ballot, Operations(rest)))
@@ -92,7 +103,8 @@ impl<'a> Iterator for Operations<'a> {
     }
 }
 
-/// The ballot in which an encoded batch was first proposed, as a number with the same order.
+/// Returns the ballot in which an encoded batch was first proposed, as a number that sorts as
+/// ballots do.
 pub(super) fn first_ballot(batch: &[u8]) -> u64 {
     u64::take(batch).map_or(WITHOUT_BALLOT, |(ballot, _)| ballot)
 }
@@ -105,12 +117,13 @@ pub(super) fn version(entry: &Entry<Batch>) -> Version {
     };
     let versions = operations
         .into_iter()
-        .flat_map(|(_, all)| all.map(version_of));
+        .flat_map(|(_, writes)| writes.map(version_of));
     versions.max().unwrap_or_default()
 }
 
 /// The bytes that an entry counts for in the window.
 pub(super) fn size(entry: &Entry<Batch>) -> u64 {
+    // A fixed charge for each slot, whatever it holds.
     const SLOT_BYTES: u64 = 64;
     match entry {
         Entry::Noop => SLOT_BYTES,

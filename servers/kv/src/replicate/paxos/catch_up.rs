@@ -1,8 +1,12 @@
-//! Catches up members that need slots from before a Paxos leader's in-memory window.
+//! Catches up members that need *slots* (log positions) from before a Paxos leader's *window*, the
+//! tail of the log that it keeps in memory.
 //!
-//! The slots are read from the journal and proposed again, one frame at a time, in ordinary frames
-//! that every release accepts. Meanwhile the member gets nothing from the window: it could not
-//! apply that, and would store it again with each frame.
+//! The slots are read from the *journal* (the write-ahead log) and proposed again, one frame at a
+//! time, in ordinary frames that every release accepts. Meanwhile the member gets nothing from the
+//! window: it could not apply those slots, and would store them again with each frame.
+//!
+//! `turn` starts the reads, a storage thread performs them, and `receive` passes each result to
+//! `finish_log_read`. A member that the journal cannot serve gets a snapshot instead (`transfer`).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant as Clock};
@@ -33,6 +37,7 @@ pub(super) struct LogReads {
 impl Engine {
     /// The members that need slots from before the window, each with the first slot that it lacks.
     pub(super) fn lagging_members(&self) -> Vec<(NodeId, Slot)> {
+        // The Paxos state machine identifies a member by its rank in id order.
         let first_missing = |rank| {
             self.state
                 .members
@@ -52,8 +57,9 @@ impl Engine {
         let reads = &mut self.log_reads;
         let common = &mut self.common;
 
-        // Forgetting a read allows the next one. That is due once the member has advanced, or the
-        // frame seems lost: it has left the link, and the delay has passed.
+        // A member gets its next read once it is removed from `begun`. Remove it when it has
+        // advanced, or when its frame seems lost: the frame has left the link, and the delay has
+        // passed.
         reads.begun.retain(|node, (first, started)| {
             let is_in_transit = common
                 .links

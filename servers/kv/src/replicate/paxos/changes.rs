@@ -1,8 +1,14 @@
-//! The leader's side of membership changes, and the members' addresses.
+//! The Paxos leader's side of membership changes, and the members' addresses.
 //!
-//! The leader proposes one change at a time, as a stop that ends the epoch. It also keeps each
-//! member's addresses in the replicated map, so that all nodes can connect to it and redirect
-//! clients to it.
+//! An *epoch* is a period of fixed membership. The leader proposes one change at a time, as a
+//! *stop*: a log entry that ends the epoch and names the next members. A new node joins as a
+//! `Newcomer`, which is a learner, and a second change makes it a voter once it has caught up.
+//!
+//! The leader also keeps each member's addresses in the *map* (the replicated key-value state), so
+//! that all nodes can connect to the member and redirect clients to it.
+//!
+//! `status` checks an operator's request with `objection_to` and queues it. `turn` then calls
+//! `update_addresses` and `advance_admin_requests` in each pass of the engine.
 
 use std::time::Instant as Clock;
 
@@ -18,7 +24,8 @@ use crate::replicate::replica::Replica as _;
 use crate::state::operation::{Change, Operation};
 
 impl Engine {
-    /// The error for a request that is impossible or unsafe right now, if it is.
+    /// Returns the error text for a request that is impossible or unsafe right now, or `None` if
+    /// the request may proceed.
     pub(super) fn objection_to(&self, request: &Request) -> Option<String> {
         let members = &self.state.members;
         if let Request::Add(member, peer, client) = request {
@@ -40,7 +47,8 @@ impl Engine {
         }
     }
 
-    /// The error for a change of the voters after which no majority of them would be responsive.
+    /// Returns an error text if `next` changes the voters, and no majority of the new voters has
+    /// responded recently. Such a change would make the group unavailable.
     fn quorum_objection(&self, next: &Members) -> Option<String> {
         let voters_of = |members: &Members| -> Vec<NodeId> {
             let voters = members
@@ -67,6 +75,7 @@ impl Engine {
             let peer = self.common.settings.peer();
             let client = self.common.settings.client();
             let node = self.own.node;
+            // Only one address change is in flight at a time, and this node's own comes first.
             if self.publish_address(node, &peer, &client) {
                 self.forget_non_members();
             }
@@ -98,8 +107,8 @@ impl Engine {
         self.admin.pending = waiting.collect();
     }
 
-    /// The members of the next epoch, if a change is due. Operators' requests come before
-    /// promotions.
+    /// Returns the members of the next epoch, or `None` if no change is due. Operators' requests
+    /// come before promotions.
     fn next_members(&mut self) -> Option<Members> {
         let members = self.state.members.clone();
         let requests: Vec<Request> = self
@@ -164,7 +173,8 @@ impl Engine {
             return true;
         }
 
-        // A change that is given up may have been proposed, and may still be decided.
+        // After a timeout or a loss of leadership the outcome is uncertain: the change may have
+        // been proposed, and may still be decided.
         let text = match members_after(members, request) {
             Err(text) => text,
             Ok(_) if Clock::now() >= *deadline => "UNCERTAIN that was not possible in time".into(),
@@ -181,8 +191,8 @@ impl Engine {
         true
     }
 
-    /// Returns whether the map has these addresses for `node`. If not, tries to batch a write of
-    /// them.
+    /// Returns whether the map has these addresses for `node`. If it does not, tries to add a write
+    /// of them to the next batch.
     fn publish_address(&mut self, node: NodeId, peer: &str, client: &str) -> bool {
         let node = node.value();
         let known = self.common.store.address(node);
@@ -226,6 +236,7 @@ impl Engine {
         let stamp = self.time().time;
         // If the batch is full, a later turn tries again.
         if self.next_batch.add(&Operation { stamp, change }).is_ok() {
+            // The batch that is being built will be proposed in the slot at the end of the log.
             self.admin.address_slot = Some(self.machine.window().end);
         }
     }

@@ -1,9 +1,13 @@
 //! Fast failover on Paxos: followers replace a leader whose process has ended without waiting for a
 //! timeout.
 //!
-//! Every follower grants a lease, and each leader decides for itself whether to use it for reads. A
-//! leader that does not sends a *waiver* for its ballot. Only then do followers act on evidence
-//! that it is down.
+//! Every follower grants its leader a lease, during which it supports no other candidate. Each
+//! leader decides for itself whether to serve reads from that lease. A leader that does not sends a
+//! *waiver* for its ballot. Only then do followers act on evidence that it is down, because
+//! replacing it early cannot make a read stale.
+//!
+//! The task that dials a peer reports the evidence, and `turn` calls `waive_lease` and `fail_over`
+//! in each pass of the engine. The *machine* is `paxos-core`'s state machine.
 
 use std::collections::BTreeMap;
 
@@ -15,18 +19,20 @@ use super::Engine;
 use super::message::{Body, WAIVER_VERSION};
 use super::send::send;
 
+/// The waivers that this node has received as a follower, and sent as the leader.
 #[derive(Debug, Default)]
 pub(super) struct Waivers {
     /// The highest ballot whose leader has waived its lease.
     pub(super) received: Option<Ballot>,
-    /// For each member: the ballot of the last waiver sent to it, and the number of that
-    /// connection.
+    /// For each member: the ballot of the last waiver sent to it, and the sequence number of the
+    /// connection that carried the waiver.
     sent: BTreeMap<NodeId, (Ballot, u64)>,
 }
 
 impl Engine {
     /// Sends the waiver to all members that lack it, if this node leads without lease reads.
     pub(super) fn waive_lease(&mut self) {
+        // Lease reads are enabled by configuring a bound on clock drift.
         let Some(ballot) = self.leadership.filter(|_| self.timing.drift.is_none()) else {
             return self.waivers.sent.clear();
         };
@@ -54,7 +60,8 @@ impl Engine {
         }
     }
 
-    /// Replaces a leader that is down, unless another voter has a longer log and will do so.
+    /// Campaigns to replace a leader that is down, unless another connected voter has decided more
+    /// slots. That voter campaigns instead, since it need not catch up first.
     pub(super) fn fail_over(&mut self, now: Instant) {
         if now < self.machine.poll_timeout() {
             return;

@@ -1,4 +1,13 @@
-//! The server's Paxos state machine and its construction.
+//! Instantiates `paxos-core`'s Multi-Paxos state machine (the *machine*) for this server.
+//!
+//! A machine serves one *epoch*, a period of fixed membership that ends with a *stop* entry.
+//! `setup` builds the first one with `restore`, from the replayed *journal* (the write-ahead log).
+//! `receive` replaces it with `begin` at each membership change. The machine keeps the tail of the
+//! log in memory, in a *window* of *slots* (log positions). The *map* is the replicated key-value
+//! state.
+//!
+//! The functions at the end translate slots and ballots into Raft's indexes and terms, for the code
+//! that both engines share.
 
 use std::panic::resume_unwind;
 use std::thread;
@@ -25,8 +34,8 @@ const LEASE: Duration = Duration::from_micros(3 * ELECTION_TIMEOUT.as_micros());
 /// Room for several copies of a machine, which is moved while it is built.
 const STACK_BYTES: usize = 64 * 1024 * 1024;
 
-/// A node's state machine. It has one more rank than a group has members, for a node that is not a
-/// member.
+/// A node's state machine, which identifies members by their *rank* in id order. It has one spare
+/// rank, which a node uses while it is not a member.
 pub(super) type Machine = Multi<Batch, Rule, Rule, { MEMBERS_MAX + 1 }, SLOTS>;
 /// The promise and the votes that replaying a journal yields.
 pub(super) type RecoveredLog = Recovered<Batch, SLOTS>;
@@ -57,18 +66,19 @@ pub(super) fn restore(
     let config = members.config(node);
     let config = config.context("the membership is invalid")?;
 
-    // A longer election timeout adds rounds. Longer rounds would space out the heartbeats, and
-    // need a longer lease, which must be the same on all members.
-    let rounds = match members.voters().len() {
+    // A longer election timeout is realised as extra election rounds of the usual length. Longer
+    // rounds would space out the heartbeats, and need a longer lease, which must be the same on all
+    // members. A single voter has no other leader to wait for.
+    let extra_rounds = match members.voters().len() {
         1 => 0,
         _ => timing
             .extra_wait()
             .as_micros()
             .div_ceil(ELECTION_TIMEOUT.as_micros()),
     };
-    let rounds = u8::try_from(rounds).unwrap_or(u8::MAX);
+    let extra_rounds = u8::try_from(extra_rounds).unwrap_or(u8::MAX);
 
-    let restored = Machine::restore(config, recovered, applied, rounds, seed(), now);
+    let restored = Machine::restore(config, recovered, applied, extra_rounds, seed(), now);
     let machine = restored.map_err(|error| anyhow!("the log cannot be used: {error:?}"))?;
     Ok(Box::new(machine.with_lease(
         now,
@@ -102,8 +112,9 @@ pub(super) fn begin(
     })?
 }
 
-/// The position of a write among all writes: its slot, then its number in the batch in the low 16
-/// bits. Writes count from 1, so number 0 is the position just before the slot.
+/// Returns the position of a write among all writes: its slot in the high bits, and its `number` in
+/// that slot's batch in the low 16 bits. Writes count from 1, so number 0 is the position just
+/// before the slot.
 pub(super) fn write_index(slot: Slot, number: u64) -> LogIndex {
     LogIndex::new((slot.number() << 16) + number)
 }

@@ -1,8 +1,11 @@
 //! The messages between Paxos nodes.
 //!
-//! Most carry a frame of the state machine. Each also has its sender's epoch and the end of its
-//! decided prefix, so a node that has missed a membership change is detected at once and sent what
-//! it lacks.
+//! Most carry a *frame*: an encoded message of `paxos-core`'s state machine. The others transfer
+//! snapshots and leadership. `send` encodes the messages, and `receive` handles them.
+//!
+//! Each message also has its sender's *epoch* (the number of its membership) and the number of log
+//! slots that it knows to be decided. So a node that has missed a membership change is detected at
+//! once, and is offered a snapshot.
 //!
 //! ```text
 //! epoch u32 | decided u64 | optionally: 9, last run | kind u8 | frame, state, or snapshot chunk
@@ -30,12 +33,13 @@ pub(super) struct Progress {
     pub(super) epoch: u32,
     /// The first slot that the sender does not know to be decided.
     pub(super) decided: u64,
-    /// The last run of the sender's [history](crate::replicate::decided).
+    /// The sender's last run of decided slots with equal ballots. The receiver compares it with its
+    /// own [history](crate::replicate::decided) to detect divergence. Earlier releases omit it.
     pub(super) last_run: Option<Run>,
 }
 
 impl Progress {
-    /// The part that the peer at this link can read.
+    /// Drops `last_run` if the peer at this link runs a release that cannot decode it.
     pub(super) fn for_link(self, link: &Link) -> Self {
         let last_run = self.last_run.filter(|_| has_history(link));
         Self { last_run, ..self }
@@ -45,7 +49,7 @@ impl Progress {
 /// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Body<'a> {
-    /// A frame of the machine.
+    /// An encoded message of the Paxos state machine.
     Frame(&'a [u8]),
     /// Requests an `Offer`.
     Ask,
@@ -53,16 +57,19 @@ pub(super) enum Body<'a> {
     Offer(State),
     /// Requests the chunk of this snapshot that begins at this offset.
     Fetch(Snapshot, u64),
-    /// A chunk of this snapshot, and its offset.
+    /// The reply to `Fetch`: the snapshot, the chunk's offset, and the chunk's bytes.
     Piece(Snapshot, u64, &'a [u8]),
     /// Asks the receiver to take over the leadership.
     TakeOver,
-    /// In this epoch, this incarnation of the receiver has acknowledged every slot before `held`.
+    /// Tells a member that it has acknowledged every slot before `held`, in this epoch and as this
+    /// incarnation. The member checks that it has not lost them; see `amnesia`.
     Acknowledged { incarnation: u32, held: u64 },
-    /// The sender leads in this ballot, and serves no lease read in it.
+    /// The sender leads in this ballot and serves no lease read in it, so followers may replace it
+    /// early; see `failover`.
     Waiver(Ballot),
 }
 
+// The `kind` byte of each `Body` variant.
 const FRAME: u8 = 1;
 const ASK: u8 = 2;
 const OFFER: u8 = 3;
@@ -71,6 +78,7 @@ const PIECE: u8 = 5;
 const TAKE_OVER: u8 = 6;
 const ACKNOWLEDGED: u8 = 7;
 const WAIVER: u8 = 8;
+/// Marks the optional last run, which precedes the `kind` byte.
 const LAST_RUN: u8 = 9;
 
 /// Encodes a message without the bytes that a `Frame` or a `Piece` borrows. The caller sends those
@@ -161,6 +169,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(Progress, Body<'_>)> {
         decided,
         last_run,
     };
+    // Trailing bytes count as damage.
     rest.is_empty().then_some((progress, body))
 }
 

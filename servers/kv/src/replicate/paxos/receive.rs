@@ -1,4 +1,12 @@
-//! A Paxos node's input: peer messages and storage completions.
+//! Handles a Paxos node's input: peer messages and storage completions.
+//!
+//! `requests` passes both here. *Frames*, the messages of the protocol itself, go on to the
+//! *machine* (`paxos-core`'s state machine). The other messages transfer snapshots and leadership.
+//! Most of the resulting work is done in the next *turn*, the engine's next pass over all due work.
+//!
+//! An *epoch* is a period of fixed membership, which a *stop* entry ends. Each epoch has its own
+//! machine, and `enter` switches to the next. The *map* is the replicated key-value state, the
+//! *journal* is the write-ahead log, and the *window* is the log's tail in memory.
 
 use std::time::Instant as Clock;
 
@@ -20,16 +28,18 @@ use crate::replicate::decided::Run;
 use crate::replicate::engine::readiness::Readiness;
 
 impl Engine {
-    /// Handles a message from a peer.
+    /// Handles a message from a peer. An error means that this node cannot go on.
     pub(super) fn receive_message(&mut self, from: NodeId, message: &[u8]) -> anyhow::Result<()> {
         let Some((sender, body)) = message::decode(message) else {
             warn!("a message of node {from} is damaged");
             self.common.metrics.bad_frames.inc();
             return Ok(());
         };
+        // Drop the message unless the sender's decided slots are known to agree with this node's.
         if !self.common.shares_history(from, sender.last_run)? {
             return Ok(());
         }
+
         if self.state.members.find(from).is_some() {
             self.peer_progress.insert(from, sender);
         }
@@ -51,9 +61,10 @@ impl Engine {
             Body::Frame(_) if sender.epoch < epoch => self.offer(from),
             Body::Frame(_) => self.ask(from),
             Body::Ask => {
-                // The sender cannot lead without the slots that have left this window, and only a
-                // leader can send it the log. If no third node leads, it needs a snapshot with
-                // them.
+                // The sender cannot lead without the slots that have left this node's window, and
+                // only a leader can send them from its journal. If no third node leads, the sender
+                // needs a snapshot, and `withhold` makes sure that the offered one contains those
+                // slots.
                 let is_behind =
                     sender.epoch == epoch && sender.decided < self.machine.window().start.number();
                 if is_behind && self.leader().is_none_or(|leader| leader == from) {
@@ -73,7 +84,9 @@ impl Engine {
                 // A node that has applied the stop can enter the next epoch without a snapshot.
                 if self.is_newer(&state) && self.next_epoch.is_none() {
                     let fetch = self.transfer.begin(from, state);
-                    // A snapshot that is loading keeps its history: `is_newer` refuses all others.
+                    // The snapshot will come with its sender's history of decided slots. This
+                    // cannot replace the history of a snapshot that is loading, because `is_newer`
+                    // is false meanwhile.
                     if fetch.is_some() {
                         self.common.decided.expect_snapshot(from);
                     }
@@ -115,6 +128,8 @@ impl Engine {
                 // The notice may concern an earlier incarnation of this id, or another epoch.
                 let is_for_us =
                     incarnation == self.own.incarnation.value() && sender.epoch == epoch;
+                // A node that has lost acknowledged slots may also have forgotten a promise, so it
+                // must stop for good.
                 if is_for_us && self.machine.has_lost(Slot::new(held)) {
                     return Err(amnesia::stop(
                         &self.common.storage,
@@ -161,8 +176,8 @@ impl Engine {
             self.send_all([(from, Body::Acknowledged { incarnation, held })]);
         }
 
-        // After a start, this node is ready once it has applied all that its leader has decided by
-        // now.
+        // The first frame from a leader after a start sets the target for readiness: this node must
+        // apply all slots that the leader has decided by now.
         if self.machine.leader() == Some(rank)
             && let Readiness::Starting(_) = self.common.readiness
             && let Some(ballot) = self.machine.ballot()
@@ -178,7 +193,8 @@ impl Engine {
         match done {
             Done::Appended(record, stored) => {
                 let is_stored = self.common.appended(record, stored)?;
-                // Without a ticket, the write belonged to the machine of the previous epoch.
+                // The ticket identifies the write to the machine. Without one, the write belonged
+                // to the machine of the previous epoch.
                 if let Some(ticket) = self.persist_ticket.take() {
                     let result = if is_stored {
                         self.machine.handle_persisted(now, &ticket)
@@ -262,8 +278,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Enters the epoch of `members` with the map as it is. The journal holds the log that led to
-    /// it.
+    /// Replaces the machine with one for the epoch of `members`. The map must contain all slots of
+    /// the earlier epochs, and stays as it is.
     pub(super) fn enter(&mut self, members: Members) -> anyhow::Result<()> {
         let was_leader = self.leadership.is_some();
         self.common.is_removed |=

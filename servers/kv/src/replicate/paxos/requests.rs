@@ -1,4 +1,13 @@
-//! The server's calls into a Paxos node: requests, frames, storage completions, turns and shutdown.
+//! Implements `Replica` for the Paxos engine: the server's calls with client requests, peer frames
+//! and storage completions, and those for turns and shutdown. The trait documents each method.
+//!
+//! A write is only added to the next *batch*, the writes that will share one *slot* (log position).
+//! A read is only queued. The next *turn* (`pump`) proposes the batch and confirms the reads. The
+//! trait counts single writes, so `write_index` maps a slot and a number in its batch to an index.
+//!
+//! The *machine* is `paxos-core`'s state machine, whose `window().end` is the slot of the next
+//! batch. A client's replies go to its *outbox*. Requests are *deferred* while the members or the
+//! leader change, and while a write that spans several entries (`common.long`) is in progress.
 
 use std::rc::Rc;
 use std::time::Instant as Clock;
@@ -62,9 +71,9 @@ impl Replica for Engine {
         // A new leader decides again the slots from before the start, so wait for the whole
         // restored log. But the leader may not know of all that this node has accepted, so the wait
         // is limited.
-        let is_over = |since: Clock| since.elapsed() > VACANCY_TIME_MAX;
+        let has_timed_out = |since: Clock| since.elapsed() > VACANCY_TIME_MAX;
         self.ready_since
-            .is_some_and(|since| self.applied >= self.restored_end || is_over(since))
+            .is_some_and(|since| self.applied >= self.restored_end || has_timed_out(since))
     }
 
     fn write(
@@ -82,9 +91,9 @@ impl Replica for Engine {
 
         // A node with a stalled disk has stepped down. If no other node has taken over, clients are
         // told why.
-        let is_last_resort = self.machine.is_stalled() && self.leader().is_none();
+        let is_stalled_without_leader = self.machine.is_stalled() && self.leader().is_none();
         if let Some(trouble) = self.common.trouble.refuses(write, &self.common.storage)
-            && (self.leadership.is_some() || is_last_resort)
+            && (self.leadership.is_some() || is_stalled_without_leader)
         {
             refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
             return Taken::Yes;
@@ -95,6 +104,8 @@ impl Replica for Engine {
             return Taken::Yes;
         };
 
+        // A transaction or a script has fixed its timestamp already. Other writes get the current
+        // time.
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
         if let Some(objection) = self.objection(operation.change.version()) {
             refuse(&objection);
@@ -153,6 +164,8 @@ impl Replica for Engine {
             return Outlook::NotLeader;
         }
         Outlook::Clear(Horizon {
+            // The count changes whenever writes in flight are withdrawn, which invalidates the
+            // scripts' view of the log.
             leadership: self.withdrawals,
             applied: self.applied(),
             end: write_index(end, self.next_batch.len()),
@@ -166,6 +179,7 @@ impl Replica for Engine {
             later.for_each(|(index, operation)| show(index, operation));
         };
 
+        // First the batches that are proposed but not applied.
         for (slot, batch) in &self.proposed {
             if let Some((_, operations)) = batch
                 .read()
@@ -175,6 +189,7 @@ impl Replica for Engine {
             }
         }
 
+        // Then the batch that is being built.
         let end = self.machine.window().end;
         if write_index(end, self.next_batch.len()) > after {
             show_slot(end, self.next_batch.operations());
@@ -186,7 +201,8 @@ impl Replica for Engine {
     }
 
     fn is_taking_over(&self) -> bool {
-        // All slots before this leader's first unapplied proposal are applied, or were inherited.
+        // The unapplied slots before this leader's first own proposal were inherited from an
+        // earlier leader.
         let first_own = self
             .proposed
             .front()

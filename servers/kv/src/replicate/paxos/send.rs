@@ -1,4 +1,13 @@
-//! A Paxos node's outgoing messages.
+//! Sends a Paxos node's messages.
+//!
+//! In each pass of the engine, `turn` calls `transmit` for the *frames* (protocol messages) of the
+//! *machine*, `paxos-core`'s state machine. It calls `exchange_offers` for snapshots: a node that
+//! lags is sent an *offer* of one, or asks for an offer, and then fetches the snapshot
+//! (`transfer`).
+//!
+//! Messages are only queued here, on the peer's *link*; a task for each peer writes them to the
+//! network. The machine identifies a member by its *rank* in id order. The *window* is the log's
+//! tail in memory, and an *epoch* is a period of fixed membership.
 
 use std::time::Instant as Clock;
 
@@ -22,8 +31,8 @@ impl Engine {
         }
     }
 
-    /// Tells the machine about long transfers, so that they cause neither an election nor a
-    /// retransmission.
+    /// Tells the machine which links are busy with large frames, so that a slow link causes neither
+    /// an election nor a retransmission.
     pub(super) fn report_links(&mut self) {
         for (node, link) in self.common.links.iter() {
             let Some(rank) = self.state.members.rank_of(node) else {
@@ -42,12 +51,13 @@ impl Engine {
     pub(super) fn transmit(&mut self) -> anyhow::Result<()> {
         let progress = self.own_progress();
         let members = &self.state.members;
+        // A node that is not a member takes no part in the protocol.
         if members.rank_of(self.own.node).is_none() {
             return Ok(());
         }
 
-        // A leader that has only a decision to announce holds it back briefly for the next
-        // proposal.
+        // A leader that has only a decision to announce holds it back briefly, so that the next
+        // proposal can carry it. It does not wait if its epoch is ending.
         let is_staying =
             self.leadership.is_some() && !self.is_stopping && self.next_epoch.is_none();
         let is_idle =
@@ -65,10 +75,11 @@ impl Engine {
             // A new leader proposes again the entries that it has learned from others. Until
             // `persist` has checked their versions, only peers that read every version are sent
             // any.
-            let reads = |node| self.common.links.find(node).and_then(|link| link.reads());
+            let supported_version =
+                |node| self.common.links.find(node).and_then(|link| link.reads());
             self.common
                 .ready
-                .retain(|node| reads(*node) >= Some(Version::LATEST));
+                .retain(|node| supported_version(*node) >= Some(Version::LATEST));
         }
         // Lagging members are served from the journal instead, see `catch_up`.
         let ready = self
@@ -91,10 +102,12 @@ impl Engine {
                 continue;
             };
 
+            // The header and the frame are passed separately, which saves a copy.
             let parts = [
                 &message::encode(progress.for_link(link), &Body::Frame(&[]))[..],
                 frame.bytes,
             ];
+            // Frames without values, such as heartbeats, need not wait behind queued batches.
             if may_overtake(frame.bytes) {
                 link.push_urgent(&parts);
             } else {
@@ -107,14 +120,15 @@ impl Engine {
         Ok(())
     }
 
+    /// Sends each message to its node, with this node's current progress.
     pub(super) fn send_all(&self, messages: impl IntoIterator<Item = (NodeId, Body<'static>)>) {
         for (to, body) in messages {
             send(&self.common.links, self.own_progress(), to, &body);
         }
     }
 
-    /// Offers the members and the snapshot. An offer without a snapshot still tells a node that it
-    /// was removed.
+    /// Sends `to` the current members, and the snapshot that it can fetch. An offer without a
+    /// snapshot still tells a node that it was removed.
     pub(super) fn offer(&self, to: NodeId) {
         let members = self.state.members.clone();
         let snapshot = self.common.log.sendable().unwrap_or_default();
@@ -148,7 +162,8 @@ impl Engine {
 
         // Another member has compacted slots that this node needs before it can lead.
         if let Some(rank) = self.machine.ahead() {
-            // It may instead be this node's own window that has to advance.
+            // The obstacle may instead be that this node's own window is full, so request a
+            // compaction too.
             self.common.cuts.note_window_full();
             if let Some(node) = self.state.members.node_at(rank) {
                 self.ask(node);

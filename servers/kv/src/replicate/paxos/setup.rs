@@ -1,7 +1,12 @@
-//! The data directory of a Paxos node.
+//! Creates the data directory of a Paxos node, and restores the node from it.
 //!
-//! Its journal holds the same as a Raft node's. Each record begins with the state that a restart
-//! needs first: the members, and the last snapshot received.
+//! [`replicate::setup`](crate::replicate::setup) calls these functions for groups that use Paxos.
+//! The directory has the same files as a Raft node's. Each record of the *journal* (the write-ahead
+//! log) begins with the state that a restart needs first: the members, and the last snapshot
+//! received. The node's promise and its *votes* (accepted entries) follow.
+//!
+//! An *epoch* is a period of fixed membership, and the *map* is the replicated key-value state. An
+//! *incarnation* is a random number that tells a node from earlier ones with the same id.
 
 use anyhow::{Context, anyhow};
 use clocks::Instant;
@@ -24,9 +29,11 @@ use crate::state::store::Store;
 /// A Paxos node as restored from its data directory, from which an engine is created.
 #[derive(Debug)]
 pub struct RestoredNode {
+    /// This node's id and incarnation.
     pub(super) own: Identity,
     pub(super) group: GroupId,
     pub(super) state: State,
+    /// `paxos-core`'s state machine, with the replayed promise and votes.
     pub(super) machine: Box<Machine>,
     /// The first slot of the current epoch that the journal has.
     pub(super) epoch_start: u64,
@@ -58,7 +65,7 @@ impl RestoredNode {
         }
     }
 
-    /// The accepted entries of the window, each with its ballot.
+    /// The accepted entries that the machine holds in memory, each with its ballot.
     fn votes(&self) -> impl Iterator<Item = (Ballot, &Entry<Batch>)> {
         let window = self.machine.window();
         let slots = (window.start.number()..window.end.number()).map(Slot::new);
@@ -75,7 +82,8 @@ impl RestoredNode {
         batches.flat_map(|(_, operations)| operations)
     }
 
-    /// The first record of a group in which this node is alone, and which begins with `snapshot`.
+    /// Encodes the first record of a new group whose only member is this node, and whose map is
+    /// `snapshot`.
     pub(crate) fn record_of_founder(&self, snapshot: Snapshot) -> Vec<u8> {
         let members = Members::bootstrap(self.own.node, self.own.incarnation.value());
         let mut record = Vec::new();
@@ -84,9 +92,10 @@ impl RestoredNode {
     }
 }
 
-/// Creates the data directory of a group's bootstrap node.
+/// Creates the data directory of a group's first node.
 ///
-/// `snapshot` is the saved map that it begins with, if it has a size.
+/// `seed` is a random number, which becomes the group's id and yields the node's incarnation.
+/// `snapshot` is the saved map that the group begins with; one of size 0 stands for an empty map.
 ///
 /// # Errors
 /// The file system's error.
@@ -162,9 +171,9 @@ pub fn open(
     incarnation: u32,
     timing: Timing,
 ) -> anyhow::Result<(RestoredNode, (Opened, Store))> {
-    let (member, index, base) = replay(&mut directory, settings, (group, incarnation), timing)?;
-    let identity = storage::identity(member.group, member.own);
-    Ok((member, directory.rebuild(index, base, identity)?))
+    let (node, index, base) = replay(&mut directory, settings, (group, incarnation), timing)?;
+    let identity = storage::identity(node.group, node.own);
+    Ok((node, directory.rebuild(index, base, identity)?))
 }
 
 /// Reads the journal without changing any file. Returns the node, the journal's index, and the
@@ -175,11 +184,11 @@ pub(crate) fn replay(
     (group, incarnation): (u64, u32),
     timing: Timing,
 ) -> anyhow::Result<(RestoredNode, Index, Snapshot)> {
-    with_large_stack(|| read(directory, settings, group, incarnation, timing))?
+    with_large_stack(|| replay_on_this_thread(directory, settings, group, incarnation, timing))?
 }
 
 /// The body of `replay`, which needs a large stack.
-fn read(
+fn replay_on_this_thread(
     directory: &mut DataDirectory,
     settings: &Settings,
     group: u64,
@@ -212,6 +221,7 @@ fn read(
         }
     })?;
 
+    // The restored map will contain all slots before the base of the last record.
     let applied = Slot::new(base.last.index.value());
     let own = Identity::new(NodeId::new(settings.id), Incarnation::new(incarnation));
     let machine = machine::restore(
@@ -222,7 +232,7 @@ fn read(
         timing,
     )
     .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
-    let member = RestoredNode {
+    let node = RestoredNode {
         own,
         group: GroupId::new(group),
         state,
@@ -231,11 +241,11 @@ fn read(
         version,
         timing,
     };
-    Ok((member, index, base))
+    Ok((node, index, base))
 }
 
-/// The latest version of an operation in a record. The node may be asked for these operations
-/// before it has applied any of them.
+/// Returns the latest version of an operation in a record. The node may have to send these
+/// operations to peers before it has applied any of them.
 fn version_in(record: &[u8]) -> Version {
     let mut version = Version::FIRST;
     Records.entries(record, &mut |_, entry| {

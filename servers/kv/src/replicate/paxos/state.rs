@@ -1,9 +1,13 @@
-//! The state from which a member starts: the membership and a snapshot of the map.
+//! The state from which a Paxos member starts: the membership, and a snapshot of the *map* (the
+//! replicated key-value state).
 //!
-//! An epoch has fixed members, which the state machine identifies by their rank in id order. It
-//! ends with a decision that names the next epoch's members, and that epoch starts from the map as
-//! of the decision. A node in an earlier epoch is sent the members and a snapshot taken in their
-//! epoch.
+//! An *epoch* has fixed members, which the *machine* (`paxos-core`'s state machine) identifies by
+//! their *rank* in id order. The epoch ends with a decided log entry that names the next members,
+//! and the next epoch starts from the map as of that entry. A node in an earlier epoch is sent the
+//! members and a snapshot taken in their epoch.
+//!
+//! An encoded `State` begins each record of the write-ahead log, and is the body of an `Offer`
+//! message. All its numbers are big-endian.
 
 use clocks::{Canonical, Duration};
 use paxos_core::multi::Slot;
@@ -117,8 +121,8 @@ impl Members {
             .collect()
     }
 
-    /// The configuration of `node`'s machine. A non-member gets a spare rank, so it receives and
-    /// decides nothing.
+    /// Returns the configuration of `node`'s machine, or `None` if the membership is invalid. A
+    /// non-member gets a spare rank, so it receives and decides nothing.
     pub(super) fn config(&self, node: NodeId) -> Option<Config<Rule, Rule>> {
         // A node that is joining knows no members yet, but a quorum rule needs a voter.
         let voters = match self.voters() {
@@ -135,7 +139,7 @@ impl Members {
         })
     }
 
-    /// Appends the encoding.
+    /// Appends `epoch u32 | count u8`, then per member `id u64 | incarnation u32 | standing u8`.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.epoch.to_be_bytes());
         out.push(u8::try_from(self.members.len()).unwrap_or(u8::MAX));
@@ -150,7 +154,8 @@ impl Members {
         }
     }
 
-    /// Reads what [`Members::encode`] writes, and returns what follows it.
+    /// Decodes the output of [`Members::encode`]. Returns the members and the remaining bytes, or
+    /// `None` if the encoding is invalid.
     pub(super) fn take(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (epoch, rest) = u32::take(bytes).ok()?;
         let (count, mut rest) = u8::take(rest).ok()?;
@@ -187,7 +192,8 @@ impl Members {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct State {
     pub(super) members: Members,
-    /// Covers all slots before the one that its `last` index names. The default is the empty map.
+    /// Its `last.index` is the number of slots that it covers, and so the first slot that it lacks.
+    /// The default is the empty map.
     pub(super) snapshot: Snapshot,
 }
 
@@ -197,13 +203,14 @@ impl State {
         Slot::new(self.snapshot.last.index.value())
     }
 
-    /// Appends the encoding.
+    /// Appends the members, and then the snapshot's description without its data.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         self.members.encode(out);
         encode_snapshot(&self.snapshot, out);
     }
 
-    /// Reads what [`State::encode`] writes, and returns what follows it.
+    /// Decodes the output of [`State::encode`]. Returns the state and the remaining bytes, or
+    /// `None` if the encoding is invalid.
     pub(super) fn take(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (members, rest) = Members::take(bytes)?;
         let (snapshot, rest) = take_snapshot(rest)?;
@@ -220,7 +227,8 @@ pub(super) fn encode_snapshot(snapshot: &Snapshot, out: &mut Vec<u8>) {
     out.extend_from_slice(&snapshot.checksum.to_be_bytes());
 }
 
-/// Reads what [`encode_snapshot`] writes, and returns what follows it.
+/// Decodes the output of [`encode_snapshot`]. Returns the snapshot and the remaining bytes, or
+/// `None` if `bytes` is too short.
 pub(super) fn take_snapshot(bytes: &[u8]) -> Option<(Snapshot, &[u8])> {
     let (index, rest) = u64::take(bytes).ok()?;
     let (term, rest) = u32::take(rest).ok()?;

@@ -1,7 +1,11 @@
 //! A Paxos node's status reports, and the `RAFT.*` commands of operators.
 //!
-//! The reports use Raft's terms: slots count as entries, and the term combines the epoch and the
-//! current ballot's round.
+//! Both engines have the same commands and reports, so these use Raft's terms: *slots* (log
+//! positions) count as entries, and the term combines the *epoch* (the number of the membership)
+//! with the current ballot's round. The `Replica` methods in `requests` call this module. It
+//! answers queries at once, and queues changes of members or leader, which `changes` completes.
+//!
+//! The *machine* is `paxos-core`'s state machine, and the *map* is the replicated key-value state.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -86,6 +90,7 @@ impl Engine {
         }
     }
 
+    /// The state of each other member. Only a leader includes their replication progress.
     fn peers(&self) -> Vec<PeerFacts> {
         let others = self.state.members.iter();
         let others = others.filter(|member| member.node != self.own.node);
@@ -99,7 +104,8 @@ impl Engine {
         others.map(peer).collect()
     }
 
-    /// Another member's replication progress, as it has reported it.
+    /// Translates a member's latest reported progress into Raft's form, or returns `None` if it has
+    /// reported none. Fields without a counterpart in Paxos get placeholder values.
     fn member_progress(&self, node: NodeId) -> Option<MemberProgress> {
         let peer = self.peer_progress.get(&node)?;
         let rank = self.state.members.rank_of(node)?;
@@ -124,7 +130,7 @@ impl Engine {
         })
     }
 
-    /// Why this node is not ready for clients, if it is not.
+    /// Returns the reason why this node is not ready for clients, or `None` if it is ready.
     pub(super) fn find_obstacle(&self) -> Option<String> {
         let leader = self.leader();
         let link = leader.and_then(|leader| self.common.links.find(leader));
@@ -223,6 +229,8 @@ impl Engine {
             }
             self.hand_over_to(to);
         }
+
+        // The operator is answered once the change has succeeded or failed.
         let reply_to = ReplyHandle::reserve(outbox, 0, protocol);
         self.admin.push(request, reply_to);
     }

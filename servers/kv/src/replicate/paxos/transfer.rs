@@ -1,8 +1,12 @@
-//! State transfer to a member that cannot catch up from the log.
+//! The receiving side of a snapshot transfer, for a Paxos member that cannot catch up from the log.
 //!
 //! A member that is too far behind, or has missed a membership change, is offered a snapshot and
 //! its membership. It fetches each chunk after storing the previous one, and requests lost chunks
 //! again, so the sender keeps no state for it.
+//!
+//! `Transfer` sends nothing itself: its methods return the next request with its addressee, and the
+//! engine sends it. The *source* is the node whose offer was accepted. A chunk is called a `Piece`
+//! in messages.
 
 use std::time::{Duration, Instant as Clock};
 
@@ -17,7 +21,7 @@ use crate::io::storage::{Job, Storage};
 /// How often offers and requests for offers are repeated.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// How long to wait for a chunk before requesting it again.
-const PIECE_TIME_MAX: Duration = Duration::from_secs(1);
+const CHUNK_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long a source may make no progress before it is given up, so that another can be tried.
 const SOURCE_TIME_MAX: Duration = Duration::from_secs(4);
 /// How long partial frames count as progress. The limit is needed because they may belong to other
@@ -28,15 +32,16 @@ const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 struct Incoming {
     from: NodeId,
+    /// The offered members and snapshot.
     state: State,
     /// The offset of the next chunk to request.
     offset: u64,
     /// When the transfer began, or its last chunk was stored.
-    stored: Clock,
+    stored_at: Clock,
     /// When the source last made progress.
-    progress: Clock,
+    progress_at: Clock,
     /// When the next chunk was last requested, or was last seen arriving.
-    asked: Clock,
+    asked_at: Clock,
     /// A chunk is being written to disk.
     is_storing: bool,
 }
@@ -64,8 +69,9 @@ impl Transfer {
         self.incoming.is_some()
     }
 
-    /// Begins to fetch an offered snapshot, and returns the first request. A running transfer gives
-    /// way only to its own source, which offers another snapshot once it has dropped the old one.
+    /// Begins to fetch an offered snapshot, and returns the first request. Returns `None` if a
+    /// running transfer continues instead. Only its own source can replace that transfer, by
+    /// offering another snapshot once it has dropped the old one.
     pub(super) fn begin(&mut self, from: NodeId, state: State) -> Option<(NodeId, Body<'static>)> {
         let continues = |incoming: &Incoming| {
             incoming.is_storing
@@ -84,9 +90,9 @@ impl Transfer {
             from,
             state,
             offset: 0,
-            stored: now,
-            progress: now,
-            asked: now,
+            stored_at: now,
+            progress_at: now,
+            asked_at: now,
             is_storing: false,
         });
         self.next_request()
@@ -95,7 +101,7 @@ impl Transfer {
     /// The request for the next chunk, and the node to send it to.
     fn next_request(&mut self) -> Option<(NodeId, Body<'static>)> {
         let incoming = self.incoming.as_mut()?;
-        incoming.asked = Clock::now();
+        incoming.asked_at = Clock::now();
         let fetch = Body::Fetch(incoming.state.snapshot, incoming.offset);
         Some((incoming.from, fetch))
     }
@@ -104,11 +110,11 @@ impl Transfer {
     /// timeouts restart.
     pub(super) fn receive_part(&mut self, from: NodeId, now: Clock) {
         let is_progress = |incoming: &&mut Incoming| {
-            incoming.from == from && now < incoming.stored + ARRIVAL_TIME_MAX
+            incoming.from == from && now < incoming.stored_at + ARRIVAL_TIME_MAX
         };
         if let Some(incoming) = self.incoming.as_mut().filter(is_progress) {
-            incoming.asked = now;
-            incoming.progress = now;
+            incoming.asked_at = now;
+            incoming.progress_at = now;
         }
     }
 
@@ -119,13 +125,13 @@ impl Transfer {
             .incoming
             .as_ref()
             .filter(|incoming| !incoming.is_storing)?;
-        if incoming.progress.elapsed() > SOURCE_TIME_MAX {
+        if incoming.progress_at.elapsed() > SOURCE_TIME_MAX {
             info!("node {} does not send its snapshot", incoming.from);
             self.incoming = None;
             return None;
         }
 
-        if incoming.asked.elapsed() > PIECE_TIME_MAX {
+        if incoming.asked_at.elapsed() > CHUNK_TIME_MAX {
             self.next_request()
         } else {
             None
@@ -158,15 +164,16 @@ impl Transfer {
         });
     }
 
-    /// Handles the result of storing a chunk. Returns the state once its snapshot is complete.
+    /// Handles the result of storing a chunk. Returns the offered state once its snapshot is
+    /// complete. A failure ends the transfer.
     pub(super) fn stored(&mut self, stored: anyhow::Result<()>) -> Option<State> {
         match stored {
             Ok(()) => {
                 let incoming = self.incoming.as_mut()?;
                 let now = Clock::now();
                 incoming.is_storing = false;
-                incoming.stored = now;
-                incoming.progress = now;
+                incoming.stored_at = now;
+                incoming.progress_at = now;
 
                 let complete = self
                     .incoming
@@ -216,9 +223,12 @@ mod tests {
     fn parts_of_other_frames_do_not_hide_a_lost_piece_for_ever() {
         let mut transfer = Transfer::default();
         transfer.begin(SOURCE, offer(1));
-        let began = transfer.incoming.as_ref().unwrap().stored;
+        let began = transfer.incoming.as_ref().unwrap().stored_at;
         transfer.receive_part(SOURCE, began + SOURCE_TIME_MAX);
         transfer.receive_part(SOURCE, began + ARRIVAL_TIME_MAX);
-        assert_eq!(transfer.incoming.unwrap().progress, began + SOURCE_TIME_MAX);
+        assert_eq!(
+            transfer.incoming.unwrap().progress_at,
+            began + SOURCE_TIME_MAX
+        );
     }
 }

@@ -1,4 +1,11 @@
-//! One turn of a Paxos node: all due work, ordered so that none has to wait for the next turn.
+//! One *turn* of a Paxos node: a pass over all work that is due, which the event loop starts
+//! through `Replica::pump`. The steps are ordered so that none has to wait for the next turn.
+//!
+//! A turn handles timeouts, applies decided *slots* (log positions) to the *map* (the replicated
+//! key-value state), proposes the next batch of writes, writes to the *journal* (the write-ahead
+//! log), and sends. The *machine* is `paxos-core`'s state machine. Its *window* is the log's tail
+//! in memory, and a *cut* compacts the window. An *epoch* is a period of fixed membership, which a
+//! *stop* entry ends.
 
 use std::time::Instant as Clock;
 
@@ -26,8 +33,8 @@ impl Engine {
     pub(super) fn turn(&mut self) -> anyhow::Result<bool> {
         self.common.decided.announce(&self.common.links);
 
-        // This comes early, so that an epoch does not end in the turn that applies its stop. That
-        // turn must still announce the decision.
+        // This comes before `apply`, so that an epoch does not end in the turn that applies its
+        // stop. That turn must still tell the other members that the stop is decided.
         self.end_epoch()?;
 
         let now = self.now();
@@ -35,7 +42,8 @@ impl Engine {
             self.report_links();
             self.fail_over(now);
             self.machine.handle_timeout(now);
-            // A report counts for one election round, and the timeout may have begun a new one.
+            // A report on the links counts for one election round, and the timeout may have begun a
+            // new round.
             self.report_links();
         }
         self.try_take_over();
@@ -47,11 +55,14 @@ impl Engine {
         self.answer_reads();
         self.compact();
 
+        // Propose the writes and the membership change that are waiting.
         self.update_addresses();
         self.propose();
         self.advance_admin_requests();
         self.confirm_reads();
 
+        // Store the new promise and votes. Meanwhile track how many slots were decided before the
+        // disk write began, which the status reports as durable.
         self.common.links.require(self.common.store.version());
         if self.common.storing.is_none() {
             self.decided_before_write = self.decided_last_turn;
@@ -59,11 +70,13 @@ impl Engine {
         self.decided_last_turn = self.machine.chosen().number();
         self.persist()?;
 
+        // Send to the peers.
         self.transmit()?;
         self.waive_lease();
         self.start_log_reads();
         self.exchange_offers();
 
+        // Answer the requests that cannot complete, and update this node's readiness for clients.
         self.reject_failed_requests();
         let term = self.term();
         let applied = write_index(self.applied, 0);
@@ -87,6 +100,7 @@ impl Engine {
     /// Applies decided slots up to one turn's budget, and answers their clients.
     pub(super) fn apply(&mut self) -> anyhow::Result<()> {
         let own_rank = self.state.members.rank_of(self.own.node);
+        // Each slot and each write counts as one step.
         let mut steps = 0;
         self.common.store.begin_turn();
 
@@ -191,7 +205,7 @@ impl Engine {
     }
 
     /// Proposes the stop that ends the epoch and names the `next` members. Returns whether the
-    /// machine accepted it.
+    /// machine accepted the proposal.
     pub(super) fn stop(&mut self, next: &Members) -> bool {
         let mut bytes = Vec::new();
         next.encode(&mut bytes);
@@ -200,9 +214,11 @@ impl Engine {
     }
 
     /// Confirms the leadership for waiting reads: at once under a lease, and otherwise with one
-    /// heartbeat round for all reads that arrived since the last round.
+    /// heartbeat round for all reads that arrived since the last round, as in Raft's `ReadIndex`. A
+    /// *ticket* identifies that round.
     pub(super) fn confirm_reads(&mut self) {
         let now = self.now();
+        // Lease reads are enabled by configuring a bound on clock drift.
         if self.reads.want_ticket() && self.timing.drift.is_some() && self.machine.is_fresh(now) {
             self.reads.prove();
             let applied = write_index(self.applied, 0);
@@ -322,8 +338,8 @@ impl Engine {
         held.map(|held| held.map_or(0, Slot::number)).collect()
     }
 
-    /// Cuts the window when that is due. After a stop it does not, so that the stop stays in the
-    /// window.
+    /// Cuts the window when that is due, and recounts the bytes of the applied slots that remain.
+    /// No cut follows a stop, so that the stop stays in the window.
     fn compact(&mut self) {
         let window = self.machine.window();
         let applied = self.applied.number();
@@ -352,6 +368,7 @@ impl Engine {
     /// The others wait for the leader, so that they elect no other one meanwhile. Both waits are
     /// limited.
     pub(super) fn end_epoch(&mut self) -> anyhow::Result<()> {
+        // `until` is the end of the leader's wait. Followers wait `STOP_DELAY_MAX` longer.
         let Some((members, until)) = &self.next_epoch else {
             return Ok(());
         };

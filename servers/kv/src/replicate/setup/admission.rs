@@ -1,4 +1,12 @@
 //! A new node's requests to a group: for the group's id, and to be added as a member.
+//!
+//! The node connects to a member as an ordinary client. `ask_group` sends `RAFT.STATUS`, and
+//! `ask_admission` sends `RAFT.NODE ADD`. Between the two, the caller (`setup::join` or `Joining`)
+//! creates the data directory, and with it the node's *incarnation*: a random number that tells it
+//! from earlier nodes with the same id.
+//!
+//! A certain refusal is kept apart from an unknown outcome, because the caller may delete the
+//! directory only if the node was certainly not added.
 
 use core::time::Duration;
 use std::io;
@@ -43,6 +51,7 @@ enum Answer {
 }
 
 impl Answer {
+    /// Classifies a reply by its error code.
     fn of(reply: &Reply<'_>) -> Self {
         let text = match reply {
             Reply::Simple(_) => return Self::Ok,
@@ -51,6 +60,7 @@ impl Answer {
         };
         let mut words = text.split(' ');
         match words.next().unwrap_or_default() {
+            // The error is `MOVED slot address`.
             "MOVED" => match words.nth(1).and_then(|address| address.parse().ok()) {
                 Some(address) => Self::Moved(address),
                 None => Self::NotNow(text),
@@ -66,6 +76,7 @@ impl Answer {
 pub(super) struct Group {
     pub(super) id: GroupId,
     pub(super) protocol: Protocol,
+    /// The phase of the group's bootstrap.
     pub(super) phase: Founding,
 }
 
@@ -97,6 +108,7 @@ pub(super) async fn ask_group(member: &Endpoint, access: &Access) -> anyhow::Res
                     _ => None,
                 }
             };
+            // A reply that names no protocol means Raft.
             let protocol =
                 find(b"protocol").map_or(Some(Protocol::Raft), |name| Protocol::find(&name));
             let phase = find(b"founding").and_then(|text| text.parse().ok());
@@ -139,14 +151,14 @@ pub(super) async fn ask_admission(
     let incarnation = incarnation.to_string();
     let peer = settings.peer();
     let client = settings.client();
-    let words = ["RAFT.NODE", "ADD", &id, &incarnation, &peer, &client];
-    request_with_retries(member, &words.map(str::as_bytes), access, JOIN_TIMEOUT).await
+    let request = ["RAFT.NODE", "ADD", &id, &incarnation, &peer, &client];
+    request_with_retries(member, &request.map(str::as_bytes), access, JOIN_TIMEOUT).await
 }
 
-/// Repeats a request until it is granted or refused. That is safe, because the group grants the
-/// request of an incarnation that it has already added.
+/// Repeats a request until it is granted or refused, or `retry_period` has passed. Repeating is
+/// safe, because the group grants the request of an incarnation that it has already added.
 ///
-/// The first uncertain answer may itself take most of the retry period, so it starts a new one.
+/// The first uncertain answer may itself take most of the retry period, so it starts a new period.
 async fn request_with_retries(
     member: &Endpoint,
     request: &[&[u8]],
@@ -157,7 +169,8 @@ async fn request_with_retries(
     let mut asked = member.clone();
     let mut alternate = member.clone();
     let mut end = Clock::now() + retry_period;
-    // Once a request may have reached the leader, a later silence proves nothing.
+    // Once a request may have reached the leader, a timeout no longer proves that the node was not
+    // added.
     let mut is_unknown = false;
     loop {
         let answer = match access.open(&asked).await {

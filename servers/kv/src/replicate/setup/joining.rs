@@ -4,8 +4,13 @@
 //! with the lowest id, the *founder*, bootstraps the group. Each other member stores only the file
 //! `joining`, and gets the map from the founder, so the group has one history by construction.
 //!
+//! `kv serve` finds that file, and calls `Joining::join` before it starts the node. The file has
+//! three lines:
+//!
 //! ```text
-//! the phase that the founder must report | the founder's client address | the node's settings
+//! the bootstrap phase that the founder must report, which names the backup and the members
+//! the founder's client address
+//! the node's settings
 //! ```
 
 use core::time::Duration;
@@ -29,7 +34,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The contents of the file `joining`, which stays until the group has added the node.
 #[derive(Debug, PartialEq)]
 pub struct Joining {
-    /// The backup and the list of members.
+    /// The bootstrap phase that the founder must report. It names the backup and lists the members.
     pub phase: Founding,
     /// Where the founder serves clients.
     pub founder: Endpoint,
@@ -66,6 +71,7 @@ impl Joining {
 
     fn encode(&self) -> Vec<u8> {
         let head = format!("{}\n{}\n", self.phase, self.founder);
+        // The protocol is a placeholder: `decode` drops it, and the node uses the founder's.
         [head.into_bytes(), self.settings.encode(Kind::Raft)].concat()
     }
 
@@ -100,6 +106,7 @@ impl Joining {
             }
         }
 
+        // The node is a member now, so later starts must not join again.
         let mut folder = Folder::open(directory)?;
         folder.remove(JOINING)?;
         Ok(folder.sync_names()?)

@@ -1,4 +1,9 @@
 //! Decodes the requests in a connection's buffer, and passes each to the [`Service`].
+//!
+//! `Connection::poll` calls `take_requests` in its loop. The *engine* (the node's replica) is
+//! borrowed once for all requests of a pipeline. A request that cannot be served yet stays in the
+//! buffer, and the returned `Pause` says when to try again. The *backlog* is the memory budget that
+//! all clients share for their buffers.
 
 use std::time::Instant;
 
@@ -13,11 +18,12 @@ use crate::run::node::Node;
 use crate::run::serve::{Served, Service};
 
 impl Connection {
-    /// Serves the buffered requests in order, and returns why it has stopped.
+    /// Serves the buffered requests in order, and returns the reason for stopping.
     pub(super) fn take_requests(&mut self, node: &Node, client: &Client) -> Pause {
         if self.start == self.end {
             return Pause::NothingLeft;
         }
+        // `CLIENT LIST` shows the name of a client's latest command, or `NULL` if there is none.
         let mut latest_command = "NULL";
         let mut taken = 0;
         let mut since = Instant::now();
@@ -98,7 +104,8 @@ impl Connection {
             pause
         });
 
-        // No request waits for a moving slot any more.
+        // No request is left that could wait for a hash slot to finish moving between shards, so
+        // reset the timeout of that wait.
         if pause == Pause::NothingLeft {
             client.waiting_since.set(None);
         }
@@ -107,8 +114,8 @@ impl Connection {
     }
 }
 
-/// The error that a client gets before its connection is closed. `None` stands for a long request
-/// for which there is no room.
+/// Returns the error text that a client gets before its connection is closed. An `error` of `None`
+/// stands for a long request for which the backlog has no room.
 fn rejection_text(error: Option<ProtocolError>, limits: &Limits) -> String {
     let Some(error) = error else {
         return "TRYAGAIN there is no room for so long a request now".into();

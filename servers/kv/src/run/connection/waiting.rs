@@ -1,4 +1,9 @@
-//! The requests of a connection that wait: for data, for followers, or for the leader.
+//! Advances the requests of a connection that wait for a long time.
+//!
+//! There are three kinds: a blocking read or pop such as `XREAD BLOCK` or `BLPOP` (`blocked`), a
+//! `WAIT` for followers (`wait`), and requests that were forwarded to the leader (`forwarder`).
+//! `Connection::poll` calls `poll_waiting` in its loop. While a request blocks, the client's later
+//! requests stay in the read buffer, so that they keep their order.
 
 use core::task::{Context, Poll};
 use std::io;
@@ -25,6 +30,7 @@ impl Connection {
     /// before the request is tried again, so that nothing is popped for a client that is known to
     /// have gone.
     pub(super) fn has_left_while_blocked(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
+        // A request is idle while it waits for data, and has no attempt in flight.
         let is_idle = self
             .blocked
             .as_ref()
@@ -63,12 +69,13 @@ impl Connection {
         }
     }
 
-    /// Advances a blocking read or pop.
+    /// Advances a blocking read or pop, and returns its progress. `None` if there is no such
+    /// request.
     fn poll_blocked(&mut self, node: &Node, context: &mut Context<'_>) -> Option<Progress> {
         let blocked = self.blocked.as_mut()?;
         if self.state == State::Closing {
-            // As in Redis, the connection closes without a reply: no client expects a null before
-            // its timeout.
+            // The node is closing the connection, and the pop has taken nothing. As in Redis, it
+            // gets no reply: no client expects a null before its timeout.
             if blocked.is_unsent_pop() && !self.has_input_ended {
                 self.blocked = None;
                 return Some(Progress::Done);
@@ -88,7 +95,7 @@ impl Connection {
         Some(progress)
     }
 
-    /// Advances a `WAIT`.
+    /// Advances a `WAIT`, and returns its progress. `None` if there is no such request.
     fn poll_wait(&mut self, node: &Node, context: &mut Context<'_>) -> Option<Progress> {
         let wait = self.wait.as_mut()?;
         if self.state == State::Closing {
@@ -105,7 +112,8 @@ impl Connection {
         Some(Progress::Done)
     }
 
-    /// Advances the requests that were forwarded to the leader.
+    /// Advances the requests that were forwarded to the leader. Returns the progress of the
+    /// blocking one among them, or `None` if none was blocking.
     fn poll_forwarder(&mut self, node: &Node, context: &mut Context<'_>) -> Option<Progress> {
         let forwarder = self.forwarder.as_mut()?;
         if self.state == State::Closing {

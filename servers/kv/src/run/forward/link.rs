@@ -1,4 +1,8 @@
-//! One client's connection to the leader's client port.
+//! The connection to the leader's client port that carries one client's forwarded requests.
+//!
+//! The client's `Forwarder` owns the link, and replaces it after any error. The link only moves
+//! bytes: it takes encoded requests from the `Queue`, splits the input into replies without
+//! decoding them, and passes each reply back to the queue.
 
 use core::pin::Pin;
 use core::task::{Context, Poll};
@@ -23,8 +27,9 @@ const BUFFER_BYTES: usize = 16 * 1024;
 /// A connection attempt in progress.
 pub(super) type Dial = Pin<Box<dyn Future<Output = anyhow::Result<Link>>>>;
 
+/// An open connection to a node that was the leader when it was dialled.
 pub(super) struct Link {
-    /// The node at the other end.
+    /// The id of the node at the other end.
     pub(super) node: u64,
     /// When that node was last known to lead.
     pub(super) led_at: Instant,
@@ -40,6 +45,7 @@ pub(super) struct Link {
     sent: usize,
     /// The beginning of the next reply.
     arrived: Vec<u8>,
+    /// Finds the end of each reply in `arrived`.
     framer: Framer,
 }
 
@@ -58,6 +64,8 @@ impl Link {
 
         let opening = async move {
             let mut connection = access.open(&address).await?;
+            // This name marks the connection as a forwarder's, so that its requests are not
+            // forwarded again.
             connection.push([&b"CLIENT"[..], b"SETINFO", b"LIB-NAME", FORWARDER].into_iter());
             // An address that is meant for clients may lead to another server from this machine, so
             // check who answers.
@@ -85,8 +93,10 @@ impl Link {
                 framer: Framer::default(),
             })
         };
-        let why = move || format!("cannot forward to node {node}");
-        Some(Box::pin(async move { opening.await.with_context(why) }))
+        let error_context = move || format!("cannot forward to node {node}");
+        Some(Box::pin(async move {
+            opening.await.with_context(error_context)
+        }))
     }
 
     /// The bytes of an incomplete reply.
@@ -132,6 +142,7 @@ impl Link {
 
     /// Moves the queue's unsent requests into the send buffer.
     pub(super) fn load(&mut self, queue: &mut Queue) {
+        // Drop the written bytes only once they fill half of the buffer, which limits the copying.
         if self.sent > self.out.len() / 2 {
             self.out.drain(..core::mem::take(&mut self.sent));
         }

@@ -2,6 +2,11 @@
 //!
 //! A request is sent again only if it has had no effect and no later one can have had any. So each
 //! write takes effect at most once, and in the client's order.
+//!
+//! The client's `Forwarder` pushes requests, and its `Link` to the leader calls `send` and
+//! `handle_reply`. A *refusal* is an error such as `MOVED`, which proves that the request had no
+//! effect. It stays hidden from the client, and the request waits for the next connection. All
+//! other replies go to the client's *outbox*, its ordered reply buffer.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -14,8 +19,10 @@ use crate::base::outbox::{Outbox, ReplyHandle};
 
 /// The last line from a node that shuts down: it has taken none of the unanswered requests.
 pub(crate) const FAREWELL: &[u8] = b"-CLOSING no further request was taken\r\n";
+/// The error for a write that was in flight when the connection broke.
 const UNCERTAIN: &str =
     "UNCERTAIN the leader's answer was lost; the write may or may not take place";
+/// The error for a request that had no effect, but that this node cannot safely repeat.
 const TRY_AGAIN: &str = "TRYAGAIN the leader was lost; the request had no effect";
 
 /// What a request does, as far as repeating it is concerned.
@@ -45,8 +52,9 @@ pub(crate) struct Request {
     preamble: usize,
     /// A prefix to strip from the reply: the array header of a transaction around a script.
     wrapping: &'static [u8],
-    /// The reply may be any error, so no error counts as a refusal.
+    /// The request is a script whose own reply may be any error, so no error counts as a refusal.
     is_opaque: bool,
+    /// The request may wait at the leader, as `BLPOP` and `WAIT` do.
     pub(crate) is_blocking: bool,
     /// When a blocking request times out.
     pub(crate) deadline: Option<Instant>,
@@ -69,7 +77,8 @@ impl Request {
         }
     }
 
-    /// Wraps `count` encoded commands in `MULTI` and `EXEC`.
+    /// Wraps `count` encoded commands in `MULTI` and `EXEC`. The client gets only the reply to
+    /// `EXEC`.
     pub(crate) fn transaction(bytes: &[u8], count: usize, kind: Kind, protocol: Protocol) -> Self {
         let bytes = [b"MULTI\r\n", bytes, b"EXEC\r\n"].concat();
         Self {
@@ -126,6 +135,7 @@ pub(crate) enum Watch {
     Lost,
 }
 
+/// The unanswered requests of one client, and the state of their connection to the leader.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     /// The unanswered requests in the client's order: first those that the node has refused, then
@@ -294,6 +304,7 @@ impl Queue {
 
         let sent = refused + in_flight.len();
         let is_uncertain = |index: &usize| self.requests[*index].0.may_write();
+        // The index of the last write that was in flight. No request before it may be repeated.
         let last_uncertain = (refused..sent).rfind(is_uncertain);
         for (index, (mut request, reply_to)) in
             core::mem::take(&mut self.requests).into_iter().enumerate()
@@ -340,6 +351,8 @@ impl Queue {
             self.watch = if holds { Watch::Held } else { Watch::Lost };
         }
 
+        // The null reply (RESP2 or RESP3) to an abandoned pop is dropped, because the client
+        // expects none before its timeout.
         let reply = match reply {
             b"*-1\r\n" | b"_\r\n" if self.is_pop_abandoned && request.kind == Kind::Pop => &[],
             _ => reply.strip_prefix(request.wrapping).unwrap_or(reply),

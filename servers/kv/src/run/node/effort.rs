@@ -1,7 +1,9 @@
-//! How long clients have kept the thread busy since the engine's last turn.
+//! A time budget for slow client requests, such as scripts, between two *turns* (passes) of the
+//! replication engine.
 //!
-//! Each script is short, but a thousand in a row would cost a leader its leadership. So once a turn
-//! has used its time, potentially slow requests wait for the next one.
+//! Clients and the engine share one thread. Each script is short, but a thousand in a row would
+//! delay heartbeats and cost a leader its leadership. So once the budget is used up, potentially
+//! slow requests wait. `serve` spends the budget, and the event loop renews it after each turn.
 
 use core::cell::Cell;
 use core::time::Duration;
@@ -9,6 +11,7 @@ use core::time::Duration;
 /// The time that slow requests may take between two turns.
 const TURN_TIME_MAX: Duration = Duration::from_millis(20);
 
+/// The time that slow requests have taken since the last turn.
 #[derive(Debug, Default)]
 pub(crate) struct Effort {
     spent: Cell<Duration>,

@@ -1,8 +1,9 @@
-//! Removes expired keys from an idle group, so that watchers are notified, and runs the node's
-//! other periodic work.
+//! The node's periodic task. It removes expired keys from an idle group, so that subscribers to
+//! those keys are notified, and it runs the node's other timers.
 //!
-//! Replicas remove expired keys when they apply an entry with a later timestamp. If no client
-//! writes one, the leader writes a no-op entry that every release can decode.
+//! Replicas remove expired keys when they apply an entry with a later timestamp, at most
+//! `SWEEP_MAX` for each entry. If no client writes, the leader writes no-op entries that every
+//! release can decode. `server` spawns the task once the replication engine starts.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -28,6 +29,8 @@ const ENTRIES_MAX: usize = 256;
 impl Node {
     /// Lets keys expire, and does the other periodic work, as long as the node runs.
     pub async fn run_timers(self: Rc<Self>) {
+        // The replies to the no-ops are never read. Their buffer only shows which are still in
+        // flight.
         let mut outbox = Rc::<Outbox>::default();
         loop {
             sleep(INTERVAL).await;
@@ -40,7 +43,7 @@ impl Node {
             // Waiting subscriptions have a timeout, which they check only when woken.
             self.wake_postponed();
             if self.look(|engine| engine.store().shard().is_some()) {
-                // So do requests that wait for a moving slot.
+                // The same holds for requests that wait for a hash slot to move between shards.
                 self.wake_stalled();
             }
 
@@ -51,10 +54,10 @@ impl Node {
             }
             outbox = Rc::default();
             // Deleting no keys changes nothing, but carries a timestamp.
-            let nothing = Write::Delete(Strings::from(&[][..]));
+            let no_op = Write::Delete(Strings::from(&[][..]));
             self.with_engine(|engine| {
                 for _ in 0..count {
-                    engine.write(&nothing, Reply::Outcome, &outbox, Protocol::Resp2);
+                    engine.write(&no_op, Reply::Outcome, &outbox, Protocol::Resp2);
                 }
             });
         }

@@ -1,4 +1,12 @@
 //! The tasks that accept peers and receive from them.
+//!
+//! Two nodes have two connections, and each node sends only on the one that it has dialled (see
+//! `outgoing`). The server spawns [`listen`] for the peer port, which spawns a task for each
+//! accepted connection. That task answers the peer's `Hello` with a `Welcome`, and passes the
+//! peer's frames to the [`Node`].
+//!
+//! A peer can *stop* this node: its handshake may show that the node must not run, for example
+//! because another process has the same id. The node then exits with an error.
 
 use std::rc::Rc;
 
@@ -31,6 +39,7 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
         spawn_local(outgoing::run(Rc::clone(&node), peer, link));
     }
 
+    // The link is the engine's record of the peer. It counts the connections from that peer.
     let link = node.link(peer);
     if let Some(link) = &link {
         link.incoming.update(|count| count + 1);
@@ -39,6 +48,7 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
     let closed = loop {
         match connection.receive_or_contact().await {
             Ok(Some(frames)) => node.receive(peer, frames),
+            // Only part of a frame has arrived, which still shows that the peer is alive.
             Ok(None) => node.receive_part(peer),
             Err(closed) => break closed,
         }

@@ -1,4 +1,11 @@
 //! Sets up a node's side of the peer protocol, and reports the error when a peer stops the node.
+//!
+//! [`node_io::peer`] implements the protocol. Its handshake can show that this node must not run:
+//! another process has its id, its directory is an old copy, or its group was replaced. That is a
+//! [`Stop`], and the node exits with advice for the operator.
+//!
+//! A new group also waits before it serves clients. Its directory may have been created in place of
+//! a wiped member's, and the members of that *earlier group* need time to dial it and stop it.
 
 use std::sync::Arc;
 
@@ -15,7 +22,8 @@ use crate::io::transport::FRAME_BYTES_MAX;
 use crate::io::transport::released::LegacyHandshake;
 use crate::replicate::founding::Founding;
 
-/// A new group waits in short steps, so that a stalled process does not sleep through the wait.
+/// The number of sleeps for each redial interval in `wait_for_earlier_group`. With one long sleep,
+/// a process that was suspended would end the wait without having listened.
 const STEPS_PER_REDIAL: u32 = 10;
 
 /// The state that all peer connections of a node share.
@@ -23,13 +31,16 @@ const STEPS_PER_REDIAL: u32 = 10;
 pub struct Network {
     peers: Peers,
     /// The handshake of earlier releases.
-    released: Arc<LegacyHandshake>,
+    legacy_handshake: Arc<LegacyHandshake>,
+    /// The node's data directory.
     folder: Folder,
+    /// Whether this is the first start on the directory, and which command created it.
     start: Start,
 }
 
 impl Network {
     /// Loads the node's records of its peers from its directory, for a new start of the process.
+    /// `announce` is the address at which peers reach this node.
     ///
     /// # Errors
     /// The records are damaged, or cannot be migrated.
@@ -41,13 +52,14 @@ impl Network {
     ) -> anyhow::Result<Self> {
         let unusable = format!("cannot use {}", folder.path().display());
         let start = history::prepare(&mut folder).context(unusable.clone())?;
+        // The group that a restore or a recovery has replaced with this one, if any.
         let predecessor = history::predecessor(&mut folder).context(unusable.clone())?;
 
-        let released = Arc::new(LegacyHandshake::default());
+        let legacy_handshake = Arc::new(LegacyHandshake::default());
         let mut settings = peer::Settings::new(announce);
         settings.security = security;
         settings.frame_bytes_max = FRAME_BYTES_MAX;
-        settings.legacy = Some(Arc::clone(&released) as _);
+        settings.legacy = Some(Arc::clone(&legacy_handshake) as _);
         let peers = Peers::open(folder.clone(), identity, settings).context(unusable)?;
         if let Some(group) = predecessor {
             peers.set_predecessor(group);
@@ -55,7 +67,7 @@ impl Network {
         match start {
             // The directory may replace a wiped member's. If so, that member's group must be able
             // to stop this node, even with the old handshake.
-            Start::Bootstrap => released.presume_met_at(Some(announce)),
+            Start::Bootstrap => legacy_handshake.presume_met_at(Some(announce)),
             // The operator has just given this node its address, whichever group had it before.
             Start::First => peers.settle(),
             Start::Later => {}
@@ -63,7 +75,7 @@ impl Network {
 
         Ok(Self {
             peers,
-            released,
+            legacy_handshake,
             folder,
             start,
         })
@@ -94,7 +106,8 @@ impl Network {
             }
         }
 
-        self.released.presume_met_at(None);
+        // No earlier group has appeared, so later starts need not wait.
+        self.legacy_handshake.presume_met_at(None);
         let mut folder = self.folder.clone();
         if let Ok(Err(error)) = spawn_blocking(move || history::end_bootstrap(&mut folder)).await {
             warn!("the next start will wait again: {error}");
@@ -114,6 +127,7 @@ impl Network {
     pub(crate) fn stop_error(&self, stop: Stop, settings: &Settings) -> anyhow::Error {
         let id = settings.id;
         let directory = self.folder.path().display();
+        // Build a `kv join` command line with this node's addresses.
         let mut addresses = format!(
             "--listen {} --peer-listen {}",
             settings.listen, settings.peer_listen

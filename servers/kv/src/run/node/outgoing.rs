@@ -1,4 +1,11 @@
-//! The task that keeps the connection to one peer and sends what is queued for it.
+//! The task that keeps the connection to one peer, and sends the frames that are queued for it.
+//!
+//! The replication engine queues frames on the peer's `Link`, and this task moves them to the
+//! socket. A node sends only on connections that it has dialled; `incoming` receives. There is a
+//! task for each other member, and for each non-member that has dialled this node.
+//!
+//! In the handshake the peer's `Welcome` states which versions it *reads* (can decode), so that it
+//! is sent nothing newer during a rolling upgrade.
 
 use core::time::Duration;
 use std::io::ErrorKind;
@@ -17,7 +24,7 @@ use crate::io::transport::Link;
 use crate::io::transport::handshake::Welcome;
 
 /// A node that is not a member is forgotten when it cannot be reached for this long.
-const STRANGER_TIME_MAX: Duration = Duration::from_secs(60);
+const NON_MEMBER_TIME_MAX: Duration = Duration::from_secs(60);
 
 impl Node {
     /// Starts a sending task for each member that has none.
@@ -31,7 +38,7 @@ impl Node {
 /// Dials `peer` and sends its frames, and redials after each failure, until the link is removed.
 pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
     let mut dialer = Dialer::new(node.network().peers(), Some(peer));
-    let mut heard = Instant::now();
+    let mut last_connected = Instant::now();
     let mut attempt = 0;
     while link.is_wanted.get() {
         let closed = match connect(&node, &mut dialer, peer, attempt).await {
@@ -45,7 +52,7 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
                 let closed = send(&mut connection, &link).await;
                 link.disconnect();
                 node.unreachable(peer);
-                heard = Instant::now();
+                last_connected = Instant::now();
                 attempt = 0;
                 if closed != Closed::Replaced {
                     info!("lost the connection to node {peer}: {closed}");
@@ -63,7 +70,7 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
         };
 
         attempt += 1;
-        if heard.elapsed() > STRANGER_TIME_MAX && !node.is_member(peer) {
+        if last_connected.elapsed() > NON_MEMBER_TIME_MAX && !node.is_member(peer) {
             node.remove_link(peer);
         }
 
@@ -78,7 +85,8 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
     }
 }
 
-/// Connects to a peer, and refuses it if its release cannot read all operations in the log.
+/// Connects to a peer, and refuses it if its release cannot decode all operations in the log.
+/// `attempt` selects one of the peer's known addresses.
 async fn connect(
     node: &Node,
     dialer: &mut Dialer,
@@ -106,8 +114,8 @@ async fn connect(
 /// Sends until the connection ends, or the link is cut off or removed.
 async fn send(connection: &mut Connection, link: &Link) -> Closed {
     loop {
-        // Urgent frames are passed on at once. Ordinary ones wait until the connection has flushed
-        // the earlier ones.
+        // Urgent frames (votes and heartbeats) are passed on at once. Ordinary ones wait until the
+        // connection has flushed the earlier ones.
         let has_frames = |link: &Link, is_flushed| {
             !link.urgent.borrow().is_empty() || (is_flushed && link.queued() > 0)
         };

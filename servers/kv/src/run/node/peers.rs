@@ -1,4 +1,10 @@
-//! The node's interface for the tasks that send to peers and receive from them.
+//! The node's interface for the tasks that send to peers (`outgoing`) and receive from them
+//! (`incoming`).
+//!
+//! Each method borrows the *engine* (the node's replica) briefly, so that those tasks hold no
+//! borrow across an await. A *link* is the engine's send queue and connection state for one peer,
+//! and a *hello* is a peer's handshake message. *Contact* is any sign that a peer is alive. The
+//! *peer layer* is `node_io::peer`, which runs the handshakes.
 
 use std::rc::Rc;
 
@@ -15,18 +21,20 @@ impl Node {
     /// Passes complete frames from a peer to the engine. Each is prefixed with its length.
     pub fn receive(&self, peer: NodeId, frames: &[u8]) {
         let mut engine = self.engine.borrow_mut();
-        let mut is_heard = false;
+        let mut has_noted_contact = false;
 
-        // Histories and health reports are handled here. They do not count as contact, because they
-        // do not show that their sender still leads or follows.
+        // Health reports and histories (a peer's summary of its committed log) are handled here.
+        // They do not count as contact, because they do not show that their sender still leads or
+        // follows.
         for frame in peer::frames(frames) {
             match engine.common_mut().receive_history(peer, frame) {
+                // The frame is neither a history nor a health report, so it is for the engine.
                 Ok(false) if !health::receive_report(&**engine, peer, frame) => {}
                 Ok(_) => continue,
                 Err(contradicted) => return self.record_failure(Err(contradicted)),
             }
-            if !is_heard {
-                is_heard = true;
+            if !has_noted_contact {
+                has_noted_contact = true;
                 engine
                     .links()
                     .find(peer)
@@ -54,7 +62,8 @@ impl Node {
         self.engine.borrow_mut().links().find(peer).cloned()
     }
 
-    /// Makes the loop end before its next turn if a peer has stopped this node.
+    /// Makes the event loop end with an error if a peer's handshake has shown that this node must
+    /// not run.
     pub fn check_stop(&self) {
         if let Some(stop) = self.network.peers().stop() {
             let error = self.look(|engine| self.network.stop_error(stop, engine.settings()));
@@ -92,7 +101,8 @@ impl Node {
         self.engine.borrow_mut().links().version()
     }
 
-    /// A peer's address, and the hello to send it.
+    /// The address at which to dial a peer in this `attempt`, and the encoded hello to send it.
+    /// `None` if no address is known.
     pub fn address_and_hello(&self, peer: NodeId, attempt: usize) -> Option<(Box<str>, Vec<u8>)> {
         let mut engine = self.engine.borrow_mut();
         let address = engine.peer_address(peer, attempt)?;

@@ -1,4 +1,9 @@
-//! Measures the most CPU time that the node's thread has used between two turns of the engine.
+//! Measures the most CPU time that the node's thread has used between two *turns* (passes) of the
+//! replication engine.
+//!
+//! Clients and the engine share that thread, so this metric shows how long requests can delay
+//! heartbeats. CPU time leaves out the pauses that the operating system causes. The event loop
+//! calls `Turns::end` after each turn.
 
 use std::time::{Duration, Instant};
 
@@ -8,14 +13,17 @@ use rustix::time::{ClockId, clock_gettime};
 /// Reading the CPU time is a system call, so turns within this time count as one.
 const RESOLUTION: Duration = Duration::from_millis(1);
 
+/// The latest reading of the CPU time, and the metric that it updates.
 pub(super) struct Turns {
     /// The metric that holds the maximum, in seconds.
     longest: Gauge,
+    /// When the CPU time was last read.
     read_at: Instant,
     /// The thread's CPU time at `read_at`.
     used: Duration,
 }
 
+/// The CPU time that the current thread has used since it started.
 fn cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime)
         .try_into()

@@ -1,4 +1,9 @@
 //! Keeps the requests of one connection within their [budgets](crate::base::budget).
+//!
+//! Clients share one thread with the *engine* (the node's replica), so no request may take long.
+//! Work is counted in *steps*, each about as costly as one byte of a reply. `Service::serve` uses
+//! these helpers to check a request's length, to pass reads and writes to admission control, and to
+//! meter the commands that it answers itself.
 
 use resp::decode::{Args, Limits};
 use resp::encode::Encoder;
@@ -11,14 +16,19 @@ use crate::replicate::blocking::Blocked;
 use crate::replicate::gate::SURVEY_STEPS;
 use crate::state::command::{Cluster, Command, Script, Source};
 
-/// The error for a request that is too long. Only the values of strings and the arguments of
-/// scripts may exceed the ordinary limits.
-pub(super) fn excess(command: &Command<'_>, args: Args<'_>, request: &[u8]) -> Option<String> {
+/// Returns the error text for a request that is too long, or `None` if its length is allowed. Only
+/// the values of strings and the arguments of scripts may exceed the ordinary limits.
+pub(super) fn length_error(
+    command: &Command<'_>,
+    args: Args<'_>,
+    request: &[u8],
+) -> Option<String> {
     let Limits {
         bulk_len_max,
         request_len_max,
         ..
     } = Limits::TRUSTED;
+    // The length of the longest argument to which the ordinary limit applies.
     let longest = match command {
         _ if request.len() <= bulk_len_max => return None,
         // The leader checks the lengths in a write of strings.
@@ -50,7 +60,7 @@ impl Service<'_> {
         }
     }
 
-    /// Makes the request wait until the engine has had a turn.
+    /// Makes the request wait until the engine has had a turn, that is, a pass over its due work.
     pub(super) fn pause(&self) -> Served {
         self.node.effort.exhaust();
         Served::NoRoom
@@ -61,8 +71,9 @@ impl Service<'_> {
         Served::Blocked(blocked.register(&self.node.demands, &self.node.backlog, &self.node.quota))
     }
 
-    /// Answers a command that concerns only this node, and subtracts its cost from the budget
-    /// `left`. An exceeded budget becomes `None`, after which no command is answered.
+    /// Appends the reply to a command that concerns only this node to `out`, and subtracts its cost
+    /// from `left`, the remaining steps. An exceeded budget becomes `None`, after which no command
+    /// is answered. Returns whether the connection continues or closes.
     pub(super) fn answer_within(
         &mut self,
         left: &mut Option<usize>,
@@ -75,13 +86,13 @@ impl Service<'_> {
         let mut next = Next::Continue;
 
         // In a shard, these commands also visit every slot and every other shard.
-        let survey = match command {
+        let cluster_steps = match command {
             Command::Cluster(Cluster::Slots | Cluster::Shards | Cluster::Nodes | Cluster::Info)
             | Command::Info(_) => self.engine.store().shard().map_or(0, |_| SURVEY_STEPS),
             _ => 0,
         };
         let steps = Encoder::new(out, self.session.protocol()).within(budget, |encoder| {
-            if encoder.spend(command.steps() + survey) {
+            if encoder.spend(command.steps() + cluster_steps) {
                 next = self.answer(command, encoder);
             }
         });

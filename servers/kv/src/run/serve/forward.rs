@@ -1,8 +1,13 @@
-//! Decides which requests go to the leader.
+//! Decides which requests go to the leader, on a node that runs with `--forward`.
 //!
 //! A transaction is queued here and forwarded as a whole at `EXEC`, so it survives a change of
 //! leader unless it watches keys. A connection never has requests in flight both here and at the
 //! leader, because they could overtake each other.
+//!
+//! `Service::serve` calls `forward` before it dispatches a command, and the client's `Forwarder`
+//! sends the requests. A *forwarder's session* is the other end: a connection that another node has
+//! opened to forward for one of its clients. A client's consistency is `Local` after `READONLY`,
+//! and otherwise `Linearizable`.
 
 use std::time::Instant;
 
@@ -11,7 +16,8 @@ use crate::io::session::Consistency;
 use crate::run::forward::{Forwarder, Kind, Request, Watch};
 use crate::state::command::{Block, Command, Read, Script, Session, Transaction, Write};
 
-/// The kind of request that a command is at the leader. `None` if it does not need the leader.
+/// Returns the command's `Kind`, which decides whether it may be sent again after a failure. `None`
+/// if the command does not need the leader.
 fn classify(command: &Command<'_>, consistency: Consistency) -> Option<Kind> {
     let read = match command {
         Command::Write(Write::Blocking(..)) => return Some(Kind::Pop),
@@ -34,7 +40,7 @@ fn classify(command: &Command<'_>, consistency: Consistency) -> Option<Kind> {
 }
 
 /// Whether a command reads or changes the state of its connection. In a forwarded transaction it
-/// would act on the wrong one.
+/// would act on this node's connection to the leader, instead of the client's.
 fn concerns_connection(command: &Command<'_>) -> bool {
     use Session::{Id, Name, ReadOnly, ReadWrite, SetLibrary, SetLibraryVersion, SetName};
     match command {
@@ -69,7 +75,8 @@ impl Service<'_> {
             && classify(command, Consistency::Linearizable).is_some()
     }
 
-    /// Notes whether the client would be stuck here after a change of leader.
+    /// Records whether the client needs the leader, and whether it can follow `MOVED`. After a
+    /// change of leader, `routing` disconnects the clients that need the leader and cannot follow.
     pub(super) fn note_needs(&self, command: &Command<'_>) {
         match command {
             Command::Cluster(_) | Command::Session(Session::ReadOnly) => {
@@ -92,6 +99,7 @@ impl Service<'_> {
         bytes: &[u8],
     ) -> Option<Served> {
         let is_watching = forwarder.watch() != Watch::None;
+        // The second value says whether a transaction is open.
         match (command, self.session.transaction.queue.is_some()) {
             (Command::Transaction(Transaction::Exec), true) => self.forward_transaction(forwarder),
             // These end the watch at the leader, and are then served here as well.
@@ -200,8 +208,11 @@ impl Service<'_> {
         let watches_here = transaction.watching.count() > 0;
         let may_write = queue.is_speculative || !queue.draft.is_empty();
         let is_local = self.session.consistency() == Consistency::Local;
-        let stays = self.engine.leads() || (is_local && (watches_here || !may_write));
-        if queue.is_refused || (stays && watch == Watch::None) {
+        let runs_here = self.engine.leads() || (is_local && (watches_here || !may_write));
+
+        // This node answers a transaction that is already aborted, and one that it can run itself
+        // unless the leader holds a watch for it.
+        if queue.is_refused || (runs_here && watch == Watch::None) {
             forwarder.unwatch();
             return None;
         }

@@ -1,5 +1,11 @@
-//! Routes requests by hash slot. A shard refuses a request with keys of several slots. For the
-//! others, the [`gate`] decides whether they are served, wait for a move, or are redirected.
+//! Routes requests by hash slot, and answers `CLUSTER`.
+//!
+//! In a sharded cluster each group (a *shard*) owns some of Redis Cluster's hash slots, and a
+//! *move* transfers slots between shards. A shard refuses a request with keys of several slots. For
+//! the others, the [`gate`] decides whether they are served, wait for a move, or are redirected.
+//!
+//! `Service::serve` calls `route` for each request. Transactions and scripts are routed again when
+//! they run, by their *draft*: the writes that they make, and the keys that they depend on.
 
 use std::time::Instant;
 
@@ -36,7 +42,8 @@ impl Span {
 }
 
 impl Service<'_> {
-    /// Routes a request on arrival. `None` if this group is to serve it.
+    /// Routes a request on arrival. Returns `None` if this group is to serve it. Otherwise the
+    /// request has been refused or redirected, or has to wait.
     pub(super) fn route(
         &mut self,
         specification: &Specification,
@@ -63,13 +70,15 @@ impl Service<'_> {
         match command {
             // Inside a transaction these are handled, or refused, without regard to slots.
             Command::Transaction(_) | Command::PubSub(_) if is_queued => return None,
-            // An error would shift the replies of a client that the move has unsubscribed.
+            // Never refuse to unsubscribe. The client may already have been told that a move has
+            // unsubscribed it, and would take the error for the reply to its next request.
             Command::PubSub(PubSub::Unsubscribe(..)) => return None,
             Command::PubSub(PubSub::Subscribe(SubscriptionKind::Channel, names)) => {
                 return self.route_watchers(*names);
             }
             // A queued write is routed as a read for now. `EXEC` checks that it may write.
             _ if is_queued => {}
+            // `FLUSHALL` names no key, but touches every slot.
             Command::Write(Write::Clear) => {
                 return self.apply_verdict(gate::judge_clear(self.engine));
             }
@@ -94,7 +103,7 @@ impl Service<'_> {
     }
 
     /// Routes a transaction or a script by all keys that it has touched, and by the `slot` of the
-    /// keys that it declared.
+    /// keys that it declared. Returns `None` if this group is to serve it.
     pub(super) fn route_draft(
         &mut self,
         slot: Option<u16>,
@@ -126,9 +135,11 @@ impl Service<'_> {
         }
     }
 
-    /// Routes a `SUBSCRIBE` by the keys that its channels watch. They may be in different slots.
+    /// Routes a `SUBSCRIBE` to channels that report the changes of keys, by those keys. They may be
+    /// in different slots. Returns `None` if this group is to serve it.
     fn route_watchers(&mut self, names: Args<'_>) -> Option<Served> {
         self.engine.store().shard()?;
+        // An earlier attempt at this request may have subscribed to the first names already.
         let names = names.iter().skip(self.client.subscribing.get().done);
         let keys = names.filter_map(|text| Name::new(SubscriptionKind::Channel, text)?.key());
         let mut verdicts = keys.map(|key| gate::judge(self.engine, slot_of(key), Access::Read));
@@ -169,6 +180,7 @@ impl Service<'_> {
             }
         };
 
+        // The refusal ends the request, so drop any progress of a `SUBSCRIBE`.
         self.client.subscribing.take();
         self.node.sharding.refusals.update(|count| count + 1);
         Some(self.refuse(text))

@@ -4,6 +4,11 @@
 //! the entries in flight are applied. That yields the script's reply and a *draft*: its writes, and
 //! conditions on the keys that it read. The draft enters the log as a transaction, and the client
 //! gets the reply only if the conditions hold when that is applied.
+//!
+//! The *map* is the replicated key-value state, and the *view* (`Ahead`) overlays it with the
+//! writes in flight. A *job* is the encoded requests of one script or transaction, which are kept
+//! so that it can run again if a condition fails. `Service::serve` and `EXEC` start jobs, and
+//! `io::script` executes the Lua.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -49,7 +54,7 @@ impl Service<'_> {
     }
 
     /// Runs a job at the leader. It takes effect only if the watched keys keep their current
-    /// values.
+    /// values. `key` is the job's first declared key, for routing and redirections.
     pub(crate) fn run(&mut self, job: &Job, key: Option<&[u8]>, watching: &Watching) -> Served {
         let horizon = match self.engine.outlook() {
             Outlook::Clear(horizon) if self.node.effort.has_time() => horizon,
@@ -72,14 +77,16 @@ impl Service<'_> {
 
         // The run leaves its writes in the view, so the view is dropped unless they enter the log.
         let speculation = self.speculate(job, watching, ahead);
-        let held_up = if ahead.is_overloaded() {
+        let not_served = if ahead.is_overloaded() {
             Some(self.pause())
         } else if ahead.needs_raised_bounds && must_raise_bounds(self.engine) {
+            // The job needs the higher size limits of a later log version. Run it again once the
+            // entry that raises them is applied.
             Some(Served::NoRoom)
         } else {
             self.route_speculation(key, &speculation)
         };
-        if let Some(served) = held_up {
+        if let Some(served) = not_served {
             ahead.forget();
             return served;
         }
@@ -130,7 +137,8 @@ impl Service<'_> {
         PROCEED
     }
 
-    /// Routes a job by the keys that it has touched, which may be more than it declared.
+    /// Routes a job by the hash slots of the keys that it has touched, which may be more than it
+    /// declared. Returns `None` if this group is to serve it.
     fn route_speculation(
         &mut self,
         key: Option<&[u8]>,
@@ -159,6 +167,7 @@ impl Service<'_> {
         let protocol = self.session.protocol();
         let mut attempt = Attempt::new(engine.store(), ahead, engine.hub(), engine.time());
         let mut reply = Vec::new();
+        // If a write in flight changes a watched key, `EXEC` fails with a null reply.
         if !watching.keys().all(|key| attempt.watch(key)) {
             Encoder::new(&mut reply, protocol).null_array();
             return Speculation::Known(reply);
@@ -187,6 +196,7 @@ impl Service<'_> {
         let precomputed = PrecomputedReply {
             now: attempt.now(),
             reply,
+            // A transaction that watches keys must fail on a conflict, so it is not run again.
             job: (watching.count() == 0).then(|| job.clone()),
         };
         if attempt.has_written() {
@@ -196,8 +206,9 @@ impl Service<'_> {
         }
     }
 
-    /// For each command of a transaction, its reply if that does not depend on the map, and
-    /// otherwise an empty one. `None` if the replies exceed the budget.
+    /// Returns one reply for each command of a transaction: the real one if it does not depend on
+    /// the map, and otherwise an empty placeholder. Returns `None` if the replies exceed the
+    /// budget.
     fn answer_local_commands(&mut self, job: &Job) -> Option<Vec<Vec<u8>>> {
         let mut answers = Vec::new();
         let mut left = Some(STEPS_MAX);
@@ -236,14 +247,15 @@ impl Service<'_> {
             Script::Run(_) => {}
         }
 
-        // The steps of compiling cannot be counted, so each nanosecond is charged as one.
+        // The work of compiling cannot be counted, so each nanosecond is charged as one step of the
+        // client's budget.
         self.outbox
             .spend(usize::try_from(start.elapsed().as_nanos()).unwrap_or(STEPS_MAX));
     }
 }
 
 /// Runs the requests of a job in order, and appends their replies to `out`. `answers` holds the
-/// replies that do not depend on the map.
+/// replies that do not depend on the map. The error names the limit that the job has exceeded.
 fn perform(
     job: &Job,
     answers: &[Vec<u8>],

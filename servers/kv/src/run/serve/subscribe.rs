@@ -3,6 +3,10 @@
 //! A *watcher* subscribes to the changes of keys, and may ask for those since an earlier position
 //! in the log. Sending that history can take several attempts at the same request, so the progress
 //! is kept in the client.
+//!
+//! `Service::serve` calls this module for `SUBSCRIBE`, `UNSUBSCRIBE` and their variants. A `Place`
+//! is a position in the log's sequence of changes. A request that returns `Later`, `Behind` or
+//! `NoRoom` stays in the connection's buffer, and is served again.
 
 use core::cell::RefMut;
 use core::time::Duration;
@@ -22,7 +26,8 @@ use crate::state::store::Shard;
 const WAITING_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Service<'_> {
-    /// Subscribes to the channels or patterns in `texts`, or continues an earlier attempt to.
+    /// Subscribes to the channels or patterns in `texts`, or continues an earlier attempt at the
+    /// same request.
     pub(super) fn subscribe(&mut self, kind: SubscriptionKind, texts: Args<'_>) -> Served {
         // Each part of a watcher's history has to be sent before the next one is built.
         let load = self.outbox.load();
@@ -30,6 +35,8 @@ impl Service<'_> {
             return Served::Later;
         }
 
+        // `progress.done` counts the names that are complete, and `progress.sent_until` says how
+        // far the history of the next name has been sent.
         let mut progress = self.client.subscribing.take();
         let texts = texts.skip(progress.done);
         let shard = self.engine.store().shard().map(Shard::id);
@@ -55,10 +62,11 @@ impl Service<'_> {
         // before. So wait a while for it to catch up, to find a leader, and to reach the positions
         // that watchers ask for.
         let has_caught_up = self.engine.has_caught_up();
-        let now = Place::after_entry(self.engine.applied());
+        let applied_position = Place::after_entry(self.engine.applied());
         let is_leaderless = live_leader(self.engine).is_none();
-        let is_behind =
-            !has_caught_up || is_leaderless || names.iter().any(|name| name.after > Some(now));
+        let is_behind = !has_caught_up
+            || is_leaderless
+            || names.iter().any(|name| name.after > Some(applied_position));
         if is_behind && progress.since.get_or_insert_with(Instant::now).elapsed() < WAITING_TIME_MAX
         {
             self.client.subscribing.set(progress);
@@ -80,11 +88,12 @@ impl Service<'_> {
             let start = Instant::now();
             let mut subscriber = self.subscriber();
             let sent_until = progress.sent_until.take();
-            let sent_until = sent_until.unwrap_or_else(|| subscriber.subscribe(kind, name, now));
+            let sent_until =
+                sent_until.unwrap_or_else(|| subscriber.subscribe(kind, name, applied_position));
             if is_leaderless {
                 subscriber.send_leaderless(name, sent_until);
             } else {
-                progress.sent_until = subscriber.catch_up(name, sent_until..now);
+                progress.sent_until = subscriber.catch_up(name, sent_until..applied_position);
             }
             self.node.effort.spend(start.elapsed());
             if progress.sent_until.is_some() {
@@ -102,6 +111,7 @@ impl Service<'_> {
         }
     }
 
+    /// Ends the named subscriptions, or all of this kind if `names` is empty.
     pub(super) fn unsubscribe(&mut self, kind: SubscriptionKind, names: Args<'_>) -> Served {
         let mut subscriber = self.subscriber();
         if names.is_empty() {

@@ -3,6 +3,11 @@
 //! The commands of a transaction are queued in the client's session. At `EXEC`, their writes become
 //! one write to the log, which takes effect only if the watched keys are unchanged. A transaction
 //! that only reads needs no log entry. One with a script or a `PUBLISH` runs as a script does.
+//!
+//! `Service::serve` calls `transact` and `queue`. The queue holds a *draft* (the encoded writes,
+//! and the conditions on watched keys) and a *plan* (how to reply to each command). It is
+//! *speculative* if it has to run as a script. The session's consistency is `Local` after
+//! `READONLY`, which allows stale reads from this node.
 
 use hashring::handoff::Access;
 use resp::decode::Args;
@@ -53,7 +58,8 @@ impl Service<'_> {
     /// Queues a command until `EXEC`, or refuses it and aborts the transaction.
     pub(super) fn queue(&mut self, command: &Command<'_>, request: &[u8]) -> Served {
         let is_local = self.session.consistency() == Consistency::Local;
-        // `Some` if the command needs the leader. It then holds the key for a redirection, if any.
+        // `key` is `Some` if the command needs the leader. The inner option is the key whose hash
+        // slot a redirection names.
         let key = match command {
             Command::Write(write) => Some(write.first_key()),
             Command::Read(read) if !is_local => read.first_key().map(Some),
@@ -107,12 +113,14 @@ impl Service<'_> {
         if self.outbox.waiting() > 0 {
             return Served::Behind;
         }
+
+        // The term is recorded so that `EXEC` notices a change of leader.
         let now = self.engine.time();
         let term = self.engine.term_number();
         for key in keys.iter() {
-            let is_there = self.engine.store().contains(key, now.time);
+            let exists = self.engine.store().contains(key, now.time);
             let watching = &mut self.session.transaction.watching;
-            self.engine.watch(key, watching.add(key, is_there, term));
+            self.engine.watch(key, watching.add(key, exists, term));
         }
         self.reply(|encoder| encoder.ok())
     }
@@ -136,7 +144,8 @@ impl Service<'_> {
         } else {
             Access::Read
         };
-        // The slot may have begun to move since the commands were queued.
+        // The keys' hash slot may have begun to move to another shard since the commands were
+        // queued.
         if gate::is_sharded(self.engine.common())
             && let Some(served) = self.route_draft(transaction.slot, &queue.draft, access)
         {

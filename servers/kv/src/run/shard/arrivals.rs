@@ -1,5 +1,12 @@
-//! The target's side of a move: its leader reserves memory for a batch of slots, commits the
-//! batch's pieces, and confirms that they are complete.
+//! The target's side of a *move*, which transfers a batch of hash slots from a source shard.
+//!
+//! The source's `mover` sends the requests, and `host` passes them here on the target's leader.
+//! `accept` reserves memory for the batch. `store` commits each *piece* (chunk of the encoded keys)
+//! to the target's log, where it stays *staged* until the source decides the move. `confirm` tells
+//! the source when all pieces are decoded.
+//!
+//! A `Need` states the memory and the log `Version` that the keys require. Strings above 1 MiB need
+//! version 7.
 
 use hashring::handoff::Move;
 
@@ -10,7 +17,7 @@ use crate::run::node::Node;
 use crate::state::operation::ShardChange;
 use crate::state::store::Arrival;
 
-/// The error for a shard whose members cannot all read the version that a batch needs.
+/// The error text for a shard whose members cannot all decode the version that a batch needs.
 pub(super) fn outdated(shard: u16) -> String {
     format!(
         "UPGRADE shard {shard} cannot hold strings above 1 MiB until all its nodes are upgraded"
@@ -22,16 +29,16 @@ pub(super) fn is_refusal(error: &str) -> bool {
     error.starts_with("OOM ") || error.starts_with("UPGRADE ")
 }
 
-/// Reserves memory for the move `of`, which is given as its source and its number.
-fn reserve(node: &Node, of: (u16, u64), bytes: u64) -> Answer {
+/// Reserves memory for a move. `move_id` is its source shard and its sequence number there.
+fn reserve(node: &Node, move_id: (u16, u64), bytes: u64) -> Answer {
     let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-    node.look(|engine| node.quota.reserve_move(of, bytes, engine))
+    node.look(|engine| node.quota.reserve_move(move_id, bytes, engine))
 }
 
 /// Prepares for a batch: raises the log's version if the keys need that, and reserves their memory.
 pub(super) async fn accept(node: &Node, need: Need) -> Answer {
-    let own = node.look(|engine| Some(engine.store().shard()?.id()));
-    let outdated = || outdated(own.unwrap_or_default());
+    let own_id = node.look(|engine| Some(engine.store().shard()?.id()));
+    let outdated = || outdated(own_id.unwrap_or_default());
     match Version::new(need.version) {
         version if version > Version::SEVENTH => return Err(outdated()),
         Version::SEVENTH => {
@@ -50,8 +57,8 @@ pub(super) async fn accept(node: &Node, need: Need) -> Answer {
     reserve(node, (need.source, need.number), need.bytes)
 }
 
-/// Commits a piece. A source of version 6 states no `need`, but its keys take at least their
-/// encoded bytes.
+/// Reserves memory for the piece's move, and commits the piece. A source of version 6 states no
+/// `need`, so the total of the encoded bytes is reserved, which the keys take at least.
 pub(super) async fn store(node: &Node, piece: ShardChange<'_>, need: Option<Need>) -> Answer {
     let ShardChange::Piece { of, total, .. } = piece else {
         return Err("ERR only a piece can be offered".into());
@@ -63,8 +70,8 @@ pub(super) async fn store(node: &Node, piece: ShardChange<'_>, need: Option<Need
     propose(node, piece).await
 }
 
-/// Returns this node's client address if the keys of a move are decoded and fit into memory, and an
-/// empty reply while they are pending.
+/// Returns this node's client address if the keys of the move `of` are decoded and fit into memory,
+/// and an empty reply while they are being decoded. Fails if they cannot be used.
 pub(super) fn confirm(node: &Node, of: &Move) -> Answer<Vec<u8>> {
     node.look(|engine| {
         let shard = engine.store().shard();

@@ -1,4 +1,10 @@
-//! Finds the leader of another shard, and keeps a link to it.
+//! An RPC client for the leader of another shard.
+//!
+//! The gossip, the mover, the relay and the `SHARD` commands each use their own `Caller`. It tries
+//! the other shard's members in turn, follows their redirections to the leader, and keeps that
+//! connection (a `Link`) for the next call. `host` is the server side.
+//!
+//! A *view* is one shard's knowledge of the cluster. An error is the text of a RESP error.
 
 use tokio::time::timeout;
 
@@ -19,18 +25,21 @@ type Contact = (u64, String);
 /// Sends requests to the leader of one other shard.
 pub(super) struct Caller<'a> {
     node: &'a Node,
+    /// The id of the cluster that the other shard must belong to.
     cluster: u64,
-    /// `None` if the shard is known only by its addresses.
+    /// The other shard's id, or `None` if it is known only by its addresses.
     pub(super) shard: Option<u16>,
     contacts: Vec<Contact>,
-    /// The next contact to dial. It rotates, so that a hung node is not always tried first.
-    turn: usize,
+    /// The index of the next contact to dial. It rotates, so that a hung node is not always tried
+    /// first.
+    next_contact: usize,
+    /// The connection to the node that has answered the last call.
     link: Option<Link>,
     /// A member has answered that it does not lead, so the shard is running.
     has_met_follower: bool,
 }
 
-/// The members of a shard, the leader first.
+/// Returns the members of another shard, its last known leader first.
 pub(super) fn contacts(peer: &Peer) -> Vec<Contact> {
     let mut all: Vec<_> = peer
         .members
@@ -42,20 +51,21 @@ pub(super) fn contacts(peer: &Peer) -> Vec<Contact> {
 }
 
 impl<'a> Caller<'a> {
-    /// A caller of whichever shard has these members.
+    /// Creates a caller for the shard that has these members, whatever its id.
     pub(super) fn at(node: &'a Node, cluster: u64, contacts: Vec<Contact>) -> Self {
         Self {
             node,
             cluster,
             shard: None,
             contacts,
-            turn: 0,
+            next_contact: 0,
             link: None,
             has_met_follower: false,
         }
     }
 
-    /// A caller of a shard whose members this shard's log knows.
+    /// Creates a caller for a shard by its id. Each call takes the cluster's id and the shard's
+    /// members from this shard's replicated state.
     pub(super) fn of(node: &'a Node, shard: u16) -> Self {
         Self {
             shard: Some(shard),
@@ -87,6 +97,7 @@ impl<'a> Caller<'a> {
         });
 
         let mut leader = None;
+        // The latest failure, which is reported if all attempts fail.
         let mut why = "its members are not known".to_owned();
         // One attempt for each member, one for the open link, and one to follow a redirection.
         let attempts = self.contacts.len() + usize::from(self.link.is_some()) + 1;
@@ -144,12 +155,13 @@ impl<'a> Caller<'a> {
     }
 
     /// Updates the contacts from this shard's state, and drops the link if they have changed.
+    /// Returns `None` if the other shard is not known by its id.
     fn refresh(&mut self, own: &Shard) -> Option<()> {
         let known = contacts(own.peer(self.shard?)?);
         self.cluster = own.cluster();
         if known != self.contacts {
             self.contacts = known;
-            self.turn = 0;
+            self.next_contact = 0;
             self.link = None;
         }
         Some(())
@@ -163,8 +175,8 @@ impl<'a> Caller<'a> {
             return Some(Ok(link));
         }
         let (id, address) = leader.or_else(|| {
-            let next = self.turn.checked_rem(self.contacts.len())?;
-            self.turn = next + 1;
+            let next = self.next_contact.checked_rem(self.contacts.len())?;
+            self.next_contact = next + 1;
             self.contacts.get(next).cloned()
         })?;
 

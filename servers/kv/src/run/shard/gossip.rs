@@ -1,11 +1,14 @@
-//! Exchanges views with each other shard: at intervals, and at once after an election or a plan. A
-//! *view* is one shard's knowledge of the cluster's members and of the owners of all slots.
+//! Exchanges views with each other shard: at intervals, and at once after an election or a `SHARD`
+//! command. A *view* is one shard's knowledge of the cluster's members and of the owners of all
+//! hash slots.
 //!
-//! The leader asks, and its followers learn through the log. A node without a leader asks for
-//! itself, so that it still sends clients to the right nodes of the other shards.
+//! The leader exchanges views and commits what is new, so its followers learn through the log. A
+//! node without a leader fetches views for itself, so that it still sends clients to the right
+//! nodes of the other shards. The other shards' [health](crate::replicate::health) is requested at
+//! the same times, and reaches the followers with the leader's health reports.
 //!
-//! The other shards' [health](crate::replicate::health) is asked for at the same times. It reaches
-//! the followers with the leader's reports.
+//! `shard::start` spawns `run`, which also starts the `mover` and the `relay` tasks. A node is *in
+//! charge* if it leads, hears a majority, and has applied the entries of earlier leaders.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -24,15 +27,17 @@ use crate::run::node::Node;
 use crate::state::operation::{Layout, ShardChange};
 use crate::state::store::{Shard, View};
 
+/// The shortest pause between two exchanges with one shard, unless the view changes.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// While nothing changes, a leader begins at most this many exchanges in an interval.
 const EXCHANGES_MAX: usize = 8;
-/// All nodes of a shard count as failed when its caller has had no answer for this long.
+/// All nodes of another shard count as failed when none has answered for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Exchanges may fail for this long without a warning, as they do while a shard starts or elects.
 pub(super) const QUIET_TIME: Duration = Duration::from_secs(10);
 
-/// The pause between two exchanges with one of the `others`, if nothing has changed.
+/// The pause between two exchanges with one shard if nothing has changed. `others` is the number of
+/// other shards.
 fn idle_interval(others: usize) -> Duration {
     INTERVAL * others.div_ceil(EXCHANGES_MAX) as u32
 }
@@ -65,6 +70,7 @@ pub(super) async fn run(node: Rc<Node>) {
                     .or_insert_with(|| spawn_local(run_for_shard(Rc::clone(&node), id)));
             }
 
+            // After a change of leadership, make the tasks exchange views at once.
             let is_now_in_charge = node.look(is_in_charge);
             if is_now_in_charge != was_in_charge {
                 was_in_charge = is_now_in_charge;
@@ -85,28 +91,29 @@ async fn exchange_views(node: Rc<Node>, id: u16) {
     let mut caller = Caller::of(&node, id);
     let mut view_changed = node.sharding.view_changed.subscribe();
     // Stores or clears the view that this node has fetched for itself, outside the log.
-    let note = |view: Option<View>| {
+    let set_unlogged_view = |view: Option<View>| {
         node.look(
             |engine| match (view, &mut *engine.common().gate.unlogged_views.borrow_mut()) {
-                (Some(view), heard) => heard.insert(id, view),
-                (None, heard) => heard.remove(&id),
+                (Some(view), views) => views.insert(id, view),
+                (None, views) => views.remove(&id),
             },
         )
     };
 
-    let mut answered = Instant::now();
+    let mut answered_at = Instant::now();
     let mut failing_since = None;
     while let Some(others) = others(&node).filter(|others| others.contains(&id)) {
         // Without a leader, this node's log brings no news of the other shard.
         if node.look(|engine| engine.common().gate.is_cut_off.get()) {
-            note(caller.view(Request::Exchange { view: None }).await.ok());
+            set_unlogged_view(caller.view(Request::Exchange { view: None }).await.ok());
         } else {
-            note(None);
+            set_unlogged_view(None);
         }
 
         let mut pause = INTERVAL;
         let since = failing_since.take();
         if node.look(is_in_charge) {
+            // Retry the decision of any move that was set aside while this shard was unreachable.
             mover::deliver_parked(&node, &mut caller).await;
             match exchange(&node, &mut caller).await {
                 // A recovering shard waits to hear from this one, so keep the short interval.
@@ -122,27 +129,29 @@ async fn exchange_views(node: Rc<Node>, id: u16) {
             }
         }
 
-        ask_health(&node, &mut caller, id, &mut answered).await;
+        ask_health(&node, &mut caller, id, &mut answered_at).await;
         let _ = timeout(pause, view_changed.changed()).await;
     }
 
-    note(None);
+    // The shard has been removed, so forget its view and its health.
+    set_unlogged_view(None);
     node.look(|engine| engine.common().health.note(id, None));
 }
 
-/// Asks another shard for the health of its nodes, unless this node's leader reports that.
-/// `answered` is the time of the latest answer.
-async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered: &mut Instant) {
+/// Asks the shard `id` for the health of its nodes, unless this node's leader reports that already.
+/// `answered_at` is the time of the latest answer.
+async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered_at: &mut Instant) {
     if node.look(|engine| engine.common().health.has_leader_verdicts()) {
-        *answered = Instant::now();
+        *answered_at = Instant::now();
         return;
     }
 
     let members = match caller.call(Request::Health).await {
+        // No answer: keep the last known health for a while, and then count all members as failed.
         Err(why) if !why.starts_with(UNREADABLE) => {
             let members =
                 node.look(|engine| Some(engine.store().shard()?.peer(id)?.members.clone()));
-            let Some(members) = members.filter(|_| answered.elapsed() > SILENCE_MAX) else {
+            let Some(members) = members.filter(|_| answered_at.elapsed() > SILENCE_MAX) else {
                 return;
             };
             Some(
@@ -154,7 +163,7 @@ async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered: &mu
         }
         // An earlier release cannot read the request. It is alive, but its health is unknown.
         answer => {
-            *answered = Instant::now();
+            *answered_at = Instant::now();
             answer
                 .ok()
                 .and_then(|body| Layout::take(&mut &body[..]).ok())
@@ -180,7 +189,8 @@ pub(super) async fn learn(node: &Node, theirs: &View) -> Answer {
     propose(node, ShardChange::Learn { view }).await
 }
 
-/// Begins the shard's recovery if `kv recover` or a restore has made it another group.
+/// Begins the shard's recovery if `kv recover` or a restore has given its group a new id. The shard
+/// may then have forgotten moves, and has to hear from the other shards.
 pub(super) async fn recover(node: &Node) -> Answer {
     let group = node.group().value();
     let recorded = node.look(|engine| engine.store().shard().map(Shard::group));

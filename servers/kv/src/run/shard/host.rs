@@ -1,5 +1,9 @@
-//! Serves the requests of other shards. Any node answers a request for its group's health; all
-//! others need the leader.
+//! Serves the requests of other shards: the server side of `caller`.
+//!
+//! The peer port diverts their connections to `listen`, which runs the handshake and spawns a task
+//! for each *link* (connection). Any node answers a request for its group's health. All other
+//! requests need a leader that is *in charge*: it hears a majority, and has applied the entries of
+//! earlier leaders. Other nodes redirect the caller. `request` describes the requests.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -26,6 +30,7 @@ use crate::state::store::View;
 const HANDSHAKES_MAX: usize = 64;
 /// The limit on links. Each other leader has up to three, and each node without a leader has one.
 const LINKS_MAX: usize = 512;
+/// How long a link may take to accept a response, or to bring the next request.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Accepts the connections of other shards, and starts a task for each.
@@ -76,7 +81,8 @@ fn is_hang_up(error: &anyhow::Error) -> bool {
 }
 
 /// Runs the handshake, which lasts until a first request has named this cluster. Returns the link
-/// and that request. `None` if this node cannot tell yet, as is normal while it starts or joins.
+/// and that request. Returns `None` if this node does not know its cluster yet, as is normal while
+/// it starts or joins. Fails if the request is for another cluster.
 async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<Option<(Link, Vec<u8>)>> {
     let mut link = Link::accept(stream, node.tls()).await?;
     let cluster = node.look(|engine| Some(engine.store().shard()?.cluster()));
@@ -104,7 +110,7 @@ async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<Option<(Link, V
 }
 
 /// Answers the requests on a link, beginning with `frame`, until the link fails or is idle too
-/// long.
+/// long. `_permit` counts the link towards `LINKS_MAX` meanwhile.
 async fn serve(
     node: Rc<Node>,
     mut link: Link,
@@ -115,6 +121,7 @@ async fn serve(
         let reply = respond(&node, &frame)
             .await
             .unwrap_or_else(|error| failure(&error));
+        // A request may be large, so free it before waiting for the caller.
         drop(frame);
         timeout(IDLE_TIME_MAX, link.send(&reply)).await??;
         frame = timeout(IDLE_TIME_MAX, link.receive()).await??;
@@ -139,6 +146,7 @@ fn not_leader(engine: &dyn Replica) -> Vec<u8> {
     encode(&Response::NotLeader { leader })
 }
 
+/// Formats an error with this RESP `code` that names this node's peer address.
 fn refusal(engine: &dyn Replica, code: &str, why: &str) -> String {
     format!("{code} the group at {} {why}", engine.settings().peer())
 }
@@ -200,6 +208,7 @@ async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
             let expected = node.look(|engine| engine.store().shard()?.expected(group));
             Ok(encode(&expected))
         }
+        // Only this shard's own leader may propose the other changes.
         Request::Commit { .. } => Err("ERR a shard decides that for itself".into()),
         Request::Arrival { of } => arrivals::confirm(node, &of),
         Request::Publish { group, messages } => relay::deliver(node, group, messages)

@@ -1,5 +1,9 @@
 //! A connection between nodes of two shards, at the peer port and with the members' mutual TLS.
 //!
+//! `caller` dials and `host` accepts. The first byte tells the peer port to divert the connection
+//! from the group's own peer protocol. Requests and responses then alternate, one frame each. All
+//! numbers are little-endian.
+//!
 //! ```text
 //! dialer:   0xd1 | version u8 | uses TLS u8 | its node id u64
 //! acceptor: version u8 | uses TLS u8
@@ -22,9 +26,12 @@ use crate::base::PROGRAM;
 use crate::base::stream::{self, Stream};
 use crate::base::tls::explain;
 
+/// The version of this protocol.
 const VERSION: u8 = 1;
+/// The longest frame that is accepted: 8 MiB.
 const FRAME_BYTES_MAX: u32 = 8 << 20;
 
+/// A connection whose handshake is complete.
 #[derive(Debug)]
 pub(super) struct Link(Stream);
 
@@ -99,8 +106,8 @@ impl Link {
         Ok(Self(Stream::Tls(Box::new(secured.into()))))
     }
 
-    /// Whether an idle link is unusable. No reply is pending on it, so anything that can be read is
-    /// its end or an error.
+    /// Whether an idle link is unusable. No reply is pending on it, so if a read would not block,
+    /// the connection has ended or failed.
     pub(super) fn is_closed(&mut self) -> bool {
         let context = &mut Context::from_waker(Waker::noop());
         Pin::new(&mut self.0)
@@ -108,20 +115,23 @@ impl Link {
             .is_ready()
     }
 
+    /// Sends one frame, with its length prefix.
     pub(super) async fn send(&mut self, frame: &[u8]) -> anyhow::Result<()> {
         let len = u32::try_from(frame.len())?.to_le_bytes();
         self.0.write_all(&[&len, frame].concat()).await?;
         Ok(self.0.flush().await?)
     }
 
+    /// Receives one frame, without its length prefix.
     pub(super) async fn receive(&mut self) -> anyhow::Result<Vec<u8>> {
         let mut frame = vec![0; self.receive_len().await?];
         self.0.read_exact(&mut frame).await?;
         Ok(frame)
     }
 
-    /// Receives the next request, if it begins with the id of `cluster`. A request for another
-    /// cluster returns `None` before any memory is allocated for it.
+    /// Receives the next request if it begins with the id of `cluster`, which is `None` on a node
+    /// that is in no cluster. For any other request this returns `None` before allocating memory,
+    /// and the link must then be closed.
     pub(super) async fn receive_for(
         &mut self,
         cluster: Option<u64>,
@@ -147,7 +157,7 @@ impl Link {
         Ok(len as usize)
     }
 
-    /// Closes the link so that the last frame arrives.
+    /// Closes the link gracefully, so that a TCP reset does not discard the last frame.
     pub(super) async fn close(self) {
         stream::linger(self.0).await;
     }

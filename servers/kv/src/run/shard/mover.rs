@@ -1,13 +1,15 @@
-//! The leader's task that moves slots: it carries out the [`Step`] that the replicated state asks
-//! for.
+//! The leader's task that moves hash slots to other shards: it carries out the [`Step`] that the
+//! replicated state asks for.
 //!
-//! Slots move in batches. The source freezes a batch, copies it, and commits a decision: to give
-//! the slots away, or to thaw them. It then delivers that decision to the target. Every step is a
-//! log entry, so a new leader can continue.
+//! An operator's *plan* names slots, a target shard and a rate. The slots move in batches, each in
+//! a *move*, which is a two-phase commit. This shard, the source, *freezes* the batch, which stops
+//! writes to it, and copies its keys (the *cargo*) in *pieces*. It then commits a decision: to
+//! *give* the slots away, or to abort and *thaw* them. Finally it *tells* the target, which commits
+//! `Take` or `Drop`. Every step is a log entry, so a new leader can continue.
 //!
 //! Writes wait while their batch is copied, so a batch is sent at full speed and the throttle
 //! pauses between batches. The target reserves a batch's memory before it is frozen, and a refusal
-//! ends its plan.
+//! ends the plan. `arrivals` is the target's side. A variable named `of` is the move concerned.
 
 mod copy;
 
@@ -34,6 +36,7 @@ const DECODING_INTERVAL: Duration = Duration::from_millis(10);
 /// After a failed copy, the slots take writes at least this long before they are frozen again.
 const THAW_TIME: Duration = Duration::from_secs(1);
 
+/// The task's state between steps. None of it has to survive a change of leader.
 struct Mover<'a> {
     node: &'a Node,
     /// The caller of the latest target, which keeps its link between batches.
@@ -67,6 +70,7 @@ pub(super) async fn run(node: Rc<Node>) {
         resume_at: Instant::now(),
     };
     loop {
+        // An error that `step` has not handled concerns no particular target.
         let pause = mover.step().await.unwrap_or_else(|why| {
             report(&node, (None, Stage::Tell), why);
             TICK
@@ -106,7 +110,8 @@ async fn finish(node: &Node, of: Move, decision: ShardChange<'_>) -> Answer {
     Ok(())
 }
 
-/// Records a failure at a target and stage. It is logged as a warning only once it has lasted.
+/// Records a failure. `at` is the target shard, if the failure concerns one, and the stage that has
+/// failed. A warning is logged only once the failures have lasted a while.
 fn report(node: &Node, at: (Option<u16>, Stage), why: String) {
     let sharding = &node.sharding;
     let now = Instant::now();
@@ -122,6 +127,7 @@ impl<'a> Mover<'a> {
     /// Does one step, and returns how long to wait before the next.
     async fn step(&mut self) -> Answer<Duration> {
         let node = self.node;
+        // A batch is copied only in the step right after this task has frozen it.
         let frozen = self.frozen.take();
         let mut step = Step::Idle;
         if node.look(is_in_charge) {
@@ -203,7 +209,7 @@ impl<'a> Mover<'a> {
         targets.unwrap_or_default()
     }
 
-    /// Has the target reserve memory for a batch, and then freezes the batch.
+    /// Asks the target to reserve memory for a batch, and then freezes the batch as move `number`.
     async fn freeze(&mut self, number: u64, slots: Slots, target: u16) -> Answer {
         let node = self.node;
         self.stage = Stage::Freeze;
@@ -219,6 +225,7 @@ impl<'a> Mover<'a> {
 
         let cargo = node.look(|engine| engine.store().cargo_of(slots));
         let source = node.look(|engine| engine.store().shard().map_or(0, Shard::id));
+        // Measuring the keys may take long, so it is done on another thread.
         let need = spawn_blocking(move || need_of(&cargo, source, number)).await;
         self.is_target_old = false;
         self.offer(target, need.map_err(unencodable)?, None).await?;
@@ -229,12 +236,12 @@ impl<'a> Mover<'a> {
             slots,
             target,
         };
-        // Writes that entered the log behind `Freeze` would be refused, so the gate holds them back
-        // while that entry is in flight.
-        let freezing = |slots| node.look(|engine| engine.common().gate.freezing.set(slots));
-        freezing(Some(slots));
+        // Writes that entered the log behind `Freeze` would be refused, so the routing check (the
+        // gate) holds them back while that entry is in flight.
+        let set_freezing = |slots| node.look(|engine| engine.common().gate.freezing.set(slots));
+        set_freezing(Some(slots));
         let proposed = propose(node, change).await;
-        freezing(None);
+        set_freezing(None);
         proposed?;
 
         self.frozen = Some(number);
@@ -243,8 +250,8 @@ impl<'a> Mover<'a> {
         Ok(())
     }
 
-    /// Asks the target to reserve memory, and to store `piece` if there is one. A target of version
-    /// 6 cannot reserve, and is sent only the piece.
+    /// Asks the target to reserve memory, and to store `piece` if there is one. A target whose
+    /// release supports only log version 6 cannot reserve, and is sent only the piece.
     async fn offer(
         &mut self,
         target: u16,
@@ -292,7 +299,7 @@ impl<'a> Mover<'a> {
             "shard {target} refuses slot {}, so its plan ends: {why}",
             batch.first
         );
-        // A command that sees the plan gone must find the reason.
+        // Record the reason first, so that a command that sees the plan gone can find it.
         node.sharding
             .troubles
             .borrow_mut()
@@ -326,8 +333,8 @@ impl<'a> Mover<'a> {
         propose(self.node, ShardChange::Park { number: of.number }).await
     }
 
-    /// How long the batch with this slot has to wait, so that the previous copy stays within the
-    /// current rate of the slot's plan.
+    /// Returns how long the batch with this slot has to wait, so that the previous copy stays
+    /// within the current rate (in bytes per second) of the slot's plan.
     fn throttle(&self, slot: u16) -> Answer<Duration> {
         let plans = view(self.node)?.plans;
         let plan = plans.iter().find(|plan| plan.slots.contains(slot));

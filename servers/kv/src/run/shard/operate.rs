@@ -2,6 +2,11 @@
 //!
 //! Queries are answered at once. Commands that change anything are queued, and one task runs them
 //! in order. Each may be repeated, and runs to its end even if its client leaves.
+//!
+//! `kv cluster` sends the commands, and `serve` passes them to `handle`. A *shard* is a group that
+//! owns some of the cluster's hash slots, and a *view* is one shard's knowledge of the cluster. A
+//! command commits a `ShardChange` to this group's log. `MOVE` only commits a *plan*, which the
+//! `mover` then carries out.
 
 use core::cell::RefCell;
 use std::collections::VecDeque;
@@ -25,24 +30,25 @@ use crate::state::operation::{Plan, ShardChange};
 use crate::state::store::{ALL_SLOTS, View, ranges};
 
 /// The number of commands that may queue behind the running one.
-const ORDERS_MAX: usize = 64;
+const QUEUED_MAX: usize = 64;
 
 /// The queued commands, each with the destination of its reply.
 #[derive(Debug, Default)]
-pub(super) struct Orders {
+pub(super) struct CommandQueue {
     waiting: RefCell<VecDeque<(OwnedArgs, ReplyHandle)>>,
+    /// Wakes the task that runs the commands.
     added: Notify,
 }
 
 /// Answers a `SHARD` command, or queues it. `args` are the arguments that it was parsed from.
-pub(crate) fn take(
+pub(crate) fn handle(
     node: &Node,
     engine: &dyn Replica,
     (command, args): (Shard<'_>, Args<'_>),
     outbox: &Rc<Outbox>,
     protocol: Protocol,
 ) {
-    let orders = &node.sharding.orders;
+    let queue = &node.sharding.commands;
     let refuse = |text| outbox.answer(protocol, |encoder| encoder.error(text));
     match command {
         _ if engine.is_loading() => refuse("TRYAGAIN this node is loading a snapshot"),
@@ -60,14 +66,14 @@ pub(crate) fn take(
             node.sharding.hold.wanted.replace(step.into());
             outbox.answer(protocol, |encoder| encoder.ok());
         }
-        _ if orders.waiting.borrow().len() >= ORDERS_MAX => {
+        _ if queue.waiting.borrow().len() >= QUEUED_MAX => {
             refuse("TRYAGAIN too many SHARD commands are waiting")
         }
         _ => {
             let args = args.to_owned();
             let outbox = Rc::clone(outbox);
             let place = outbox.reserve(args.size());
-            orders.waiting.borrow_mut().push_back((
+            queue.waiting.borrow_mut().push_back((
                 args,
                 ReplyHandle {
                     outbox,
@@ -75,18 +81,18 @@ pub(crate) fn take(
                     protocol,
                 },
             ));
-            orders.added.notify_one();
+            queue.added.notify_one();
         }
     }
 }
 
 /// Runs the queued commands, one at a time.
 pub(super) async fn run(node: Rc<Node>) {
-    let orders = &node.sharding.orders;
+    let queue = &node.sharding.commands;
     loop {
-        let next = orders.waiting.borrow_mut().pop_front();
+        let next = queue.waiting.borrow_mut().pop_front();
         let Some((args, reply_to)) = next else {
-            orders.added.notified().await;
+            queue.added.notified().await;
             continue;
         };
         // A command borrows from its arguments, so only those were queued. They have parsed before.
@@ -95,10 +101,10 @@ pub(super) async fn run(node: Rc<Node>) {
         };
 
         // `MEET` needs no gossip, because `kv cluster add` tells every shard itself.
-        let is_news = !matches!(command, Shard::Meet(_));
+        let needs_gossip = !matches!(command, Shard::Meet(_));
         let done = perform(&node, command).await.and_then(|()| view(&node));
         node.sharding.planned.notify_one();
-        if is_news {
+        if needs_gossip {
             node.sharding.view_changed.send_replace(());
         }
 
@@ -114,13 +120,14 @@ pub(super) async fn run(node: Rc<Node>) {
     }
 }
 
+/// Carries out one queued command. It fails on a node that does not lead.
 async fn perform(node: &Node, command: Shard<'_>) -> Answer {
     // The checks below must see everything that was committed before.
     barrier(node).await?;
     gossip::recover(node).await?;
 
     // Only `CREATE` and `JOIN` work on a group that is not a shard yet.
-    let own = match (command, view(node)) {
+    let own_view = match (command, view(node)) {
         (Shard::Create { is_forced }, Err(_)) => {
             if let Some(ago) = node.look(|engine| engine.common().gate.since_cross_slot())
                 && !is_forced
@@ -131,24 +138,25 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
                     ago.as_secs()
                 ));
             }
+            // A new cluster gets a random id.
             let cluster = seed();
             let group = node.group().value();
             return propose(node, ShardChange::Create { cluster, group }).await;
         }
         (Shard::Join(cluster, contact), Err(_)) => return join(node, cluster, contact).await,
-        (_, own) => own?,
+        (_, own_view) => own_view?,
     };
 
     match command {
-        Shard::Create { .. } | Shard::Join(..) if own.own.is_removed => {
+        Shard::Create { .. } | Shard::Join(..) if own_view.own.is_removed => {
             Err("ERR this group was removed from a cluster; use a new group".into())
         }
-        Shard::Join(cluster, _) if cluster != own.cluster => {
+        Shard::Join(cluster, _) if cluster != own_view.cluster => {
             Err("ERR this group is a shard of another cluster".into())
         }
         // A repeated `JOIN` only has to exchange views.
         Shard::Join(_, (id, address)) | Shard::Meet((id, address)) => {
-            let mut caller = Caller::at(node, own.cluster, vec![(id, address.into())]);
+            let mut caller = Caller::at(node, own_view.cluster, vec![(id, address.into())]);
             gossip::exchange(node, &mut caller).await.map(drop)
         }
         Shard::Move {
@@ -174,19 +182,24 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
             propose(node, ShardChange::Stop { slots: ALL_SLOTS }).await
         }
         Shard::Pause(millis) => propose(node, ShardChange::Pause { millis }).await,
-        Shard::Leave => propose(node, ShardChange::Remove { shard: own.own.id }).await,
+        Shard::Leave => {
+            let shard = own_view.own.id;
+            propose(node, ShardChange::Remove { shard }).await
+        }
         Shard::Forget(shard) if Caller::of(node, shard).is_running().await => Err(format!(
             "ERR shard {shard} is not lost, because a node of it answers: use `kv cluster remove`, or \
              `kv recover` if it has no majority"
         )),
         Shard::Forget(shard) => propose(node, ShardChange::Remove { shard }).await,
         Shard::Adopt(slots) => adopt(node, slots).await,
+        // A repeated `CREATE` has nothing left to do, and the queries are never queued.
         Shard::Create { .. } | Shard::Status | Shard::Sizes => Ok(()),
         #[cfg(feature = "trial")]
         Shard::Hold(_) => Ok(()),
     }
 }
 
+/// Whether this shard owns the slot.
 fn holds(node: &Node, slot: u16) -> bool {
     node.look(|engine| engine.store().shard().is_some_and(|own| own.holds(slot)))
 }
@@ -222,6 +235,8 @@ async fn join(node: &Node, cluster: u64, (id, address): (u64, &str)) -> Answer {
         .iter()
         .find(|peer| peer.group == group && !peer.is_removed);
     let shard = reserved.map_or_else(|| theirs.next_id(), |peer| peer.id);
+
+    // The registrar reserves the id in its log. That fails if another group has just taken the id.
     let change = ShardChange::Admit {
         cluster,
         shard,
@@ -243,10 +258,12 @@ async fn join(node: &Node, cluster: u64, (id, address): (u64, &str)) -> Answer {
 /// them or is moving them.
 async fn adopt(node: &Node, slots: SlotList<'_>) -> Answer {
     let wanted = ranges(slots.slots().filter(|slot| !holds(node, *slot)));
+    // The owners of all slots as this shard knows them, and the ids of the other shards.
     let claims = || Answer::Ok((view(node)?.runs, gossip::others(node).unwrap_or_default()));
 
-    // A slot that moves between the replies of two shards shows in neither, but the move raises its
-    // generation. So survey all shards twice, and require that the second round changes no claim.
+    // A slot that moves between the replies of two shards shows in neither. But each change of
+    // owner raises the generation of the slot's claim. So survey all shards twice, and require that
+    // the second round changes no claim.
     let mut before = None;
     for _ in 0..2 {
         let (_, others) = before.insert(claims()?);

@@ -7,6 +7,10 @@
 //!
 //! Numbers need [`Version::SEVENTH`] in both logs. Until then, the node that has answered the
 //! client sends a message, and repeats it only if it cannot have arrived.
+//!
+//! Each node keeps the published messages that it has applied in its `Outgoing` buffer. `gossip`
+//! runs `send` for each other shard (the *target*). On the target's leader, `host` calls `accept`
+//! for numbered messages and `deliver` for unnumbered ones.
 
 use core::cell::RefMut;
 use core::future::poll_fn;
@@ -37,6 +41,7 @@ const GIVING_UP_TIME: Duration = Duration::from_secs(10);
 const INTERVAL: Duration = Duration::from_millis(500);
 /// A batch is one entry of the target's log. Only a single message may be longer.
 const BATCH_BYTES_MAX: usize = 512 << 10;
+/// The most messages in a batch.
 const BATCH_LEN_MAX: usize = 1024;
 /// The number of unnumbered messages that are proposed before yielding to other tasks.
 const TURN_MAX: usize = 256;
@@ -47,7 +52,9 @@ const TURN_MAX: usize = 256;
 /// A *number* is assigned by the log, and is the same on all members.
 struct Sender<'a> {
     node: &'a Node,
+    /// The node's publish/subscribe state, which holds the `Outgoing` buffer.
     hub: Rc<Hub>,
+    /// The id of the target shard.
     id: u16,
     caller: Caller<'a>,
     /// The term in which this node has asked the shard where to resume.
@@ -68,6 +75,7 @@ struct Batch {
     /// The messages of this node's own clients, each after its log index. They are sent if
     /// numbered messages cannot be.
     own_messages: Vec<u8>,
+    /// The number of messages in `own_messages`.
     own_count: u64,
 }
 
@@ -93,6 +101,7 @@ pub(super) async fn send(node: Rc<Node>, id: u16) {
         let since = failing_since.take().unwrap_or_else(Instant::now);
         match sender.step().await {
             Ok(true) => {}
+            // Nothing to send: wait for a new message.
             Ok(false) => drop(timeout(INTERVAL, added.changed()).await),
             Err(_) if failing_since.insert(since).elapsed() < GIVING_UP_TIME => sleep(TICK).await,
             Err(why) => {
@@ -116,6 +125,8 @@ impl Sender<'_> {
         self.outgoing().cursor(self.id).next
     }
 
+    /// Moves this target's cursor to the position `next`. Publishers do not wait for a target that
+    /// `is_given_up`.
     fn advance(&self, next: u64, is_given_up: bool) {
         *self.outgoing().cursor(self.id) = Cursor { next, is_given_up };
         self.release();
@@ -146,6 +157,8 @@ impl Sender<'_> {
     fn give_up(&mut self, why: &str) {
         let next = self.next();
         let end = self.outgoing().end();
+        // `own_end` is the position after the last message that a client of this node has
+        // published.
         let own_end = self.outgoing().own_end;
         self.lose(own_end.saturating_sub(next), why);
         self.has_gap |= next < end;
@@ -189,6 +202,7 @@ impl Sender<'_> {
     /// Asks the shard which number it expects, and skips the messages that earlier leaders have
     /// sent.
     async fn resume(&mut self) -> Answer {
+        // There is nothing to resume unless the log has numbered at least one message.
         let Some(published @ 1..) = self.published() else {
             return Ok(());
         };
@@ -207,6 +221,8 @@ impl Sender<'_> {
             None => !message.is_own,
         });
         let resumed = first + sent.count() as u64;
+        // The number of the next message to send. The outer option is `None` if no message is left,
+        // and the inner one if the message has no number.
         let upcoming = outgoing
             .since(resumed)
             .1
@@ -344,6 +360,7 @@ pub(super) async fn deliver(node: &Node, group: u64, mut messages: &[u8]) -> Ans
     }
 
     drop(relayed);
+    // Entries are applied in order, so it is enough to wait for the last one.
     match last {
         Some(outbox) => outcome(&outbox).await,
         None => Ok(()),
@@ -352,8 +369,9 @@ pub(super) async fn deliver(node: &Node, group: u64, mut messages: &[u8]) -> Ans
 
 /// Submits one message of another shard, and returns the outbox for the reply.
 ///
-/// A log that numbers messages must not take this one for its own, so it gets a `Relay`. The form
-/// is chosen when the entry is made, because the version may rise during the wait for room.
+/// A log that numbers messages would treat a plain `Publish` as this shard's own, and relay it
+/// again, so it gets a `Relay`. The form is chosen when the entry is made, because the version may
+/// rise during the wait for room.
 async fn publish(node: &Node, (channel, message): (&[u8], &[u8])) -> Rc<Outbox> {
     let outbox = Rc::default();
     let messages = &encode(&(channel, message));

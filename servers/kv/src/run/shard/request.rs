@@ -1,5 +1,10 @@
-//! The requests that one shard sends to another's leader, and the responses. Each is one frame of a
-//! link.
+//! The requests that one shard sends to another's leader, and the responses.
+//!
+//! `caller` sends the requests and `host` answers them, each as one frame of a `link`. The
+//! `layout!` calls define the wire format: a variant's tag, and then its fields in order.
+//!
+//! A *view* is one shard's knowledge of the cluster. A *move* transfers a batch of hash slots to a
+//! target shard, and sends their keys in *pieces* (chunks).
 
 use hashring::handoff::Move;
 
@@ -7,12 +12,14 @@ use crate::state::operation::{DecodeError, Layout, ShardChange, layout};
 
 /// A request, and the shard that it is meant for.
 pub(super) struct Envelope<'a> {
+    /// The cluster's id. It comes first, so that the receiver can check it before reading the rest.
     pub(super) cluster: u64,
-    /// `None` for whichever shard is at the address.
+    /// The shard's id, or `None` for any shard that is at the address.
     pub(super) shard: Option<u16>,
     pub(super) request: Request<'a>,
 }
 
+/// A request to another shard.
 #[derive(Clone, Copy)]
 pub(super) enum Request<'a> {
     /// Asks for the shard's view. A leader sends its own along.
@@ -26,22 +33,24 @@ pub(super) enum Request<'a> {
     Arrival { of: Move },
     /// Passes on unnumbered messages, each as its log index, its channel and its text.
     Publish { group: u64, messages: &'a [u8] },
-    /// Asks to reserve memory for a batch, and then to commit a piece of it. Every piece is sent
-    /// this way, so that a new leader reserves too. A node of version 6 answers [`UNREADABLE`].
+    /// Asks to reserve memory for a batch, and then to commit `piece` if there is one. Every piece
+    /// is sent this way, so that a new leader reserves too. A node that supports only log version 6
+    /// answers [`UNREADABLE`].
     Offer {
         need: Need,
         piece: Option<ShardChange<'a>>,
     },
     /// Asks any member for the health of its group. Earlier releases cannot read it.
     Health,
-    /// Asks for the number of the next message that the shard expects from `group`, if it knows
-    /// one.
+    /// Asks for the sequence number of the next published message that the shard expects from
+    /// `group`, if it knows one.
     Expected { group: u64 },
 }
 
 /// The resources that the target needs to hold the keys of a move.
 #[derive(Clone, Copy)]
 pub(super) struct Need {
+    /// The id of the shard that sends the keys.
     pub(super) source: u16,
     /// The number of the move at its source.
     pub(super) number: u64,
@@ -54,17 +63,14 @@ pub(super) struct Need {
 /// The start of the error with which every release answers a request that it does not know.
 pub(super) const UNREADABLE: &str = "ERR a message of another shard cannot be read";
 
+/// The response to a `Request`.
 pub(super) enum Response<'a> {
-    Done {
-        body: &'a [u8],
-    },
+    /// The request has succeeded. The meaning of `body` depends on the request.
+    Done { body: &'a [u8] },
     /// Nothing was done. `leader` is the leader's id and peer address, if they are known.
-    NotLeader {
-        leader: Option<(u64, &'a [u8])>,
-    },
-    Failed {
-        error: &'a [u8],
-    },
+    NotLeader { leader: Option<(u64, &'a [u8])> },
+    /// The request has failed. `error` is the text of a RESP error.
+    Failed { error: &'a [u8] },
 }
 
 layout!(struct Envelope<'a> { cluster, shard, request });
@@ -85,12 +91,14 @@ layout!(enum Response<'a> {
     2 Failed { error }
 });
 
+/// Encodes a value into a new buffer.
 pub(super) fn encode<'a>(value: &impl Layout<'a>) -> Vec<u8> {
     let mut frame = Vec::new();
     value.put(&mut frame);
     frame
 }
 
+/// The error text for a request or a response that cannot be decoded.
 pub(super) fn unreadable(error: DecodeError) -> String {
     format!("{UNREADABLE}: {error}")
 }

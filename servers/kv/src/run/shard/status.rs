@@ -1,4 +1,10 @@
 //! Reports the state of a shard: `SHARD STATUS`, `SHARD SIZES`, and the figures for monitoring.
+//!
+//! `operate` calls this module for the two commands, whose replies `kv cluster` parses. Most fields
+//! come from the shard's *view*, its knowledge of the cluster. A *plan* names hash slots that are
+//! to go to another shard, and a *move* transfers one batch of them. A move is *frozen* while it is
+//! copied, and then *given* (committed) or *thawed* (aborted). It is *parked* if it was set aside
+//! because its target could not be told that decision.
 
 use core::fmt::{Display, Write as _};
 
@@ -13,7 +19,7 @@ use crate::state::operation::ShardChange;
 use crate::state::store::{ALL_SLOTS, Shard, Store, View};
 
 /// The ranges of slots that the shard with this view owns.
-fn held(view: &View) -> impl Iterator<Item = Slots> {
+fn owned_slots(view: &View) -> impl Iterator<Item = Slots> {
     view.runs
         .iter()
         .filter(|run| run.is_held)
@@ -21,9 +27,10 @@ fn held(view: &View) -> impl Iterator<Item = Slots> {
 }
 
 /// Formats ranges of slots as a sorted, comma-separated list, with adjacent ranges merged.
-fn list(slots: impl Iterator<Item = Slots>) -> String {
+fn format_ranges(slots: impl Iterator<Item = Slots>) -> String {
     let mut all: Vec<_> = slots.collect();
     all.sort_by_key(|slots| slots.first);
+    // `run` is the range that is kept, and it absorbs `next`.
     all.dedup_by(|next, run| {
         let is_adjacent = run.last + 1 == next.first;
         if is_adjacent {
@@ -47,6 +54,7 @@ pub(super) fn answer(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_
     };
 
     let cluster = store.shard().map(|own| format!("{:016x}", own.cluster()));
+    // The seconds since a request last had keys of several slots, which a shard would refuse.
     let crossed = engine
         .common()
         .gate
@@ -109,16 +117,23 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
 
     line("shard", &view.own.id);
     line("state", &state);
-    line("slots", &list(held(view)));
-    line("planned", &list(view.plans.iter().map(|plan| plan.slots)));
+    line("slots", &format_ranges(owned_slots(view)));
+    line(
+        "planned",
+        &format_ranges(view.plans.iter().map(|plan| plan.slots)),
+    );
     line(
         "skipped",
-        &list(view.skipped.iter().copied().map(Slots::one)),
+        &format_ranges(view.skipped.iter().copied().map(Slots::one)),
     );
     line("paused", &u8::from(view.paused_until > engine.time().time));
     line("move", &outgoing.unwrap_or_default());
-    line("parked", &list(parked.iter().map(|(of, _)| of.slots)));
+    line(
+        "parked",
+        &format_ranges(parked.iter().map(|(of, _)| of.slots)),
+    );
     line("arriving", &view.incoming.len());
+    // The arriving moves that their source has not decided yet, as `source=slots`.
     let copies = engine
         .store()
         .shard()
@@ -129,6 +144,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
 
     // One line for each shard of the cluster, including this one.
     let map = gate::map(engine);
+    // An IPv6 address needs brackets before its port.
     let address = |node: &slots::Node| {
         if node.host.contains(':') {
             format!("[{}]:{}", node.host, node.port)
@@ -152,7 +168,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
             .map(address)
             .collect::<Vec<_>>()
             .join(",");
-        let slots = list(
+        let slots = format_ranges(
             view.runs
                 .iter()
                 .filter(|run| run.claim.owner == id)
@@ -186,7 +202,7 @@ pub(crate) fn figures(node: &Node, engine: &dyn Replica) -> Vec<(&'static str, &
     let Some(view) = engine.store().view(None) else {
         return Vec::new();
     };
-    let own = &node.sharding;
+    let sharding = &node.sharding;
 
     let count = |slots: Slots| slots.count() as u64;
     let planned = view.plans.iter().map(|plan| count(plan.slots)).sum();
@@ -198,20 +214,24 @@ pub(crate) fn figures(node: &Node, engine: &dyn Replica) -> Vec<(&'static str, &
             "1 until a recovered shard has heard the others.",
             gate::is_recovering(engine).into(),
         ),
-        ("slots", "Slots owned.", held(&view).map(count).sum()),
+        ("slots", "Slots owned.", owned_slots(&view).map(count).sum()),
         ("slots_planned", "Slots that are to leave.", planned),
         ("slots_moving", "Slots of the batch in flight.", moving),
-        ("moved_bytes_total", "Bytes moved.", own.moved_bytes.get()),
-        ("thaws_total", "Batches given up.", own.thaws.get()),
+        (
+            "moved_bytes_total",
+            "Bytes moved.",
+            sharding.moved_bytes.get(),
+        ),
+        ("thaws_total", "Batches given up.", sharding.thaws.get()),
         (
             "refusals_total",
             "Requests redirected or refused for their slot.",
-            own.refusals.get(),
+            sharding.refusals.get(),
         ),
         (
             "lost_messages_total",
             "Messages that another shard may have missed.",
-            own.lost_messages.get(),
+            sharding.lost_messages.get(),
         ),
     ]
 }

@@ -1,5 +1,9 @@
-//! Records why the moves of a shard make no progress, for `SHARD STATUS`. Only the leader has these
-//! records, and only in memory.
+//! Records why the moves of a shard make no progress, for `SHARD STATUS`.
+//!
+//! An operator's *plan* sends hash slots to a *target* shard, in one *move* for each batch. The
+//! `mover` reports each failed or passed `Stage` of an attempt here. A *failure* is retried, while
+//! a *refusal*, as for lack of memory, ends the plan. Only the leader has these records, and only
+//! in memory.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -15,11 +19,12 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 /// The most refusals that are kept.
 const REFUSALS_MAX: usize = 16;
 
+/// The current failures and the recent refusals.
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
     /// The failures by target. The key is `None` for a step that involves only this shard.
     failures: BTreeMap<Option<u16>, Failures>,
-    /// The plans that ended because their target refused them.
+    /// The plans that ended because their target refused them: the slots, and the text to show.
     refusals: Vec<(Slots, String)>,
 }
 
@@ -27,9 +32,9 @@ pub(super) struct Troubles {
 /// too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
-    /// The decision of the previous attempt is delivered to the target.
+    /// The target is told whether the previous attempt was committed or aborted.
     Tell,
-    /// The target reserves memory, and the batch is frozen.
+    /// The target reserves memory, and writes to the batch are stopped.
     Freeze,
     /// The batch is being copied, and this many bytes have arrived.
     Copy(u64),
@@ -40,6 +45,7 @@ pub(super) enum Stage {
 struct Failures {
     first_at: Instant,
     last_at: Instant,
+    /// The error text of the latest failure.
     why: String,
     /// The stage of the latest failure. `None` once an attempt has passed that stage.
     stage: Option<Stage>,
@@ -64,11 +70,13 @@ impl Troubles {
             stage: Some(stage),
         };
         let earlier = self.failures.insert(target, failures);
+        // The first failure after an attempt has got further is not worth a warning.
         earlier.is_some_and(|earlier| earlier.stage.is_some()) && now - first_at > QUIET_TIME
     }
 
-    /// Stops reporting a failure at this stage or an earlier one. Its time still counts if the
-    /// batch fails again, so that a move that never completes is found to be stuck.
+    /// Records that an attempt has passed `stage`, so a failure at that stage or an earlier one is
+    /// no longer reported. The time of the first failure is kept in case the batch fails again, so
+    /// that a move that never completes is found to be stuck.
     pub(super) fn pass(&mut self, target: u16, stage: Stage) {
         if let Some(failures) = self.failures.get_mut(&Some(target)) {
             failures.stage.take_if(|failed| *failed <= stage);
@@ -100,7 +108,8 @@ impl Troubles {
             .retain(|(refused, _)| refused.last < slots.first || slots.last < refused.first);
     }
 
-    /// The fields of `SHARD STATUS`.
+    /// The names and values of three fields of `SHARD STATUS`: the current errors, whether moves
+    /// are stuck (0 or 1), and the refusals.
     pub(super) fn fields(&self) -> [(&'static str, String); 3] {
         let failures = self
             .failures

@@ -1,7 +1,8 @@
-//! Cursors of `SCAN`. Each process orders its keys differently, so a cursor names its process.
+//! Encodes the cursors of `SCAN`.
 //!
-//! A scan whose cursor comes from another process, as after a change of leader, starts over. `SCAN`
-//! may repeat keys, but must not skip any.
+//! A cursor is a position in the hash table of keys. Each process orders its keys differently, so a
+//! cursor also names its process. A scan whose cursor comes from another process, as after a change
+//! of leader, starts over: `SCAN` may repeat keys, but must not skip any.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;

@@ -1,12 +1,17 @@
 //! The reply of a Lua script, which is computed before the script's transaction is applied.
+//!
+//! The leader runs a script speculatively (`run::serve::script`), and only its writes enter the
+//! log, as a transaction that requires the keys that it read to be unchanged. The reply waits here
+//! until that transaction is applied. If a key has changed, the script runs again.
 
 use crate::base::outbox::Job;
 use crate::base::timestamp::Now;
 
-/// A script's reply, which is valid if the keys still hold what the script saw.
+/// A script's reply, which is valid if the keys still hold the values that the script read.
 #[derive(Debug)]
 pub struct PrecomputedReply {
-    /// When the script ran. Its transaction has this stamp, so that the same keys have expired.
+    /// When the script ran. Its transaction has this timestamp, so that the same keys count as
+    /// expired when it is applied.
     pub now: Now,
     /// The reply, encoded.
     pub reply: Vec<u8>,

@@ -4,7 +4,9 @@
 //! serving node, which answers them as it applies the entry: a read sees the writes before it and
 //! none after.
 //!
-//! [`TransactionReplies`] is that node's plan for those replies.
+//! [`TransactionReplies`] is that node's plan for those replies. The client's session adds to it as
+//! commands are queued. A *change* is one write within the entry, and the *map* is the replicated
+//! key-value state. Transactions that contain a Lua script use `PrecomputedReply` instead.
 
 use core::ops::Range;
 use std::sync::Arc;
@@ -42,7 +44,7 @@ struct Rest {
     requests: Vec<u8>,
     /// A step for each command.
     steps: Vec<Step>,
-    /// The time from which the transaction's TTLs count, and so that of its reads.
+    /// The time from which the transaction's TTLs count. Its reads use the same time.
     now: Option<Now>,
 }
 
@@ -61,7 +63,7 @@ enum Step {
 }
 
 impl TransactionReplies {
-    /// Fixes the time of the transaction, if it has more than changes.
+    /// Fixes the time of the transaction, unless all its commands are writes.
     pub fn set_time(&mut self, now: Now) {
         if let Some(rest) = &mut self.rest {
             Arc::make_mut(rest).now = Some(now);
@@ -149,7 +151,8 @@ impl TransactionReplies {
         self.rest.as_ref().map_or(&[], |rest| &rest.steps)
     }
 
-    /// Answers the commands that change nothing, from the map as it is at `now`.
+    /// Encodes the replies of the commands that change nothing, from the map as it is at `now`.
+    /// Writes are skipped, so the result is a complete reply only if the transaction has none.
     pub fn answer(&self, store: &Store, now: Now, encoder: &mut Encoder<'_>) {
         let mut writer = ReplyWriter::new(self, now, encoder);
         while writer.steps.len() > 0 {

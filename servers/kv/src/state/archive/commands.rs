@@ -1,4 +1,7 @@
-//! The commands that recreate a key's value on any server that supports them.
+//! The Redis commands that recreate a key's value on any server that supports them.
+//!
+//! `archive::export` calls `rebuild` for each key of a backup. This module handles expiries and
+//! long strings, and leaves all other values to `Value::export`.
 
 use std::io;
 
@@ -16,12 +19,15 @@ pub(super) fn rebuild(
     expiry: Option<Timestamp>,
     emit: &mut EmitCommand<'_>,
 ) -> io::Result<()> {
+    // Unix time in milliseconds, as a decimal argument.
     let expiry = expiry.map(|at| at.0.to_string().into_bytes());
     match (value, &expiry) {
-        // Earlier releases accept a string of this size only in parts, and a longer one not at all.
+        // Earlier releases of kv take a write only if it fits one log entry, so send this string in
+        // parts. They refuse a string above `VALUE_BYTES_MAX` in any form, so that one stays whole.
         (Value::String(value), _)
             if key.len() + value.len() > WRITE_BYTES_MAX && value.len() <= VALUE_BYTES_MAX =>
         {
+            // The minimum keeps the parts from becoming tiny or empty if the key is very long.
             let mut parts = value.chunks(WRITE_BYTES_MAX.saturating_sub(key.len()).max(256));
             emit(&[b"SET", key, parts.next().unwrap_or_default()])?;
             parts.try_for_each(|part| emit(&[b"APPEND", key, part]))?;

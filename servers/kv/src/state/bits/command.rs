@@ -1,4 +1,8 @@
 //! Parses the bitmap and HyperLogLog commands.
+//!
+//! Each row of `COMMANDS` has a command's name, arity (negative for a minimum), group, access, key
+//! positions, options, parser and summary; see `command::table`. The table checks the arity, and
+//! then calls the parser with `Words`, a cursor over the arguments after the name.
 
 use super::{BitChange, BitRead, Operator, Span, field};
 use crate::state::command::table::{Specification, commands};
@@ -42,6 +46,7 @@ fn span(mut words: Words<'_>) -> Result<Span, CommandError> {
     };
     let first = position().unwrap_or(Ok(0))?;
     let last = position().transpose()?;
+    // The bits for each position. The default is `BYTE`.
     let unit = match words.next() {
         Some(word) if is(word, "BIT") => 1,
         Some(word) if !is(word, "BYTE") => return Err(CommandError::Syntax),
@@ -50,6 +55,7 @@ fn span(mut words: Words<'_>) -> Result<Span, CommandError> {
     words.end().map(|()| Span { first, last, unit })
 }
 
+/// Parses `SETBIT key offset value`.
 fn set(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let offset = offset(words.word()?, 1)?;
@@ -65,10 +71,12 @@ fn set(mut words: Words<'_>) -> Parsed<'_> {
     }
 }
 
+/// Parses `GETBIT key offset`.
 fn get(mut words: Words<'_>) -> Parsed<'_> {
     read(words.word()?, BitRead::Get(offset(words.word()?, 1)?))
 }
 
+/// Parses `BITCOUNT key [start end [BYTE | BIT]]`.
 fn count(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     // Unlike `BITPOS`, `BITCOUNT` does not accept a start without an end.
@@ -78,6 +86,7 @@ fn count(mut words: Words<'_>) -> Parsed<'_> {
     read(key, BitRead::Count(span(words)?))
 }
 
+/// Parses `BITPOS key bit [start [end [BYTE | BIT]]]`.
 fn find(mut words: Words<'_>) -> Parsed<'_> {
     match (words.word()?, words.integer()?) {
         (key, bit @ 0..=1) => read(key, BitRead::Find(bit == 1, span(words)?)),
@@ -85,6 +94,7 @@ fn find(mut words: Words<'_>) -> Parsed<'_> {
     }
 }
 
+/// Parses `BITOP operator destination source…`.
 fn combine(mut words: Words<'_>) -> Parsed<'_> {
     let name = words.word()?;
     let key = words.word()?;
@@ -121,16 +131,19 @@ fn fields<const MAY_WRITE: bool>(mut words: Words<'_>) -> Parsed<'_> {
     }
 }
 
+/// Parses `PFADD key element…`.
 fn observe(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let elements = words.rest().into();
     write(key, BitChange::Observe { elements })
 }
 
+/// Parses `PFCOUNT key…`.
 fn distinct(mut words: Words<'_>) -> Parsed<'_> {
     read(words.word()?, BitRead::Distinct(words.rest()))
 }
 
+/// Parses `PFMERGE destination source…`.
 fn merge(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let sources = words.rest().into();

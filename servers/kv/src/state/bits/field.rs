@@ -1,4 +1,8 @@
 //! `BITFIELD`: integers of 1 to 64 bits at any offset of a string.
+//!
+//! One request has any number of subcommands, each with its own type and offset. `command`
+//! validates them with `parse`, and `BitRead` and `BitChange` execute them with `read` and `write`.
+//! Arithmetic uses `i128`, which holds every result before the overflow mode is applied.
 
 use core::ops::Range;
 
@@ -12,6 +16,7 @@ const NO_TYPE: CommandError = CommandError::Other(
     "Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
 );
 
+/// A subcommand with its operand: `GET`, `SET` or `INCRBY`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Action {
     Get,
@@ -29,6 +34,7 @@ enum Overflow {
 
 /// One `GET`, `SET` or `INCRBY` subcommand, with the `OVERFLOW` mode in effect for it.
 pub(super) struct Field {
+    /// The field's bit offsets in the string.
     bits: Range<usize>,
     is_signed: bool,
     action: Action,
@@ -64,6 +70,7 @@ pub(super) fn parse(words: Strings<'_>) -> Result<Vec<Field>, CommandError> {
             _ => return Err(CommandError::Syntax),
         };
 
+        // As in Redis, `u64` is not allowed, because a reply is a signed 64-bit integer.
         let (is_signed, width) = match type_name
             .split_first()
             .map(|(sign, rest)| (*sign, integer(rest)))
@@ -95,13 +102,14 @@ impl Field {
 
     /// Wraps `number` into the field's range, keeping its low bits.
     fn wrap(&self, number: i128) -> i128 {
-        let least = self.least();
+        let min_value = self.min_value();
         let modulus = 1 << self.bits.len();
-        (number - least).rem_euclid(modulus) + least
+        (number - min_value).rem_euclid(modulus) + min_value
     }
 
     /// The minimum value of the field's type.
-    fn least(&self) -> i128 {
+    fn min_value(&self) -> i128 {
+        // -2^(width - 1) for a signed field, and 0 for an unsigned one.
         -i128::from(self.is_signed) << (self.bits.len() - 1)
     }
 
@@ -112,18 +120,20 @@ impl Field {
     }
 
     /// The field's value after the action, or `None` if it overflows under `OVERFLOW FAIL`.
-    fn next(&self, held: i128) -> Option<i128> {
+    fn next(&self, current: i128) -> Option<i128> {
         let number = match self.action {
-            Action::Get => held,
+            Action::Get => current,
             Action::Set(number) if self.is_signed => number.into(),
             // In an unsigned field, Redis treats a negative number as a very large one.
             Action::Set(number) => number.cast_unsigned().into(),
-            Action::Add(number) => held + i128::from(number),
+            Action::Add(number) => current + i128::from(number),
         };
         match self.overflow {
             Overflow::Wrap => Some(self.wrap(number)),
             // One below the minimum wraps around to the maximum.
-            Overflow::Saturate => Some(number.clamp(self.least(), self.wrap(self.least() - 1))),
+            Overflow::Saturate => {
+                Some(number.clamp(self.min_value(), self.wrap(self.min_value() - 1)))
+            }
             Overflow::Fail => Some(number).filter(|number| *number == self.wrap(*number)),
         }
     }
@@ -153,17 +163,18 @@ pub(super) fn read(words: Strings<'_>, bytes: &[u8]) -> Outcome {
 pub(super) fn write(words: Strings<'_>, bytes: &mut [u8]) -> (Outcome, bool) {
     let mut is_changed = false;
     let replies = parse(words).into_iter().flatten().map(|field| {
-        let held = field.get(bytes);
-        let Some(next) = field.next(held) else {
+        let current = field.get(bytes);
+        let Some(next) = field.next(current) else {
+            // The subcommand has overflowed under `OVERFLOW FAIL`, and its reply is null.
             return Outcome::Refused;
         };
-        is_changed |= next != held;
+        is_changed |= next != current;
         for (shift, offset) in field.bits.clone().rev().enumerate() {
             set(bytes, offset, (next >> shift) & 1 == 1);
         }
         // `SET` replies with the old value, and `INCRBY` with the new one.
         Outcome::Integer(match field.action {
-            Action::Get | Action::Set(_) => held as i64,
+            Action::Get | Action::Set(_) => current as i64,
             Action::Add(_) => next as i64,
         })
     });

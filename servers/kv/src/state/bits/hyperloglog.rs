@@ -5,10 +5,14 @@
 //! estimate of Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017). It
 //! needs only operations that IEEE 754 rounds exactly, so it is the same on every platform.
 //!
+//! `BitChange` and `BitRead` call this module for `PFADD`, `PFMERGE` and `PFCOUNT`. Their work is
+//! charged to the request's [budget](crate::base::budget), in *steps*.
+//!
 //! # Format
 //!
-//! `HYLL`, the encoding (1), three unused bytes, and a cached count (8, little-endian), which is
-//! stale if its highest bit is set. kv never uses it, and every write leaves it stale. Then:
+//! The header has `HYLL`, one byte for the encoding, three unused bytes, and a cached count of
+//! eight bytes, little-endian. That count is stale if its highest bit is set. kv never uses it, and
+//! every write leaves it stale. The registers follow:
 //!
 //! - encoding 0, dense: 6 bits for each register, from the lowest bit of the first byte on;
 //! - encoding 1, sparse: runs. `00xxxxxx` and `01xxxxxx xxxxxxxx` are x + 1 registers of 0, and
@@ -25,6 +29,7 @@ use crate::state::store::{Estimate, Outcome, Store, WrongType, count};
 
 const INDEX_BITS: u32 = 14;
 const REGISTERS: usize = 1 << INDEX_BITS;
+/// The rank of a hash whose 50 upper bits are all zero.
 const RANK_MAX: usize = 51;
 
 const HEADER_BYTES: usize = 16;
@@ -33,12 +38,13 @@ const SPARSE: u8 = 1;
 const DENSE_BYTES: usize = HEADER_BYTES + REGISTERS * 6 / 8;
 /// A longer string becomes dense, as with Redis's default settings.
 const SPARSE_BYTES_MAX: usize = 3000;
+/// The highest rank that the five value bits of a sparse run can hold.
 const SPARSE_RANK_MAX: u8 = 32;
 
 /// The budget steps for one pass over all registers.
 const PASS: usize = REGISTERS;
 
-const FOREIGN: &str = "WRONGTYPE Key is not a valid HyperLogLog string value.";
+const NOT_HYPERLOGLOG: &str = "WRONGTYPE Key is not a valid HyperLogLog string value.";
 const DAMAGED: &str = "INVALIDOBJ Corrupted HLL object detected";
 
 /// The union of some HyperLogLogs, unpacked to one byte per register.
@@ -105,8 +111,9 @@ impl Union {
         store.put(key, &string, store.expiry(key, store.clock()).flatten());
     }
 
-    /// Estimates the number of distinct elements.
+    /// Estimates the number of distinct elements, with Ertl's improved raw estimator.
     fn count(&self) -> f64 {
+        // The number of registers with each rank. A damaged dense string may hold any 6-bit value.
         let mut histogram = [0.0; 64];
         self.ranks
             .iter()
@@ -163,7 +170,7 @@ fn body(string: &[u8]) -> Result<(u8, &[u8]), &'static str> {
         {
             Ok((*encoding, rest))
         }
-        _ => Err(FOREIGN),
+        _ => Err(NOT_HYPERLOGLOG),
     }
 }
 
@@ -171,6 +178,8 @@ fn body(string: &[u8]) -> Result<(u8, &[u8]), &'static str> {
 fn merge_runs(mut runs: &[u8], mut ranks: &mut [u8]) -> Option<()> {
     while let Some(&first) = runs.split_off_first() {
         let low = usize::from(first & 0x3f);
+        // The top two bits select the kind of run; see the module's format. `extra` is the run's
+        // length minus one.
         let (rank, extra) = match first >> 6 {
             0 => (0, low),
             1 => (0, (low << 8) | usize::from(*runs.split_off_first()?)),
@@ -227,7 +236,8 @@ fn register_and_rank(element: &[u8]) -> (usize, u8) {
 /// Adds the cost of `PFADD` or `PFMERGE` to `estimate`. Replicas must agree on it, so these numbers
 /// are part of the log's format.
 pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: BitChange<'a>) {
-    // A new rank splits a run into at most three, unless the string becomes dense.
+    // Each new element adds at most three bytes to a sparse string, by splitting a run, unless the
+    // string becomes dense.
     let (steps, growth) = match change {
         BitChange::Observe { elements } => {
             let needs_dense = elements

@@ -1,5 +1,9 @@
 //! Parses the commands about connections, transactions, the cluster, the server, and its
 //! replication group.
+//!
+//! The command table (`table`) checks a request's arity, and then calls the parser with `Words`, a
+//! cursor over the arguments after the command's name. Each parser is named after its command, and
+//! returns Redis's own errors. The variants of `Command` describe what the commands do.
 
 use super::{
     Backup, Cluster, Command, CommandError, Credentials, Describe, Parsed, Protocol, Raft, Session,
@@ -19,6 +23,7 @@ pub(super) fn echo(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Session(Session::Echo(words.word()?)))
 }
 
+/// Parses `HELLO [version [AUTH user password] [SETNAME name]]`.
 pub(super) fn hello(mut words: Words<'_>) -> Parsed<'_> {
     let protocol = match words.next() {
         None => None,
@@ -154,6 +159,7 @@ pub(super) fn describe(mut words: Words<'_>) -> Parsed<'_> {
     ))
 }
 
+/// Parses `CONFIG`. `SET` takes one setting at a time, and only three are supported.
 pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     match word.to_ascii_uppercase().as_slice() {
@@ -196,6 +202,7 @@ pub(super) fn time(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Time)
 }
 
+/// Parses `RAFT.NODE`, which adds, removes, demotes or promotes a member.
 pub(super) fn raft_node(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     let command = if is(word, "ADD") {
@@ -233,6 +240,7 @@ pub(super) fn raft_transfer_leader(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Raft(Raft::Transfer { to }))
 }
 
+/// Parses `RAFT.BACKUP`. The number of arguments selects the request, and `place` is a log index.
 pub(super) fn raft_backup(mut words: Words<'_>) -> Parsed<'_> {
     let numbers = core::iter::from_fn(|| words.next()).map(unsigned);
     let numbers = numbers.collect::<Result<Vec<_>, _>>()?;
@@ -262,10 +270,12 @@ pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::Delete(Strings::from(&[][..]))))
 }
 
+/// `RAFT.UPGRADE` commits an entry that raises the log's version, and with it the size limits.
 pub(super) fn raft_upgrade(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::RaiseBounds))
 }
 
+/// `RAFT.TRIAL` writes an entry that builds without the feature cannot decode, to test upgrades.
 #[cfg(feature = "trial")]
 pub(super) fn raft_trial(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::Trial))

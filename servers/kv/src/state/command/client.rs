@@ -1,4 +1,8 @@
 //! Parses `CLIENT` and its subcommands.
+//!
+//! The command table calls `client` with `Words`, a cursor over the arguments after the command's
+//! name. Subcommands about the caller's own connection become a `Session` command. `INFO`, `LIST`
+//! and `KILL` become a `Client` command, which is answered from the node's list of clients.
 
 use super::{
     Args, Client, Command, CommandError, Describe, Parsed, Session, Words, integer, unsigned,
@@ -24,6 +28,7 @@ pub struct Selection<'a> {
 }
 
 impl Selection<'_> {
+    /// Selects every client.
     const ALL: Self = Self {
         ids: None,
         address: None,
@@ -64,13 +69,13 @@ pub(super) fn client(mut words: Words<'_>) -> Parsed<'_> {
         b"getname" => Session::Name,
         b"id" => Session::Id,
         b"setinfo" => {
-            let (Some(what), Some(value)) = (words.next(), words.next()) else {
+            let (Some(attribute), Some(value)) = (words.next(), words.next()) else {
                 return Err(arity());
             };
-            match what.to_ascii_lowercase().as_slice() {
+            match attribute.to_ascii_lowercase().as_slice() {
                 b"lib-name" => Session::SetLibrary(super::name("lib-name", value)?),
                 b"lib-ver" => Session::SetLibraryVersion(super::name("lib-ver", value)?),
-                _ => return Err(CommandError::option("Unrecognized option", what)),
+                _ => return Err(CommandError::option("Unrecognized option", attribute)),
             }
         }
         b"no-evict" | b"no-touch" => {
@@ -93,6 +98,7 @@ pub(super) fn client(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Session(command))
 }
 
+/// Parses `CLIENT LIST [TYPE type | ID id…]`.
 fn list(mut words: Words<'_>) -> Parsed<'_> {
     let mut selection = Selection::ALL;
     if let Some(word) = words.next() {
@@ -114,6 +120,8 @@ fn list(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Client(Client::List(selection)))
 }
 
+/// Parses `CLIENT KILL address` or `CLIENT KILL filter value…`. `arity` builds the error for a
+/// missing argument.
 fn kill<'a>(mut words: Words<'a>, arity: impl Fn() -> CommandError) -> Parsed<'a> {
     let mut selection = Selection::ALL;
     // The old form of the command has only an address, and no filters.

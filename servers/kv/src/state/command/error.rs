@@ -1,4 +1,8 @@
 //! Request errors, in Redis's exact wording, which clients and their tests compare.
+//!
+//! The command parsers return a [`CommandError`], and the server sends its `Display` text as a RESP
+//! error. A *word* is one argument of a request. The constructors shorten the words that they
+//! quote, so that a long request cannot cause a long error.
 
 use core::error::Error;
 use core::fmt;
@@ -75,10 +79,12 @@ impl CommandError {
         Self::Unknown(name.into(), shown.into())
     }
 
+    /// The error for the unknown subcommand `word` of `command`.
     pub(crate) fn subcommand(command: &'static str, word: &[u8]) -> Self {
         Self::Subcommand(command, printable(word, SHOWN_LEN_MAX).into())
     }
 
+    /// The error for a subcommand `word` of `command` that has the wrong options.
     pub(crate) fn suboption(command: &'static str, word: &[u8]) -> Self {
         Self::Suboption(command, printable(word, SHOWN_LEN_MAX).into())
     }
@@ -89,10 +95,12 @@ impl CommandError {
         Self::Arity(format!("{command}|{word}").into())
     }
 
+    /// The error with the message `text`, followed by the quoted argument.
     pub(crate) fn option(text: &'static str, word: &[u8]) -> Self {
         Self::Option(text, printable(word, SHOWN_LEN_MAX).into())
     }
 
+    /// The error for an unknown option of `EXPIRE`.
     pub(crate) fn expire_option(word: &[u8]) -> Self {
         Self::ExpireOption(printable(word, SHOWN_LEN_MAX).into())
     }

@@ -1,4 +1,9 @@
-//! The commands that monitoring tools use: `MEMORY USAGE`, `OBJECT` and `SLOWLOG`.
+//! Parses the commands that monitoring tools use: `MEMORY USAGE`, `OBJECT` and `SLOWLOG`.
+//!
+//! The command table calls each parser with `Words`, a cursor over the arguments after the
+//! command's name. `MEMORY USAGE` and `OBJECT` are reads, which `Aspect::answer` answers. Where kv
+//! does not track a property, it gives a plausible answer in Redis's terms, so that those tools
+//! keep working.
 
 use resp::encode::Encoder;
 
@@ -63,6 +68,7 @@ impl Aspect {
 /// this type. It does not describe how kv stores the value.
 fn encoding(value: Value<'_>) -> &'static str {
     match value {
+        // Redis embeds strings of up to 44 bytes in their object header.
         Value::String(bytes) if bytes.len() > 44 => "raw",
         Value::String(bytes) if integer(bytes).is_some() => "int",
         Value::String(_) => "embstr",
@@ -111,6 +117,7 @@ pub(super) fn slow_log(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     Ok(Command::SlowLog(
         match (word.to_ascii_uppercase().as_slice(), words.rest().len()) {
+            // Redis's default count.
             (b"GET", 0) => SlowLog::Get(10),
             (b"GET", 1) => match integer(words.word()?) {
                 // A count of -1 asks for all entries.

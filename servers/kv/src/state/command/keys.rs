@@ -1,13 +1,15 @@
 //! Parses the commands about strings and keys, including the options of `SET` and `EXPIRE`, and the
 //! older commands that those options replaced.
 //!
-//! The command table has checked the number of arguments before any of these parsers runs.
+//! The command table (`table`) maps each command to its parser. It checks the number of arguments,
+//! and passes `Words`, a cursor over the arguments after the command's name.
 
 use crate::state::operation::{Answer, Comparison, Condition, ExpireCondition, Strings};
 
 use super::{Command, CommandError, Parsed, Read, SetExpiry, When, Words, Write, is, unsigned};
 
-/// The longest relative expiry. Added to the current time, it still fits an `i64`.
+/// The longest relative expiry. Added to a Unix time below 2^43 milliseconds (the year 2248), it
+/// still fits an `i64`.
 const MILLIS_MAX: i64 = i64::MAX - (1 << 43);
 
 /// The default `COUNT` of a scan: the number of keys or fields to visit.
@@ -53,6 +55,7 @@ impl Origin {
     }
 }
 
+/// Builds an unconditional `SET` that replies `OK`.
 fn plain_set<'a>(key: &'a [u8], value: &'a [u8], expiry: SetExpiry) -> Command<'a> {
     Command::Write(Write::Set {
         key,
@@ -63,6 +66,7 @@ fn plain_set<'a>(key: &'a [u8], value: &'a [u8], expiry: SetExpiry) -> Command<'
     })
 }
 
+/// Parses `SET key value` and its options.
 pub(super) fn set(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let value = words.word()?;
@@ -109,6 +113,7 @@ fn choose<T>(choice: &mut Choice<T>, name: &'static str, option: T) -> Result<()
     }
 }
 
+/// Returns the option that was given, or the default if none was.
 fn chosen<T: Default>(choice: Choice<T>) -> T {
     choice.map(|(_, option)| option).unwrap_or_default()
 }
@@ -127,12 +132,13 @@ fn parse_expiry(
         b"PXAT" => ("PXAT", Unit::Millis, Origin::Epoch),
         _ => return Err(CommandError::Syntax),
     };
-    choose(expiry, name, until(words, unit, origin, command)?)
+    let parsed = parse_expiry_amount(words, unit, origin, command)?;
+    choose(expiry, name, parsed)
 }
 
 /// Parses the amount of an expiry, which must be positive. `name` is the command's name, for the
 /// error.
-fn until(
+fn parse_expiry_amount(
     words: &mut Words<'_>,
     unit: Unit,
     origin: Origin,
@@ -145,6 +151,7 @@ fn until(
     Ok(SetExpiry::At(origin.when(millis)))
 }
 
+/// Parses `SETNX`.
 pub(super) fn set_if_absent(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Set {
         key: words.word()?,
@@ -155,6 +162,7 @@ pub(super) fn set_if_absent(mut words: Words<'_>) -> Parsed<'_> {
     }))
 }
 
+/// Parses `GETSET`.
 pub(super) fn get_and_set(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Set {
         key: words.word()?,
@@ -165,22 +173,26 @@ pub(super) fn get_and_set(mut words: Words<'_>) -> Parsed<'_> {
     }))
 }
 
+/// Parses `SETEX`.
 pub(super) fn set_seconds(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let expiry = until(&mut words, Unit::Seconds, Origin::Now, "setex")?;
+    let expiry = parse_expiry_amount(&mut words, Unit::Seconds, Origin::Now, "setex")?;
     Ok(plain_set(key, words.word()?, expiry))
 }
 
+/// Parses `PSETEX`.
 pub(super) fn set_millis(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let expiry = until(&mut words, Unit::Millis, Origin::Now, "psetex")?;
+    let expiry = parse_expiry_amount(&mut words, Unit::Millis, Origin::Now, "psetex")?;
     Ok(plain_set(key, words.word()?, expiry))
 }
 
+/// Parses `MSET`.
 pub(super) fn set_many(words: Words<'_>) -> Parsed<'_> {
     pairs(words, "mset").map(|pairs| Command::Write(Write::SetMany(pairs)))
 }
 
+/// Parses `MSETNX`.
 pub(super) fn set_many_new(words: Words<'_>) -> Parsed<'_> {
     pairs(words, "msetnx").map(|pairs| Command::Write(Write::SetManyNew(pairs)))
 }
@@ -200,10 +212,12 @@ pub(super) fn append(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Append { key, value }))
 }
 
+/// Parses `GETDEL`.
 pub(super) fn take(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Take(words.word()?)))
 }
 
+/// Parses `GETEX`.
 pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let mut expiry = None;
@@ -224,6 +238,7 @@ pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::GetAndExpire { key, at }))
 }
 
+/// Parses `DELEX key [IFEQ value | IFNE value]`.
 pub(super) fn delete_if(mut words: Words<'_>) -> Parsed<'_> {
     let keys = words.rest();
     let key = words.word()?;
@@ -241,6 +256,7 @@ pub(super) fn delete_if(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::DeleteIf { key, comparison }))
 }
 
+/// Parses `DELIFEQ key value`.
 pub(super) fn delete_if_equal(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let comparison = Comparison::Equal(words.word()?);
@@ -358,43 +374,53 @@ pub(super) fn exists(words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Exists(words.rest())))
 }
 
+/// Parses `STRLEN`.
 pub(super) fn length(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Length(words.word()?)))
 }
 
+/// Parses `TYPE`.
 pub(super) fn kind(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Type(words.word()?)))
 }
 
+/// Parses `TTL`.
 pub(super) fn lifetime_seconds(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::LifetimeSeconds(words.word()?)))
 }
 
+/// Parses `PTTL`.
 pub(super) fn lifetime_millis(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::LifetimeMillis(words.word()?)))
 }
 
+/// Parses `EXPIRETIME`.
 pub(super) fn expiry_seconds(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::ExpirySeconds(words.word()?)))
 }
 
+/// Parses `PEXPIRETIME`.
 pub(super) fn expiry_millis(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::ExpiryMillis(words.word()?)))
 }
 
+/// Parses `DBSIZE`.
 pub(super) fn size(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Size))
 }
 
+/// Parses `RANDOMKEY`.
 pub(super) fn random(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::RandomKey))
 }
 
+/// Parses `KEYS`.
 pub(super) fn list(mut words: Words<'_>) -> Parsed<'_> {
     let pattern = words.word()?;
     Ok(Command::Read(Read::Keys { pattern }))
 }
 
+/// Parses the cursor of `SCAN` or one of its variants.
 pub(crate) fn cursor(words: &mut Words<'_>) -> Result<u64, CommandError> {
     unsigned(words.word()?).map_err(|_| CommandError::Cursor)
 }

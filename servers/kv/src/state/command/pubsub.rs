@@ -1,4 +1,8 @@
 //! Parses `SUBSCRIBE`, `PUBLISH` and the related commands.
+//!
+//! The command table calls each parser with `Words`, a cursor over the arguments after the
+//! command's name. A subscription concerns only the node that the client is connected to. `PUBLISH`
+//! is a write: it goes through the log, so that the subscribers on all nodes get the message.
 
 use super::{Args, Command, CommandError, Describe, Parsed, Words, Write};
 
@@ -9,7 +13,7 @@ pub enum SubscriptionKind {
     Channel,
     /// `PSUBSCRIBE`.
     Pattern,
-    /// `SSUBSCRIBE`.
+    /// `SSUBSCRIBE`: a sharded channel, which belongs to a hash slot as a key does.
     Shard,
 }
 
@@ -23,7 +27,7 @@ pub enum PubSub<'a> {
     /// `PUBSUB CHANNELS`, `PUBSUB SHARDCHANNELS`: lists the channels that have subscribers and
     /// match the pattern.
     Channels(SubscriptionKind, &'a [u8]),
-    /// `PUBSUB NUMSUB`, `PUBSUB SHARDNUMSUB`.
+    /// `PUBSUB NUMSUB`, `PUBSUB SHARDNUMSUB`: counts the subscribers of each of these channels.
     Count(SubscriptionKind, Args<'a>),
     /// `PUBSUB NUMPAT`.
     CountPatterns,
@@ -46,6 +50,7 @@ subscriptions! {
     unsubscribe_shards Unsubscribe Shard;
 }
 
+/// Parses `PSUBSCRIBE`, and refuses patterns that would be too costly to match.
 pub(super) fn subscribe_patterns(words: Words<'_>) -> Parsed<'_> {
     // Patterns are matched while an entry is applied, so their cost must be bounded. The tail, from
     // the first `*` on, is tried at each byte of a channel's name.
@@ -67,6 +72,7 @@ pub(super) fn subscribe_patterns(words: Words<'_>) -> Parsed<'_> {
     )))
 }
 
+/// Parses `PUBLISH`, or `SPUBLISH` if `IS_SHARDED`.
 pub(super) fn publish<const IS_SHARDED: bool>(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Publish {
         channel: words.word()?,
@@ -75,6 +81,7 @@ pub(super) fn publish<const IS_SHARDED: bool>(mut words: Words<'_>) -> Parsed<'_
     }))
 }
 
+/// Parses `PUBSUB`. The prefix `SHARD` on a subcommand selects the sharded channels.
 pub(super) fn pubsub(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     let name = word.to_ascii_uppercase();

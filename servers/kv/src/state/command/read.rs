@@ -1,4 +1,8 @@
-//! Commands that read the map.
+//! The parsed commands that read the *map*, the replicated key-value state.
+//!
+//! The command parsers build a [`Read`], the server routes it by its keys, and
+//! [`answer::read`](crate::state::answer::read) executes it. A read does not enter the log. Its
+//! arguments are borrowed from the connection's buffer.
 
 use super::{Args, Aspect, Block};
 use crate::state::bits::BitRead;
@@ -56,7 +60,7 @@ pub enum Read<'a> {
     },
     /// A read of a collection, with its first key.
     Typed(&'a [u8], TypedRead<'a>),
-    /// `XREAD`. In a transaction or a script it does not wait.
+    /// `XREAD`, with its `BLOCK` option. In a transaction or a script it does not wait.
     Follow(Follow<'a>, Option<Block>),
 }
 

@@ -1,4 +1,8 @@
 //! Parses `EVAL`, `EVALSHA` and `SCRIPT`.
+//!
+//! The command table calls each parser with `Words`, a cursor over the arguments after the
+//! command's name. The Lua source is not looked at here; [`io::script`](crate::io::script) compiles
+//! and runs it.
 
 use super::{Args, Command, CommandError, Describe, Parsed, Words, is};
 
@@ -7,9 +11,9 @@ use super::{Args, Command, CommandError, Describe, Parsed, Words, is};
 pub enum Script<'a> {
     /// `EVAL`, `EVALSHA` and their read-only forms.
     Run(Call<'a>),
-    /// `SCRIPT LOAD`.
+    /// `SCRIPT LOAD`: the script's text.
     Load(&'a [u8]),
-    /// `SCRIPT EXISTS`.
+    /// `SCRIPT EXISTS`: the digests to look up.
     Exist(Args<'a>),
     /// `SCRIPT FLUSH`.
     Flush,
@@ -39,11 +43,13 @@ pub enum Source<'a> {
     Digest(&'a [u8]),
 }
 
+/// Parses `EVAL`, or `EVAL_RO` if `IS_READ_ONLY`.
 pub(super) fn run<const IS_READ_ONLY: bool>(mut words: Words<'_>) -> Parsed<'_> {
     let source = Source::Text(words.word()?);
     call::<IS_READ_ONLY>(source, words)
 }
 
+/// Parses `EVALSHA`, or `EVALSHA_RO` if `IS_READ_ONLY`.
 pub(super) fn run_known<const IS_READ_ONLY: bool>(mut words: Words<'_>) -> Parsed<'_> {
     let source = Source::Digest(words.word()?);
     call::<IS_READ_ONLY>(source, words)

@@ -1,4 +1,8 @@
 //! Parses `SENTINEL` and `WAIT`, which clients of a Redis master with replicas use.
+//!
+//! kv presents its leader as the master, and every node as a Sentinel. The command table calls each
+//! parser with `Words`, a cursor over the arguments after the command's name. `run::sentinel` and
+//! `run::wait` answer the commands.
 
 use core::time::Duration;
 
@@ -39,6 +43,8 @@ pub(super) fn sentinel(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Sentinel(question))
 }
 
+/// Parses `WAIT replicas timeout`. The timeout is in milliseconds, and 0 means none. A negative
+/// number of replicas counts as 0.
 pub(super) fn wait(mut words: Words<'_>) -> Parsed<'_> {
     let replicas = usize::try_from(words.integer()?).unwrap_or(0);
     let not_an_integer = CommandError::Other("timeout is not an integer or out of range");

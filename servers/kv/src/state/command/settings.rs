@@ -1,4 +1,7 @@
-//! `CONFIG`: the few settings of Redis that tools ask for.
+//! Answers `CONFIG GET`, and parses the sizes that `CONFIG SET` takes.
+//!
+//! kv is configured by its command line. It reports only the few settings of Redis that tools and
+//! client libraries ask for, with values that describe its own behaviour.
 
 use crate::state::answer::matches;
 use resp::decode::Args;
@@ -38,7 +41,8 @@ pub fn answer(names: Args<'_>, numbers: &[(&str, &dyn ToString)], encoder: &mut 
     }
 }
 
-/// Parses a size in bytes with Redis's units, which differ from those of `--max-memory`.
+/// Parses a size in bytes with Redis's units, which differ from those of `--max-memory`. Returns
+/// `None` if the size is malformed or overflows.
 pub(super) fn bytes(size: &[u8]) -> Option<usize> {
     let digits_len = size.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let (digits, unit) = size.split_at(digits_len);

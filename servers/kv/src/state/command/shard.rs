@@ -1,4 +1,8 @@
 //! Parses `SHARD`, the command with which `kv cluster` controls a node.
+//!
+//! A *shard* is a replication group that owns some of the cluster's hash slots. The command table
+//! calls `shard` with `Words`, a cursor over the arguments after the command's name, and
+//! `run::shard::operate` carries the command out.
 
 use hashring::handoff::Slots;
 use hashring::interop::redis::SLOTS;
@@ -14,20 +18,21 @@ const NO_SLOT: CommandError = CommandError::Other("Invalid slot");
 /// A command for operators of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shard<'a> {
-    /// `SHARD STATUS`.
+    /// `SHARD STATUS`: reports the shard's slots and moves, and the other shards.
     Status,
     /// `SHARD SIZES`: the keys and bytes of each slot.
     Sizes,
-    /// `SHARD CREATE [FORCE]`.
+    /// `SHARD CREATE [FORCE]`: makes this group the first shard of a new cluster.
     Create {
         /// Create the cluster even if a recent request had keys in different slots.
         is_forced: bool,
     },
-    /// `SHARD JOIN cluster id@peer-address`.
+    /// `SHARD JOIN cluster id@peer-address`: makes this empty group a shard of the cluster with
+    /// that hexadecimal id, through one of its nodes.
     Join(u64, (u64, &'a str)),
-    /// `SHARD MEET id@peer-address`.
+    /// `SHARD MEET id@peer-address`: exchanges knowledge of the cluster with that node's shard.
     Meet((u64, &'a str)),
-    /// `SHARD MOVE target slots rate [LARGE]`.
+    /// `SHARD MOVE target slots rate [LARGE]`: plans to move slots to another shard.
     Move {
         /// The shard that gets the slots.
         target: u16,
@@ -38,17 +43,17 @@ pub enum Shard<'a> {
         /// Whether large slots move too.
         allows_large: bool,
     },
-    /// `SHARD STOP`.
+    /// `SHARD STOP`: cancels all planned moves.
     Stop,
-    /// `SHARD PAUSE milliseconds`.
+    /// `SHARD PAUSE milliseconds`: lets no move begin for that long.
     Pause(u64),
-    /// `SHARD LEAVE`.
+    /// `SHARD LEAVE`: removes this shard, which must be empty, from its cluster.
     Leave,
-    /// `SHARD FORGET shard`.
+    /// `SHARD FORGET shard`: removes another shard that is lost for good.
     Forget(u16),
-    /// `SHARD ADOPT slots`.
+    /// `SHARD ADOPT slots`: makes this shard the owner of slots whose data is lost.
     Adopt(SlotList<'a>),
-    /// `SHARD HOLD step`: this node's mover stops after that step.
+    /// `SHARD HOLD step`: for tests, makes this node hold its moves after the named step.
     #[cfg(feature = "trial")]
     Hold(&'a str),
 }
@@ -58,6 +63,7 @@ pub enum Shard<'a> {
 pub struct SlotList<'a>(&'a str);
 
 impl<'a> SlotList<'a> {
+    /// Validates a list. It may have at most as many ranges as there are slots.
     fn new(text: &'a str) -> Result<Self, CommandError> {
         let is_valid_part = |(index, part)| index < usize::from(SLOTS) && range(part).is_some();
         let is_valid = text.split_terminator(',').enumerate().all(is_valid_part);
@@ -86,6 +92,7 @@ fn range(text: &str) -> Option<Slots> {
     (first <= last && last < SLOTS).then_some(Slots { first, last })
 }
 
+/// Parses the number of one hash slot.
 pub(super) fn slot(words: &mut Words<'_>) -> Result<u16, CommandError> {
     u16::try_from(words.integer()?)
         .ok()

@@ -3,6 +3,9 @@
 //! Cluster clients read this table when they connect: the flags say which commands may go to a
 //! replica, and the key positions locate the keys that determine the slot. The parser uses the same
 //! table as `COMMAND`, so they cannot disagree.
+//!
+//! The rows for strings, keys and administration are here. Each other value type has its own, and
+//! [`commands()`] joins them. The *map* is the replicated key-value state.
 
 use std::sync::LazyLock;
 
@@ -389,7 +392,8 @@ pub fn commands() -> &'static [&'static Specification] {
 
 /// Looks up a command by its name, ignoring case.
 pub fn find(name: &[u8]) -> Option<&'static Specification> {
-    /// Hashes a name by its first character, ignoring case, and its length.
+    /// Hashes a name to one of 256 buckets, by its first character and its length. The remainder by
+    /// 32 is the same for both cases of a letter.
     fn bucket(name: &[u8]) -> usize {
         name.first().map_or(0, |first| usize::from(first % 32) * 8) + name.len() % 8
     }
@@ -435,6 +439,7 @@ fn list_keys(request: Args<'_>, encoder: &mut Encoder<'_>) {
     keys.iter().for_each(|key| encoder.bulk(key));
 }
 
+/// Answers the `HELP` subcommand of the command `name`, by listing the options in its row.
 fn help(name: &str, encoder: &mut Encoder<'_>) {
     let names = find(name.as_bytes()).map_or("", |row| row.options);
     encoder.array(1 + names.split(' ').count());
@@ -459,6 +464,7 @@ fn describe_some(names: Args<'_>, encoder: &mut Encoder<'_>) {
     }
 }
 
+/// Answers `COMMAND LIST`.
 fn list(encoder: &mut Encoder<'_>) {
     encoder.set(commands().len());
     let names = commands().iter().map(|row| row.name.as_bytes());

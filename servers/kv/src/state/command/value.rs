@@ -1,5 +1,9 @@
 //! Parses `INCRBYFLOAT`, `GETRANGE`, `SETRANGE`, `RENAME`, `RENAMENX`, `COPY`, `DUMP` and
 //! `RESTORE`.
+//!
+//! The command table checks a request's arity, and then calls the parser with `Words`, a cursor
+//! over the arguments after the command's name. Most of these commands become a `ValueChange`,
+//! which every replica applies to the key's current value.
 
 use super::{Command, CommandError, Parsed, Read, When, Words, Write};
 use crate::state::operation::ValueChange;
@@ -9,12 +13,14 @@ fn change<'a>(key: &'a [u8], change: ValueChange<'a>) -> Parsed<'a> {
     Ok(Command::Write(Write::Value(key, change)))
 }
 
+/// Parses `INCRBYFLOAT key increment`. The increment stays text until the write is applied.
 pub(super) fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let by = words.word()?;
     change(key, ValueChange::AddDecimal { by })
 }
 
+/// Parses `GETRANGE key start end`.
 pub(super) fn range(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let first = words.integer()?;
@@ -22,6 +28,7 @@ pub(super) fn range(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Range(key, first, last)))
 }
 
+/// Parses `SETRANGE key offset value`.
 pub(super) fn overwrite(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let offset = words.integer()?;
@@ -31,6 +38,7 @@ pub(super) fn overwrite(mut words: Words<'_>) -> Parsed<'_> {
     change(key, ValueChange::Overwrite { offset, part })
 }
 
+/// Parses `RENAME key destination`, or `RENAMENX` if `REPLACES` is false.
 pub(super) fn rename<const REPLACES: bool>(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let to = words.word()?;
@@ -43,6 +51,7 @@ pub(super) fn rename<const REPLACES: bool>(mut words: Words<'_>) -> Parsed<'_> {
     )
 }
 
+/// Parses `COPY key destination [DB 0] [REPLACE]`.
 pub(super) fn copy(mut words: Words<'_>) -> Parsed<'_> {
     const ONE_DATABASE: &str = "Copying to another database is not allowed in cluster mode";
     let key = words.word()?;
@@ -63,6 +72,8 @@ pub(super) fn dump(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Dump(words.word()?)))
 }
 
+/// Parses `RESTORE key ttl payload` and its options. The TTL is in milliseconds, and is a Unix time
+/// with `ABSTTL`.
 pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let millis = words.integer()?;

@@ -1,4 +1,8 @@
-//! A cursor over the arguments of a request.
+//! A cursor over the arguments of a request, which the parsers call *words*.
+//!
+//! The command table passes a `Words` to each command's parser. Its methods consume and convert one
+//! argument at a time, and fail with the error that Redis gives. The cursor is `Copy`, so methods
+//! that take `self`, such as `rest`, leave the caller's cursor where it was.
 
 use core::time::Duration;
 
@@ -18,6 +22,7 @@ pub enum Block {
 #[derive(Clone, Copy)]
 pub(crate) struct Words<'a> {
     args: Args<'a>,
+    /// The index of the next word in `args`.
     next: usize,
 }
 
@@ -88,7 +93,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The next `count` words, or all that are left if those are fewer.
+    /// Consumes the next `count` words, or all remaining words if there are fewer.
     pub(crate) fn take(&mut self, count: usize) -> Args<'a> {
         let taken = self.rest().first(count);
         self.next += taken.len();

@@ -1,4 +1,9 @@
-//! Copies a frozen batch of slots to its target, in chunks that the log calls pieces.
+//! The copy phase of a *move*, which transfers a batch of hash slots to a target shard.
+//!
+//! `Mover::step` calls `copy` once the batch is *frozen*, so that its keys (the *cargo*) no longer
+//! change. A blocking thread encodes them in chunks, which the log calls *pieces*, and the target
+//! commits each piece. When the target has decoded them all, this shard commits `Give`, which
+//! transfers the ownership. After an error the mover aborts the move, which *thaws* the slots.
 //!
 //! Writes to the batch wait meanwhile, but only as long as the copy keeps reporting progress.
 
@@ -18,13 +23,13 @@ use crate::run::shard::troubles::Stage;
 use crate::run::shard::{Answer, TICK, propose, view};
 use crate::state::operation::ShardChange;
 
-/// A copy that has got far is worth waiting for, so each piece that has arrived adds this much to
-/// the time for which a failed request is retried.
+/// Each piece that has arrived adds this much to the time for which a failed request is retried,
+/// because aborting a copy wastes more the further it has come.
 const RETRY_TIME_PER_PIECE: Duration = Duration::from_millis(50);
 const RETRY_TIME_MAX: Duration = Duration::from_secs(30);
 
 impl Mover<'_> {
-    /// Sends the frozen slots, and gives them away once the target is ready.
+    /// Sends the keys of the move `of`, and commits the move once the target is ready.
     pub(super) async fn copy(&mut self, of: Move) -> Answer {
         let node = self.node;
         let began = Instant::now();
@@ -32,6 +37,8 @@ impl Mover<'_> {
         let cargo = node
             .look(|engine| engine.store().cargo())
             .ok_or("ERR no slot is frozen")?;
+
+        // Every piece states the memory that the target needs, and the total of the encoded bytes.
         let measuring = spawn_blocking(move || {
             let need = need_of(&cargo, of.source, of.number);
             cargo.encoded_len().map(|total| (cargo, need, total))
@@ -98,8 +105,8 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// Makes a request for which writes are waiting, and retries transient failures for
-    /// `retry_time`.
+    /// Makes a request to the target of the move `of`, and retries transient failures for
+    /// `retry_time`. Each attempt has a timeout, because clients' writes are waiting for the move.
     async fn request_with_retries(
         &mut self,
         of: Move,
