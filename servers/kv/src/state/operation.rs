@@ -3,12 +3,13 @@
 //! Replicating the client's command would be simpler, but `SET k v EX 10` means something else on a
 //! replica that applies it a second later, and every replica would have to parse it again. The
 //! leader therefore turns a command into an [`Operation`]: relative times become absolute, options
-//! become bits, and a timestamp records when it was accepted. Applying it needs no clock and no
-//! randomness, so it is deterministic.
+//! become bits, and a timestamp (the *stamp*) records when it was accepted. Applying it needs no
+//! clock and no randomness, so [`Store::apply`](super::store::Store::apply) is deterministic.
 //!
 //! # Encoding
 //!
-//! One byte for the kind, eight for the stamp (milliseconds, little-endian), then by kind:
+//! One byte for the *kind* (the opcode), eight for the stamp (milliseconds, little-endian), and
+//! then the fields of the kind. A field that runs "to the end" takes all remaining bytes.
 //!
 //! | kind | change | layout |
 //! |---|---|---|
@@ -21,15 +22,15 @@
 //! | 7 | `Clear` | nothing |
 //! | 8 | `Address` | node (8 bytes), peer address with its length, client address to the end |
 //! | 9 | `Forget` | node (8 bytes) |
-//! | 10 | `Vote` | node (8 bytes), whether it is to have one (1) |
+//! | 10 | `Vote` | node (8 bytes), whether it should be a voter (1 byte) |
 //! | 11 | `Transaction` | see [`Transaction`] |
-//! | 12 | `Set` if a value compares | comparison, then as kind 1 |
+//! | 12 | `Set` with `IFEQ` or `IFNE` | comparison, then as kind 1 |
 //! | 13 | `DeleteIf` | comparison, key to the end |
 //! | 14 | `Expire` with `XX` and `LT` | as kind 5 |
 //! | 15 | `SetManyNew` | as kind 2 |
 //! | 16 | `Append` | key with its length, value to the end |
 //! | 17 | `Take` | key to the end |
-//! | 18 | `GetAndExpire` | whether the key goes away (1), the time if so (8 bytes), key to the end |
+//! | 18 | `GetAndExpire` | whether the key expires (1 byte), its expiry if so (8), key to the end |
 //! | 19 | `Typed`, a hash | key with its length, a [`HashChange`](super::types::hash::HashChange) |
 //! | 20 | `Typed`, a stream | time (8 bytes), key with its length, a [`StreamChange`](super::types::stream::StreamChange) |
 //! | 21 | `ReadGroup` | time (8 bytes), a [`GroupRead`] |
@@ -160,8 +161,9 @@ pub enum Change<'a> {
         /// The new expiry. `None` removes the expiry.
         at: Option<Timestamp>,
     },
-    /// Changes a collection: the first key, a time, and the change. A stream uses that time,
-    /// whatever the earlier stamps were. For other types the time is zero.
+    /// Changes a collection: the first key, a time, and the change. For a stream, the time is the
+    /// leader's clock, from which entry ids and delivery times are derived. For other types it is
+    /// zero.
     Typed(&'a [u8], Timestamp, TypedChange<'a>),
     /// Delivers stream entries to a consumer of a group, at the given time.
     ReadGroup(Timestamp, GroupRead<'a>),
@@ -173,9 +175,11 @@ pub enum Change<'a> {
     Places(&'a [u8], Places<'a>),
     /// Sets a key to a value from `DUMP`, with an optional expiry.
     Restore(&'a [u8], Option<Timestamp>, Dump<'a>),
-    /// Only raises the log to [`Version::FOURTH`], from which entries have a budget.
+    /// Changes no key. It raises the log to [`Version::FOURTH`], from which every entry is checked
+    /// against the work [budget](crate::base::budget).
     EnforceBudget,
-    /// Only raises the log to [`Version::SEVENTH`], which allows longer strings.
+    /// Changes no key. It raises the log to [`Version::SEVENTH`], which allows longer strings and
+    /// larger deletions.
     RaiseBounds,
     /// A part of an operation that is too long for one entry.
     Part(Part<'a>),
@@ -234,15 +238,18 @@ const VOTE: u8 = 10;
 const TRANSACTION: u8 = 11;
 const SET_IF: u8 = 12;
 const DELETE_IF: u8 = 13;
+/// `Expire` with both `XX` and `LT`.
 const EXPIRE_BOTH: u8 = 14;
 const SET_MANY_NEW: u8 = 15;
 const APPEND: u8 = 16;
 const TAKE: u8 = 17;
 const GET_AND_EXPIRE: u8 = 18;
+// Kinds 19 and 20 are those of hashes and streams, which `state::types` assigns.
 const READ_GROUP: u8 = 21;
 const VALUE: u8 = 22;
 const ENFORCE_BUDGET: u8 = 23;
-/// The kinds for lists, sets and sorted sets, which `state::types` assigns.
+/// The first of the kinds that are reserved for lists, sets and sorted sets, which `state::types`
+/// assigns.
 const TYPES_FIRST: u8 = 24;
 const TYPES_LAST: u8 = 31;
 const RAISE_BOUNDS: u8 = 32;
@@ -259,7 +266,7 @@ const SHARD: u8 = 254;
 const TRIAL: u8 = 0xff;
 
 impl<'a> Operation<'a> {
-    /// Appends the encoding.
+    /// Appends the encoded operation to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.change.kind());
         push_time(out, self.stamp);
@@ -280,7 +287,7 @@ impl<'a> Operation<'a> {
 }
 
 impl<'a> Change<'a> {
-    /// The version that a node must support to decode it.
+    /// The version that a node must support to decode this change.
     pub fn version(&self) -> Version {
         match self {
             Change::Transaction(transaction) => transaction.version(),
@@ -288,6 +295,7 @@ impl<'a> Change<'a> {
         }
     }
 
+    /// The opcode of this change in the log.
     const fn kind(&self) -> u8 {
         match self {
             Change::Set {
@@ -343,7 +351,8 @@ pub fn version_of(operation: &[u8]) -> Version {
     }
 }
 
-/// The first key of each change in an encoded operation.
+/// Returns the first key of each change in an encoded operation, for prefetching. An operation that
+/// cannot be decoded yields none.
 pub fn first_keys_of(operation: &[u8]) -> impl Iterator<Item = &[u8]> {
     let operation = Operation::decode(operation).ok();
     let change = operation.map(|operation| operation.change);
@@ -383,6 +392,7 @@ fn take_byte(rest: &mut &[u8]) -> Result<u8, DecodeError> {
     take_array(rest).map(|[byte]| byte)
 }
 
+/// Consumes `LEN` bytes from the front of `rest`.
 pub(super) fn take_array<const LEN: usize>(rest: &mut &[u8]) -> Result<[u8; LEN], DecodeError> {
     let (bytes, tail) = rest.split_first_chunk().ok_or(DecodeError::Truncated)?;
     *rest = tail;

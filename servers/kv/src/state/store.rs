@@ -4,10 +4,15 @@
 //! [`Store::apply`] is deterministic. Expiry is where that usually breaks: a replica that drops a
 //! key by its own clock answers the next `INCR` differently from one whose clock is behind.
 //!
-//! Here time is part of the input. The store keeps the highest timestamp that it has applied, and
-//! `apply` treats a key as expired once that reaches its expiry. So a leader whose clock is behind
-//! its predecessor's cannot resurrect keys. Reads pass their own `now` and hide what has expired by
-//! then, but change nothing, so a read on one replica cannot make it diverge.
+//! Here time is part of the input: each operation carries the leader's timestamp, its *stamp*. The
+//! store's *clock* is the highest stamp applied, and `apply` treats a key as expired once the clock
+//! reaches its expiry. So a leader whose clock is behind its predecessor's cannot resurrect keys.
+//! Reads pass their own `now` and hide the keys that have expired by then, but change nothing, so a
+//! read on one replica cannot make it diverge.
+//!
+//! The Raft and Multi-Paxos engines call [`Store::apply`] or [`Store::replay`] with each committed
+//! entry. The child modules add methods to [`Store`] for lookups, cost estimates, snapshots and
+//! sharding. The work of an entry is limited by a [budget](crate::base::budget), in *steps*.
 //!
 //! # Bounds
 //! Each call of `apply` removes at most [`SWEEP_MAX`] expired keys besides its own work.
@@ -95,7 +100,7 @@ pub enum Lifetime {
     Absent,
     /// The key has no expiry.
     Persistent,
-    /// Milliseconds remaining from the given `now`.
+    /// The key expires this many milliseconds after the given `now`.
     Millis(u64),
 }
 
@@ -114,13 +119,15 @@ pub enum Lifetime {
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
+    /// The keys with their values, including expired ones that are not swept yet.
     entries: Table,
     /// The expiry index: exactly the entries with an expiry, soonest first.
     expiring: Expiring,
     /// The highest stamp applied.
     clock: Timestamp,
+    /// The address of each node of the group, by node id.
     addresses: BTreeMap<u64, Address>,
-    /// The latest version of an operation applied.
+    /// The highest version of any applied operation. It selects the limits that are in force.
     version: Version,
     /// The keys that clients of this node watch.
     watches: Watches,
@@ -128,6 +135,7 @@ pub struct Store {
     events: Events,
     /// The parts received so far of an operation that spans several log entries.
     staged: Vec<u8>,
+    /// The keys of sorted sets whose deleted members have yet to be freed.
     untidy: Untidy,
     /// The sharding state, if this group is a shard of a cluster.
     shard: Option<Box<Shard>>,
@@ -136,7 +144,9 @@ pub struct Store {
 /// Whether a client of this node waits for the outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
+    /// A client waits, so the outcome must include the values for its reply.
     Client,
+    /// No client waits, as on a follower, so values need not be copied into the outcome.
     Nobody,
 }
 
@@ -175,6 +185,8 @@ impl Store {
         self.apply_for(Audience::Client, operation, observer)
     }
 
+    /// Applies an operation: advances the clock, checks slot ownership and the budget, and then
+    /// makes the change.
     fn apply_for(
         &mut self,
         audience: Audience,
@@ -212,9 +224,9 @@ impl Store {
 
         let Change::Transaction(transaction) = operation.change else {
             // If the key's slot is already known, the table need not compute it again.
-            self.entries.focus = slot;
+            self.entries.known_slot = slot;
             let outcome = self.change(&operation.change, audience);
-            self.entries.focus = None;
+            self.entries.known_slot = None;
             return outcome;
         };
 
@@ -231,8 +243,8 @@ impl Store {
         Outcome::Done
     }
 
-    /// Prefetches the entries that up to [`FETCHED_MAX`] operations will change. It affects only
-    /// speed.
+    /// Prefetches into the CPU cache the keys that up to [`FETCHED_MAX`] encoded operations will
+    /// change. It affects only speed.
     pub fn fetch<'a>(&self, operations: impl Iterator<Item = &'a [u8]>) {
         let keys = |operation| first_keys_of(operation).take(FETCHED_MAX);
         self.entries
@@ -280,6 +292,7 @@ impl Store {
             Change::Add { key, by } => self.add(key, by),
             Change::Expire { key, at, condition } => self.expire(key, at, condition),
             Change::Persist { key } => self.persist(key),
+            // `GETDEL` is a `GETEX` whose expiry has already been reached.
             Change::Take { key } => self.get_and_expire(key, Some(self.clock), audience),
             Change::GetAndExpire { key, at } => self.get_and_expire(key, at, audience),
             Change::Typed(key, time, ref change) => change
@@ -333,6 +346,7 @@ impl Store {
                     is_learner: known.is_some_and(|known| known.is_learner),
                 };
                 self.addresses.insert(node, address);
+                // Other shards learn of the new address through a higher revision.
                 self.shard.iter_mut().for_each(|shard| shard.revise());
                 Outcome::Done
             }
@@ -372,17 +386,18 @@ impl Store {
         let mut before = None;
         let has_entry = self.change_entry(key, |entry| before = entry.put(value, expiry));
         if has_entry {
-            self.index(key, before, expiry);
+            self.reindex_expiry(key, before, expiry);
         } else {
             self.insert_entry(Entry::new(key, value, expiry));
         }
     }
 
+    /// Sets or removes the expiry of an existing key, and notifies watchers and subscribers.
     fn change_expiry(&mut self, key: &[u8], expiry: Option<Timestamp>) {
         self.touch(key);
         let mut before = expiry;
         self.change_entry(key, |entry| before = entry.expire(expiry));
-        self.index(key, before, expiry);
+        self.reindex_expiry(key, before, expiry);
     }
 
     /// Removes a key. Returns whether it existed and had not expired.
@@ -400,7 +415,7 @@ impl Store {
     }
 
     /// Updates the expiry index after a key's expiry has changed from `before` to `after`.
-    fn index(&mut self, key: &[u8], before: Option<Timestamp>, after: Option<Timestamp>) {
+    fn reindex_expiry(&mut self, key: &[u8], before: Option<Timestamp>, after: Option<Timestamp>) {
         if before == after {
             return;
         }

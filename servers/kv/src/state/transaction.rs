@@ -3,8 +3,8 @@
 //! Each command is parsed on arrival, so that errors are reported at once. Its change is added to
 //! the operation that `EXEC` will replicate, and the form of its reply to a [`TransactionReplies`].
 //!
-//! A watched key counts as modified if this node has applied a change to it, if it has expired, or
-//! if the term has changed, since this node may then not have applied all that the client has seen.
+//! A watched key counts as modified if this node has applied a change to it, or if it has expired.
+//! It also does if the term has changed, since this node may then lack writes that the client saw.
 //! Changes still in flight in the log are caught by the
 //! [operation](crate::state::operation::Transaction).
 
@@ -34,26 +34,27 @@ pub struct Transaction {
 /// The commands between `MULTI` and `EXEC`.
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// Their changes, as the operation that `EXEC` will replicate.
+    /// The changes of the commands, as the operation that `EXEC` will replicate.
     pub draft: Draft,
     /// The form of each command's reply.
     pub plan: TransactionReplies,
     /// Each time as the client gave it, with its position in the draft. `set_times` fills them in.
     times: Vec<(TimePlace, When)>,
-    /// Their raw requests, concatenated.
+    /// The raw requests of the commands, concatenated.
     pub requests: Vec<u8>,
-    /// How many of these bytes are values of strings.
+    /// The number of bytes in `requests` that are string values.
     string_bytes: usize,
-    /// Whether one of them runs a script or publishes a message. All are then [executed
-    /// speculatively](crate::io::script::Attempt) first.
+    /// Whether a command runs a script or publishes a message. All commands are then
+    /// [executed speculatively](crate::io::script::Attempt) first.
     pub is_speculative: bool,
-    /// Whether one of them was refused, so that `EXEC` will abort.
+    /// Whether a command was refused, so that `EXEC` will abort.
     pub is_refused: bool,
 }
 
 /// The keys that a client watches.
 #[derive(Debug, Default)]
 pub struct Watching {
+    /// The flag that the store sets when it modifies one of the keys.
     mark: Mark,
     /// Each key, and whether it existed when it was watched.
     keys: Vec<(Box<[u8]>, bool)>,
@@ -110,7 +111,8 @@ impl Queue {
         true
     }
 
-    /// Converts its times to live into absolute times, counting from `now`.
+    /// Writes the absolute times into the queued changes. Relative times count from `now`, the time
+    /// of `EXEC`.
     pub fn set_times(&mut self, now: Now) {
         self.plan.set_time(now);
         for (position, when) in &self.times {
@@ -130,7 +132,8 @@ impl Watching {
         self.size
     }
 
-    /// The steps that [`require`](Self::require) takes.
+    /// The work that [`require`](Self::require) takes, in the steps of the
+    /// [budget](crate::base::budget).
     pub fn steps(&self, store: &Store, now: Timestamp) -> usize {
         self.keys()
             .map(|key| store.fingerprint_steps(key, now))

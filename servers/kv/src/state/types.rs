@@ -1,4 +1,8 @@
-//! The types of values other than strings. Each is one folder behind the trait `ValueType`.
+//! The collections: hashes, lists, sets, sorted sets and streams. Each is one folder that
+//! implements the trait `ValueType`, through which the parser and the store reach it.
+//!
+//! A type defines its commands, its *changes* (the writes that go into the log), its reads, the
+//! cost of each under the request [budget](crate::base::budget), and its form in a snapshot.
 //!
 //! To add a type, implement the trait and add a row to `value_types!` below. Transactions, `WATCH`,
 //! scripts, notifications, snapshots, backups, the quota and the commands about keys then work
@@ -28,17 +32,18 @@ use set::{Set, SetChange, SetRead};
 use stream::{Stream, StreamChange, StreamRead};
 use zset::{SortedSet, SortedSetChange, SortedSetRead};
 
-// The kind names a type in the log, and the tag in a saved map. Neither ever changes.
+// Each row has the type, the form in which the map stores it, its change and read enums, its *kind*
+// (its opcode in the log) and its *tag* (its number in a snapshot). Neither number ever changes.
 registry::value_types! {
-    /// Fields with values.
+    /// A hash: fields with values.
     Hash(Hash), HashChange, HashRead, kind 19, tag 0;
-    /// Entries in order, and the groups that read them.
+    /// A stream: entries in order, and the consumer groups that read them.
     Stream(Box<Stream>), StreamChange, StreamRead, kind 20, tag 1;
-    /// Items in a row.
+    /// A list: a sequence of items.
     List(Box<List>), ListChange, ListRead, kind 24, tag 2;
-    /// Distinct members.
+    /// A set of distinct members.
     Set(Box<Set>), SetChange, SetRead, kind 25, tag 3;
-    /// Members in the order of their scores.
+    /// A sorted set: members in the order of their scores.
     SortedSet(Box<SortedSet>), SortedSetChange, SortedSetRead, kind 26, tag 4;
 }
 
@@ -54,7 +59,8 @@ pub(crate) type Flush<'a> = dyn FnMut(&mut Vec<u8>) + 'a;
 /// The inputs of a change besides the change itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Context {
-    /// When the leader accepted it, if its type [is timed](ValueType::IS_TIMED).
+    /// The time at which the leader accepted the change, if its type
+    /// [is timed](ValueType::IS_TIMED). Otherwise it is zero.
     pub(crate) time: Timestamp,
     /// Whether a client of this node waits for the outcome.
     pub(crate) audience: Audience,
@@ -108,15 +114,16 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
         encoder: &mut Encoder<'_>,
     ) -> Result<(), WrongType>;
 
-    /// For a pop that can block: the other keys that it takes from, and how many items it takes.
+    /// For a pop that can block, returns its source keys after the first, and the number of items
+    /// that it wants. `None` for any other change.
     fn demand<'a>(_: &Self::Change<'a>) -> Option<(Strings<'a>, u64)> {
         None
     }
 
-    /// Restricts such a pop to its first key.
+    /// Restricts a blocking pop to its first key.
     fn drop_other_sources(_: &mut Self::Change<'_>) {}
 
-    /// How many items such pops can take.
+    /// The number of items that blocking pops can take from this value.
     fn supply(&self) -> usize {
         0
     }
@@ -124,7 +131,8 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
     /// Adjusts times for a move to a shard whose clock is ahead by the given milliseconds.
     fn shift_times(&mut self, _millis: i64) {}
 
-    /// A hash of the value, in constant time. It must be the same after saving and loading.
+    /// A hash of the value, by which `WATCH` detects changes. It must take constant time, and be
+    /// the same after saving and loading.
     fn digest(&self) -> u64;
 
     /// Appends the value in the snapshot format, and calls `flush` between items.
@@ -146,17 +154,18 @@ pub(crate) trait Registered: ValueType {
 
     fn into_collection(self) -> Collection;
 
+    /// Wraps a change to this type in the enum of all types.
     fn typed(change: Self::Change<'_>) -> TypedChange<'_>;
 
-    /// The command for a read.
+    /// Builds the parsed command for a read.
     fn read<'a>(key: &'a [u8], read: Self::Read<'a>) -> Parsed<'a>;
 
-    /// The command for a change.
+    /// Builds the parsed command for a change.
     fn write<'a>(key: &'a [u8], change: Self::Change<'a>) -> Parsed<'a> {
         Ok(Command::Write(Write::Typed(key, Self::typed(change))))
     }
 
-    /// The command for a pop that waits while its reply would be null.
+    /// Builds the parsed command for a pop that waits while its reply would be null.
     fn blocking<'a>(key: &'a [u8], change: Self::Change<'a>, block: Block) -> Parsed<'a> {
         if Self::demand(&change).is_some_and(|(others, _)| others.len() >= BLOCKED_KEYS_MAX) {
             return Err(CommandError::Other(

@@ -1,4 +1,11 @@
-//! Commands that change the map, and the operations that they become.
+//! Parsed commands that change the map, and their conversion into log entries.
+//!
+//! The command parsers return a [`Write`]. It still has times as the client gave them, such as "in
+//! ten seconds". When the leader accepts the command, [`Write::operation`] makes them absolute and
+//! returns the [`Operation`] to replicate. The operation's *stamp* is the leader's time at that
+//! moment.
+//!
+//! A few variants are not client commands: the leader proposes them for its own purposes.
 
 use super::Block;
 use crate::base::timestamp::{Now, Timestamp};
@@ -77,9 +84,10 @@ pub enum Write<'a> {
     Persist(&'a [u8]),
     /// A change to a collection, with its first key.
     Typed(&'a [u8], TypedChange<'a>),
-    /// A pop that waits for an item. In a transaction or a script it does not wait.
+    /// A pop that waits for an item: its first key, the pop, and the timeout. In a transaction or a
+    /// script it does not wait.
     Blocking(&'a [u8], TypedChange<'a>, Block),
-    /// `XREADGROUP`. In a transaction or a script it does not wait.
+    /// `XREADGROUP`, with its `BLOCK` timeout. In a transaction or a script it does not wait.
     ReadGroup(GroupRead<'a>, Option<Block>),
     /// `INCRBYFLOAT`, `SETRANGE`, `RENAME`, `RENAMENX`, `COPY`.
     Value(&'a [u8], ValueChange<'a>),
@@ -87,11 +95,13 @@ pub enum Write<'a> {
     Bits(&'a [u8], BitChange<'a>),
     /// `GEOADD`.
     Places(&'a [u8], Places<'a>),
-    /// `RESTORE`.
+    /// `RESTORE`: the key, its expiry, and the serialized value.
     Restore(&'a [u8], Option<When>, Dump<'a>),
-    /// Written by the leader before the first entry that could exceed its budget.
+    /// Makes every replica check later entries against the work [budget](crate::base::budget). The
+    /// leader proposes it before the first entry that could exceed the budget.
     EnforceBudget,
-    /// Written by the leader before the first entry that could exceed the bounds of version 6.
+    /// Raises the limits on the length of a string and the size of a deletion to those of version 7
+    /// of the log. The leader proposes it before the first entry that may need them.
     RaiseBounds,
     /// A part of a write that is too long for one entry, with the stamp of that write.
     Part(Timestamp, Part<'a>),
@@ -127,7 +137,7 @@ pub enum SetExpiry {
     At(When),
 }
 
-/// A time as clients give it, in milliseconds.
+/// A time as a client gives it, relative or absolute, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
     /// Relative to now; in the past if negative.
@@ -142,7 +152,7 @@ impl When {
         match self {
             Self::In(millis) => now.time.saturating_add(millis),
             Self::At(millis) => {
-                // After a clock jump, that clock differs from the wall clock by `now.ahead`.
+                // After a jump of the wall clock, the expiry clock is `now.ahead` ahead of it.
                 Timestamp::default().saturating_add(millis.saturating_add(now.ahead))
             }
         }
@@ -155,7 +165,7 @@ impl<'a> Write<'a> {
         match self {
             Self::Typed(_, change) | Self::Blocking(_, change, _) => change.only_deletes(),
             Self::Delete(_) | Self::DeleteIf { .. } | Self::Take(_) | Self::Clear => true,
-            // A deletion may have to wait for this entry, so it counts as one.
+            // A large deletion may have to wait for this entry, so the entry counts as a deletion.
             Self::RaiseBounds => true,
             _ => false,
         }
@@ -241,8 +251,8 @@ impl<'a> Write<'a> {
         }
     }
 
-    /// The time that the change will contain: the key's expiry if the client gave one, or the
-    /// current time for a stream.
+    /// Returns the time that the change will contain: the key's expiry if the client gave one, or
+    /// the current time for a stream. `None` if the change contains no time.
     pub fn when(&self) -> Option<When> {
         match *self {
             Self::Set {

@@ -1,4 +1,9 @@
-//! Encodes and decodes changes. The [module above](super) has the table of layouts.
+//! Encodes a [`Change`] as the body of a log entry, and decodes it again.
+//!
+//! `Operation::encode` and `Operation::decode` handle the header: the *kind* (opcode) and the
+//! timestamp. A transaction nests its changes in the same encoding, without timestamps. The
+//! [parent module](super) has the layout of each kind. `put` and `take` are the encoder and the
+//! decoder of the [`Layout`] trait.
 
 #[cfg(feature = "trial")]
 use super::TRIAL;
@@ -14,8 +19,9 @@ use super::{push_time, strings, take_array, take_byte, take_time};
 use crate::state::types::TypedChange;
 
 impl<'a> Change<'a> {
-    /// Appends the change without its kind. If it contains a time, returns that time's offset in
-    /// `out`, so that a `Draft` can overwrite it later.
+    /// Appends the change without its kind. If the change contains a time, returns that time's
+    /// offset in `out`: a queued transaction (`Draft`) learns its times only at `EXEC`, and
+    /// overwrites them then.
     pub(super) fn encode(&self, out: &mut Vec<u8>) -> Option<usize> {
         let mut time_offset = None;
         match *self {
@@ -197,6 +203,7 @@ impl<'a> Change<'a> {
     }
 }
 
+/// Decodes the address of a node, which must be UTF-8.
 fn text(bytes: &[u8]) -> Result<&str, DecodeError> {
     core::str::from_utf8(bytes).map_err(|_| DecodeError::Address)
 }

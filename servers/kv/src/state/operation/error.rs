@@ -1,4 +1,5 @@
-//! Errors from decoding an operation.
+//! Errors from decoding a log entry. Snapshots and the messages between shards use the same
+//! encoding for their fields, and so the same errors.
 
 use core::error::Error;
 use core::fmt;
@@ -9,11 +10,11 @@ use core::fmt;
 pub enum DecodeError {
     /// The bytes end too early.
     Truncated,
-    /// No operation has this kind.
+    /// No operation has this kind (opcode), or a transaction must not contain it.
     Kind(u8),
     /// A byte of flags, or the number of an enum's variant, has this unknown value.
     Flags(u8),
-    /// A length or count is not in its shortest form or exceeds 32 bits.
+    /// A length or count is not in its shortest form, exceeds 32 bits, or is invalid for its field.
     Length,
     /// Extra bytes follow the operation.
     Trailing,

@@ -1,4 +1,8 @@
-//! The keys that a change affects, and the events that subscribers get for it.
+//! The keys that a [`Change`] affects, and the name of its keyspace notification.
+//!
+//! A shard uses the keys to check that it owns their hash slot, and scripts use them to find the
+//! values that a change depends on. The store passes the event name to subscribers whenever the
+//! change modifies a key.
 
 use super::{Change, Strings, ValueChange};
 
@@ -15,8 +19,8 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// The keys that the change names directly, without those nested in a typed change or a
-    /// transaction.
+    /// The keys that the change names directly. This leaves out the keys inside a transaction, and
+    /// all but the first key of a change to a collection.
     pub(super) fn own_keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let none = Strings::from(&[][..]);
         // A change names a single key, a list of keys, or both. A step of 2 skips the values in a
@@ -52,6 +56,7 @@ impl<'a> Change<'a> {
             Change::Trial => (None, none, 1),
         };
 
+        // `RENAME` and `COPY` also name a destination.
         let target = match *self {
             Change::Value(_, ValueChange::Rename { to, .. } | ValueChange::Copy { to, .. }) => {
                 Some(to)

@@ -1,8 +1,9 @@
-//! The encoding of collection changes in the log, and of collections in snapshots.
+//! [`Layout`], the binary encoding of the fields of log entries, snapshots and messages between
+//! shards. Types implement it with the `layout!` macro.
 //!
-//! Numbers are little-endian. Strings and lists are length-prefixed. A flag is 0 or 1, as is the
-//! byte before an optional value. A struct is its fields in order; an enum prefixes them with its
-//! variant number.
+//! Numbers are little-endian. The length of a string or of `Strings` comes first as LEB128, and
+//! that of a `Vec` as 8 bytes. A flag is 0 or 1, as is the byte before an optional value. A struct
+//! or a pair is its fields in order; an enum prefixes them with its variant number (1 byte).
 
 use super::{DecodeError, Strings, strings, take_array, take_byte};
 use crate::base::timestamp::Timestamp;
@@ -62,6 +63,7 @@ impl Layout<'_> for u8 {
     }
 }
 
+/// Implements [`Layout`] for unsigned integers, as fixed-width little-endian.
 macro_rules! numbers {
     ($($type:ty),*) => {$(
         impl Layout<'_> for $type {
@@ -144,6 +146,7 @@ impl<'a, T: Layout<'a>> Layout<'a> for Option<T> {
     }
 }
 
+/// The only texts that are encoded are the addresses of nodes, hence the error.
 impl Layout<'_> for Box<str> {
     fn put(&self, out: &mut Vec<u8>) {
         self.as_bytes().put(out);

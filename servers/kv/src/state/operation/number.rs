@@ -1,4 +1,7 @@
 //! Parses and adds numbers in the text form that clients use.
+//!
+//! Strings and hash fields store numbers as text. The command parsers use these functions for
+//! arguments, and every replica uses them to apply `INCR`, `INCRBYFLOAT` and their hash variants.
 
 /// The maximum number of decimal places in a sum.
 const DECIMALS_MAX: usize = 17;
@@ -9,6 +12,7 @@ pub fn integer(text: &[u8]) -> Option<i64> {
     let is_canonical = match digits {
         // Redis refuses `-0`.
         [b'0'] => text.len() == 1,
+        // An `i64` has at most 19 digits. `parse` below catches the remaining overflows.
         [b'1'..=b'9', rest @ ..] => rest.len() < 19 && rest.iter().all(u8::is_ascii_digit),
         _ => false,
     };
@@ -24,8 +28,8 @@ pub fn decimal(text: &[u8]) -> Option<f64> {
     (!number.is_nan()).then_some(number)
 }
 
-/// The sum as text, or `None` if it is not finite. It is rounded to the decimal places of the more
-/// precise operand, so that 0.1 and 0.2 make 0.3.
+/// Returns the sum as text, or `None` if it is not finite. The sum is rounded to the decimal places
+/// of the more precise operand, so that 0.1 and 0.2 make 0.3.
 pub(crate) fn decimal_sum(one: f64, other: f64) -> Option<String> {
     let decimals = |number: f64| {
         let text = number.to_string();

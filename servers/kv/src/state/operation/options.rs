@@ -1,4 +1,8 @@
-//! The options of a change: its condition, its expiry, and the reply that its client wants.
+//! The options of the `Set` and `Expire` changes: conditions, expiry, and the form of the reply.
+//!
+//! The command parsers build them from options such as `NX` and `KEEPTTL`, and the store evaluates
+//! them when it applies the change. The functions at the end pack them into the flag byte of the
+//! log entry. The [parent module](super) has the layout of the whole entry.
 
 use super::{Change, DecodeError, EXPIRE_BOTH, strings, take_byte, take_time};
 use crate::base::timestamp::Timestamp;
@@ -27,14 +31,15 @@ pub enum Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    /// Whether a key's value passes the test. `held` is `None` for a missing key.
-    pub fn is_met(&self, held: Option<&[u8]>) -> bool {
+    /// Whether a key's value passes the test. `current` is `None` for a missing key.
+    pub fn is_met(&self, current: Option<&[u8]>) -> bool {
         match *self {
-            Self::Equal(value) => held == Some(value),
-            Self::Different(value) => held != Some(value),
+            Self::Equal(value) => current == Some(value),
+            Self::Different(value) => current != Some(value),
         }
     }
 
+    /// Appends one byte, 0 for `Equal` or 1 for `Different`, and then the length-prefixed value.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let (kind, value) = match *self {
             Self::Equal(value) => (0, value),
@@ -120,7 +125,8 @@ impl Condition<'_> {
     }
 }
 
-/// Decodes a `Set` from its flags on. [`set_flags`] describes their bits.
+/// Decodes a `Set` that begins with its flag byte and fills all of `rest`. [`set_flags`] describes
+/// the bits.
 pub(super) fn decode_set<'a>(rest: &mut &'a [u8]) -> Result<Change<'a>, DecodeError> {
     let flags = take_byte(rest)?;
     let unknown = DecodeError::Flags(flags);
@@ -152,8 +158,8 @@ pub(super) fn decode_set<'a>(rest: &mut &'a [u8]) -> Result<Change<'a>, DecodeEr
     })
 }
 
-/// The flags of a `Set`: the condition in bits 0 and 1, the answer in 2 and 3, the expiry in 4 and
-/// 5.
+/// Packs the flag byte of a `Set`. Bits 0 and 1 are the condition, bits 2 and 3 the form of the
+/// reply, and bits 4 and 5 the expiry.
 pub(super) const fn set_flags(condition: Condition<'_>, expiry: Expiry, answer: Answer) -> u8 {
     let answer = match answer {
         Answer::Status => 0,
@@ -168,6 +174,7 @@ pub(super) const fn set_flags(condition: Condition<'_>, expiry: Expiry, answer: 
     condition.bits() | answer << 2 | expiry << 4
 }
 
+/// The byte that encodes the condition of an `Expire`.
 pub(super) const fn expire_flags(condition: ExpireCondition) -> u8 {
     match condition {
         ExpireCondition::Always => 0,
@@ -179,8 +186,8 @@ pub(super) const fn expire_flags(condition: ExpireCondition) -> u8 {
     }
 }
 
-/// The inverse of [`expire_flags`]. `IfExpiringEarlier` came in a later version, so it has a kind
-/// of its own, which allows no other condition.
+/// The inverse of [`expire_flags`]. Version 1 of the log lacks `IfExpiringEarlier`, so that
+/// condition has its own kind (opcode), `EXPIRE_BOTH`, which allows no other condition.
 pub(super) const fn expire_condition(kind: u8, flags: u8) -> Result<ExpireCondition, DecodeError> {
     Ok(match flags {
         5 if kind == EXPIRE_BOTH => ExpireCondition::IfExpiringEarlier,

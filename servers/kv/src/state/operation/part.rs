@@ -1,4 +1,8 @@
-//! Operations that are too long for one entry of the log, because they carry long strings.
+//! Operations that are too long for one log entry, because they carry long strings.
+//!
+//! The leader (`replicate::long`) cuts the encoded operation into [`Part`]s, and proposes each as a
+//! log entry of its own. Every replica buffers the parts (`store::staged`), and applies the whole
+//! operation atomically at the last one.
 
 use hashring::hash::xx64;
 
@@ -27,20 +31,21 @@ impl Part<'_> {
 }
 
 impl Change<'_> {
-    /// The total length of the string values that the change writes or compares. Only these may
-    /// make an operation exceed one entry: all other cost estimates rely on that bound.
+    /// The total length of the string values that the change writes or compares. Only these values
+    /// may make an operation longer than one log entry. The cost estimates rely on everything else
+    /// fitting into one.
     pub fn string_bytes(&self) -> usize {
-        let compared =
+        let compared_len =
             |(Comparison::Equal(value) | Comparison::Different(value))| <[u8]>::len(value);
         match *self {
             Change::Set {
                 value,
                 condition: Condition::If(comparison),
                 ..
-            } => value.len() + compared(comparison),
+            } => value.len() + compared_len(comparison),
             Change::Set { value, .. } | Change::Append { value, .. } => value.len(),
             Change::Value(_, ValueChange::Overwrite { part, .. }) => part.len(),
-            Change::DeleteIf { comparison, .. } => compared(comparison),
+            Change::DeleteIf { comparison, .. } => compared_len(comparison),
             Change::SetMany(pairs) | Change::SetManyNew(pairs) => {
                 pairs.pairs().map(|(_, value)| value.len()).sum()
             }

@@ -1,4 +1,14 @@
-//! The operations of sharding. [`hashring::handoff`] explains the steps of a move.
+//! The log entries that change a group's role in a sharded cluster. `store::shard` applies them.
+//!
+//! A *shard* is a replicated group that owns some of the hash slots of Redis Cluster. A *move*
+//! transfers slots from a source shard to a target by two-phase commit:
+//!
+//! - the source logs `Freeze`, which holds up writes to the slots;
+//! - the target logs the keys (the *cargo*) in chunks, each a `Piece`;
+//! - the source commits with `Give`, or aborts with `Thaw`;
+//! - the target follows with `Take` or `Drop`, and the source ends the move with `Done`.
+//!
+//! [`hashring::handoff`] has the protocol.
 
 use hashring::handoff::{Claim, Inbound, Move, Phase, Run, Slots, Transfer};
 
@@ -6,14 +16,15 @@ use super::layout::layout;
 use super::{DecodeError, Layout};
 use crate::base::timestamp::Timestamp;
 
-/// Slots that a shard is to move to another one.
+/// An operator's order to move slots to another shard. The source carries it out in batches, one
+/// move each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The slots to move.
     pub slots: Slots,
     /// The id of the shard that receives them.
     pub target: u16,
-    /// Bytes per second, or 0 for no limit.
+    /// The most bytes to send per second, or 0 for no limit.
     pub rate: u64,
     /// Whether slots above [`LARGE_BYTES`](crate::state::store::LARGE_BYTES) move too.
     pub allows_large: bool,
@@ -21,8 +32,15 @@ pub struct Plan {
 
 /// A change to a group's sharding state. Each is safe to repeat.
 ///
-/// `cluster` is the id of the sender's cluster, `group` the id of a replicated group, `view` an
-/// encoded [`View`](crate::state::store::View), and `number` identifies one of this shard's moves.
+/// The fields that recur are:
+///
+/// - `cluster`: the id of the sender's cluster;
+/// - `group`: the id of a replicated group;
+/// - `shard` and `target`: ids of shards;
+/// - `view`: an encoded [`View`](crate::state::store::View), another shard's picture of the
+///   cluster;
+/// - `number`: the sequence number of one of this shard's outgoing moves;
+/// - `of`: the incoming move that the step belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the fields recur, and are explained above")]
 pub enum ShardChange<'a> {
@@ -58,7 +76,8 @@ pub enum ShardChange<'a> {
         slots: Slots,
         target: u16,
     },
-    /// Stores a part of the `total` bytes of a [`Cargo`](crate::state::store::Cargo) at the target.
+    /// Stores one chunk of a move's [`Cargo`](crate::state::store::Cargo) at the target: `bytes`,
+    /// at `offset` of `total` bytes.
     Piece {
         cluster: u64,
         of: Move,
@@ -70,7 +89,7 @@ pub enum ShardChange<'a> {
     Give { number: u64, leader: &'a [u8] },
     /// Aborts a move.
     Thaw { number: u64 },
-    /// Makes the target the owner. `given_at` is by the source's clock.
+    /// Makes the target the owner. `given_at` is the time of the `Give`, by the source's clock.
     Take {
         cluster: u64,
         of: Move,
@@ -80,17 +99,20 @@ pub enum ShardChange<'a> {
     Drop { cluster: u64, of: Move },
     /// Ends a move whose decision the target has confirmed.
     Done { number: u64 },
-    /// Continues this shard as another group, which may have forgotten moves.
+    /// Continues this shard as another group after a disaster recovery. The end of the old group's
+    /// log may be lost, and moves with it.
     Recover { group: u64 },
     /// Makes this shard the owner of slots whose data is lost.
     Adopt { slots: Slots },
-    /// Sets a decided move aside until its `Done`. It may only follow an entry of
+    /// Sets aside a decided move whose target is unreachable, so that moves to other shards can
+    /// begin. It may only follow an entry of
     /// [`Version::SEVENTH`](crate::base::version::Version::SEVENTH).
     Park { number: u64 },
-    /// Publishes another shard's messages, each a channel and a text. `origin` is the group that
-    /// they come from, and the sequence number of the first. Where the numbers do not show it,
-    /// `has_gap` says that earlier messages are missing. Like `Park`, it may only follow an entry
-    /// of the seventh version.
+    /// Publishes another shard's pub/sub messages, each a channel and a payload.
+    ///
+    /// `origin` is the group that they come from, and the sequence number of the first message. If
+    /// the numbers cannot show whether earlier messages are missing, `has_gap` says so. Like
+    /// `Park`, this may only follow an entry of the seventh version.
     Relay {
         origin: Option<(u64, u64)>,
         has_gap: bool,
@@ -119,6 +141,8 @@ impl<'a> ShardChange<'a> {
     }
 }
 
+// The `layout!` lists define the encoding: the number of each variant, and the order of the fields.
+// They must never change, because existing logs have to stay readable.
 layout!(enum ShardChange<'a> {
     0 Create { cluster, group }
     1 Admit { cluster, shard, group }

@@ -2,6 +2,9 @@
 //!
 //! `DEL` with a thousand keys should not copy them into one vector to be encoded, and into another
 //! to be applied. [`Strings`] is a view over either form.
+//!
+//! In a log entry, the list is its number of strings, and then each string after its length. Both
+//! numbers are LEB128. `push` and `take` encode and decode a single string in the same way.
 
 use core::fmt;
 
@@ -14,6 +17,7 @@ pub struct Strings<'a>(Source<'a>);
 
 #[derive(Clone, Copy)]
 enum Source<'a> {
+    /// The arguments of a client's request.
     Args(Args<'a>),
     Slices(&'a [&'a [u8]]),
     /// `bytes` begins with `count` length-prefixed strings, which are known to be well formed.
@@ -117,8 +121,8 @@ impl OwnedStrings {
 
     /// Adds the bytes that `write` appends as one string.
     ///
-    /// `write` may return the offset of something that it wrote. That offset is returned, corrected
-    /// for the final size of the length prefix.
+    /// `write` may return the offset of a field that it wrote. The result is that field's final
+    /// offset, which is greater if the length prefix takes more than one byte.
     pub(super) fn push_with(
         &mut self,
         write: impl FnOnce(&mut Vec<u8>) -> Option<usize>,
@@ -148,6 +152,7 @@ impl OwnedStrings {
         self.bytes.reserve(len);
     }
 
+    /// The encoded bytes, for overwriting a field at an offset that `push_with` returned.
     pub(super) fn bytes_mut(&mut self) -> &mut [u8] {
         &mut self.bytes
     }
@@ -221,6 +226,7 @@ fn push_length(out: &mut Vec<u8>, len: usize) {
 #[inline]
 fn take_length(rest: &mut &[u8]) -> Result<u32, DecodeError> {
     let mut len: u64 = 0;
+    // Each byte carries 7 bits, lowest first. Its top bit says that another byte follows.
     for shift in (0..35).step_by(7) {
         let (byte, tail) = rest.split_first().ok_or(DecodeError::Truncated)?;
         *rest = tail;

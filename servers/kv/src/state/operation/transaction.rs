@@ -1,15 +1,17 @@
-//! Changes that are applied atomically.
+//! The log entry of `MULTI` and `EXEC`: changes that are applied atomically. A [`Draft`] builds it,
+//! and the store applies it.
 //!
 //! A transaction is one log entry, so no replica ever holds half of it. The leader knows that no
 //! watched key was touched before the proposal, but earlier log entries may still change those
 //! keys, or another leader may complete the log differently. So a transaction carries a fingerprint
-//! of each watched key's expected value, and every replica reaches the same verdict on applying it.
+//! (a hash) of each watched key's expected value. Every replica compares the fingerprints when it
+//! applies the entry, so all of them commit or abort alike.
 //!
 //! # Encoding
 //!
 //! Two lists of strings, as in `SetMany`. The first holds each watched key and its fingerprint,
 //! which is 8 bytes, or empty if the key must be absent. The second holds the changes, each encoded
-//! as an operation without the stamp.
+//! as an operation without its timestamp.
 
 use super::strings::{OwnedStrings, Strings};
 use super::{Change, DecodeError, PART, SHARD, TRANSACTION, version};
@@ -27,9 +29,9 @@ impl<'a> Transaction<'a> {
     /// The watched keys, each with the [fingerprint](crate::state::store::Store::fingerprint) that
     /// it must have. `None` means that the key must be absent.
     pub fn watched(&self) -> impl Iterator<Item = (&'a [u8], Option<u64>)> + use<'a> {
-        let fingerprint = |held: &[u8]| Some(u64::from_le_bytes(held.try_into().ok()?));
+        let fingerprint = |encoded: &[u8]| Some(u64::from_le_bytes(encoded.try_into().ok()?));
         let pairs = self.watched.pairs();
-        pairs.map(move |(key, held)| (key, fingerprint(held)))
+        pairs.map(move |(key, encoded)| (key, fingerprint(encoded)))
     }
 
     /// The changes in their order.
@@ -39,6 +41,7 @@ impl<'a> Transaction<'a> {
             .filter_map(|bytes| decode_change(bytes).ok())
     }
 
+    /// The version that a node must support to decode the transaction and all its changes.
     pub(super) fn version(&self) -> Version {
         let kinds = self.changes.iter().filter_map(|bytes| bytes.first());
         let versions = kinds.map(|kind| version(*kind));
@@ -56,7 +59,8 @@ impl<'a> Transaction<'a> {
         let watched = Strings::decode(rest)?;
         let changes = Strings::decode(rest)?;
 
-        let is_well_formed = |(_, held): (&[u8], &[u8])| [0, 8].contains(&held.len());
+        // Each key needs a fingerprint of 8 bytes, or an empty one if the key must be absent.
+        let is_well_formed = |(_, encoded): (&[u8], &[u8])| [0, 8].contains(&encoded.len());
         if watched.len() % 2 != 0 || !watched.pairs().all(is_well_formed) {
             return Err(DecodeError::Length);
         }
@@ -67,7 +71,8 @@ impl<'a> Transaction<'a> {
     }
 }
 
-/// Decodes one change of a transaction. That cannot be a transaction, a shard change or a part.
+/// Decodes one change of a transaction. Nested transactions, shard changes and parts of long
+/// operations are refused.
 fn decode_change(bytes: &[u8]) -> Result<Change<'_>, DecodeError> {
     match bytes.split_first() {
         None => Err(DecodeError::Truncated),
@@ -76,7 +81,7 @@ fn decode_change(bytes: &[u8]) -> Result<Change<'_>, DecodeError> {
     }
 }
 
-/// An initial capacity that fits the changes of most transactions.
+/// An initial capacity, in bytes, that fits the changes of most transactions.
 const INITIAL_CAPACITY: usize = 512;
 
 /// A builder for a [`Transaction`].
@@ -86,7 +91,8 @@ pub struct Draft {
     changes: OwnedStrings,
 }
 
-/// The position in a draft of a change's time: a key's expiry, or the time of a stream change.
+/// The byte offset in a [`Draft`] of a change's time: a key's expiry, or the time of a stream
+/// change. These times are known only at `EXEC`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimePlace(usize);
 
@@ -94,8 +100,9 @@ impl Draft {
     /// Requires the key to have this fingerprint, or to be absent if it is `None`.
     pub fn require(&mut self, key: &[u8], fingerprint: Option<u64>) {
         self.watched.push(key);
-        let held = fingerprint.map(u64::to_le_bytes);
-        self.watched.push(held.as_ref().map_or(&[], |held| held));
+        let encoded = fingerprint.map(u64::to_le_bytes);
+        self.watched
+            .push(encoded.as_ref().map_or(&[], |encoded| encoded));
     }
 
     /// Removes all requirements on keys.

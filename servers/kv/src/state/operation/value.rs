@@ -1,4 +1,7 @@
 //! Changes that edit a string, or move or copy a value of any type to another key.
+//!
+//! A [`ValueChange`] is the payload of `Change::Value`, which also names the key to edit, rename or
+//! copy. `Store::change_value` applies it.
 
 use super::DecodeError;
 use super::layout::{Layout, layout};
@@ -34,6 +37,7 @@ pub enum ValueChange<'a> {
     },
 }
 
+// The encoding in the log: the number of each variant, and the order of its fields.
 layout!(enum ValueChange<'a> {
     1 AddDecimal { by }
     2 Overwrite { offset, part }

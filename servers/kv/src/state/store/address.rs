@@ -1,4 +1,7 @@
 //! The addresses of a group's nodes.
+//!
+//! They are part of the replicated state, so that every node can connect to its peers and redirect
+//! clients to the leader. `Change::Address` records one, and `Change::Forget` deletes it.
 
 /// Where a node listens.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,8 @@
 //! Applies the changes to strings, and those to keys of any type: deletion, renaming and expiry.
 //!
-//! All of them decide whether a key has expired by the store's replicated clock, so every replica
-//! gets the same outcome.
+//! `Store::change` dispatches to these methods for each committed change. They decide whether a key
+//! has expired by the store's replicated clock, so every replica gets the same outcome. `audience`
+//! says whether a client of this node waits for the reply; if not, no value is copied for it.
 
 use super::entry::Entry;
 use super::{Audience, Outcome, Store, WrongType};
@@ -48,9 +49,9 @@ impl Store {
 
         // `SET` overwrites a value of any type, unless it has to return or compare that value.
         let previous = self.live(key, self.clock);
-        let held = previous.and_then(|entry| entry.value().string());
+        let current = previous.and_then(|entry| entry.value().string());
         let reads_previous = answer == Answer::Previous || matches!(condition, Condition::If(_));
-        if reads_previous && previous.is_some() && held.is_none() {
+        if reads_previous && previous.is_some() && current.is_none() {
             return Outcome::WrongType;
         }
 
@@ -58,12 +59,12 @@ impl Store {
             Condition::Always => true,
             Condition::IfAbsent => previous.is_none(),
             Condition::IfPresent => previous.is_some(),
-            Condition::If(comparison) => comparison.is_met(held),
+            Condition::If(comparison) => comparison.is_met(current),
         };
         let outcome = match answer {
             Answer::Status if is_met => Outcome::Done,
             Answer::Status => Outcome::Refused,
-            Answer::Previous => previous_value(held, audience),
+            Answer::Previous => previous_value(current, audience),
             Answer::Count => Outcome::Integer(i64::from(is_met)),
         };
 
@@ -83,16 +84,18 @@ impl Store {
         outcome
     }
 
+    /// Applies `DEL`. The outcome is the number of keys that existed.
     pub(super) fn delete(&mut self, keys: Strings<'_>) -> Outcome {
         let deleted = keys.iter().filter(|key| self.remove(key)).count();
         count(deleted)
     }
 
+    /// Deletes a key if its string satisfies `comparison`. The outcome is 1 if it did, or else 0.
     pub(super) fn delete_if(&mut self, key: &[u8], comparison: Comparison<'_>) -> Outcome {
-        let Ok(held) = self.string(key, self.clock) else {
+        let Ok(current) = self.string(key, self.clock) else {
             return Outcome::WrongType;
         };
-        count(usize::from(comparison.is_met(held) && self.remove(key)))
+        count(usize::from(comparison.is_met(current) && self.remove(key)))
     }
 
     /// Returns a key's string, and sets its expiry to `at`. `None` makes the key persistent, and a
@@ -103,10 +106,10 @@ impl Store {
         at: Option<Timestamp>,
         audience: Audience,
     ) -> Outcome {
-        let Ok(held) = self.string(key, self.clock) else {
+        let Ok(current) = self.string(key, self.clock) else {
             return Outcome::WrongType;
         };
-        let outcome = previous_value(held, audience);
+        let outcome = previous_value(current, audience);
         match at {
             Some(at) => self.expire(key, at, ExpireCondition::Always),
             None => self.persist(key),
@@ -127,11 +130,12 @@ impl Store {
         }
     }
 
+    /// Applies `INCRBY` and its variants. The key keeps its expiry.
     pub(super) fn add(&mut self, key: &[u8], by: i64) -> Outcome {
-        let Ok((held, expiry)) = self.string_or(key, b"0") else {
+        let Ok((current, expiry)) = self.string_or(key, b"0") else {
             return Outcome::WrongType;
         };
-        let Some(value) = integer(held) else {
+        let Some(value) = integer(current) else {
             return Outcome::NotAnInteger;
         };
         let Some(sum) = value.checked_add(by) else {
@@ -142,6 +146,7 @@ impl Store {
         Outcome::Integer(sum)
     }
 
+    /// Applies `APPEND`. The outcome is the string's new length.
     pub(super) fn append(&mut self, key: &[u8], value: &[u8]) -> Outcome {
         match self.string_or(key, b"") {
             Ok((before, _)) => self.write_at(key, before.len() as u64, value),
@@ -178,7 +183,7 @@ impl Store {
             self.put(key, b"", None);
         }
 
-        // Padding counts as a change, even if `edit` makes none.
+        // Padding counts as a change, even if `edit` makes none. `None` is less than any length.
         let mut is_changed = old_len < Some(len);
         self.change_entry(key, |entry| {
             is_changed |= entry.padded(len).is_some_and(edit)
@@ -239,14 +244,15 @@ impl Store {
         self.touch(key);
     }
 
+    /// Applies `INCRBYFLOAT`. The key keeps its expiry.
     fn add_decimal(&mut self, key: &[u8], by: &[u8]) -> Outcome {
-        let Ok((held, expiry)) = self.string_or(key, b"0") else {
+        let Ok((current, expiry)) = self.string_or(key, b"0") else {
             return Outcome::WrongType;
         };
-        let Some((held, by)) = decimal(held).zip(decimal(by)) else {
+        let Some((current, by)) = decimal(current).zip(decimal(by)) else {
             return Outcome::Failed("ERR value is not a valid float".into());
         };
-        let Some(sum) = decimal_sum(held, by) else {
+        let Some(sum) = decimal_sum(current, by) else {
             return Outcome::Failed("ERR increment would produce NaN or Infinity".into());
         };
 
@@ -254,6 +260,7 @@ impl Store {
         Outcome::Value(Some(sum.into_bytes().into()))
     }
 
+    /// Applies `SETRANGE`. The outcome is the string's new length.
     fn overwrite(&mut self, key: &[u8], offset: u64, part: &[u8]) -> Outcome {
         match self.string_or(key, b"") {
             // An empty `SETRANGE` neither creates nor pads the string.
@@ -263,6 +270,8 @@ impl Store {
         }
     }
 
+    /// Applies `EXPIRE` and its variants. The outcome is 1 if the key exists and meets `condition`,
+    /// or else 0. A time that has been reached deletes the key.
     pub(super) fn expire(
         &mut self,
         key: &[u8],
@@ -291,6 +300,7 @@ impl Store {
         Outcome::Integer(i64::from(is_met))
     }
 
+    /// Applies `PERSIST`. The outcome is 1 if the key had an expiry, or else 0.
     pub(super) fn persist(&mut self, key: &[u8]) -> Outcome {
         let entry = self.live(key, self.clock);
         let is_met = entry.is_some_and(|entry| entry.expiry().is_some());
@@ -301,7 +311,7 @@ impl Store {
     }
 }
 
-/// A count as an integer outcome.
+/// Converts a count to an integer outcome.
 pub(crate) fn count(count: usize) -> Outcome {
     Outcome::Integer(i64::try_from(count).unwrap_or(i64::MAX))
 }
@@ -315,9 +325,9 @@ pub(super) fn end_of(offset: u64, part: &[u8], version: Version) -> Option<usize
 
 /// The outcome that returns a key's previous string. The string is copied only if a client waits
 /// for it.
-fn previous_value(held: Option<&[u8]>, audience: Audience) -> Outcome {
+fn previous_value(current: Option<&[u8]>, audience: Audience) -> Outcome {
     match audience {
-        Audience::Client => Outcome::Value(held.map(Box::from)),
+        Audience::Client => Outcome::Value(current.map(Box::from)),
         Audience::Nobody => Outcome::Done,
     }
 }

@@ -1,4 +1,8 @@
-//! Estimates the cost of a log entry before any of it is applied.
+//! Estimates the cost of a log entry before any of it is applied: its work, and its memory.
+//!
+//! Work is counted in the *steps* of the request [budget](crate::base::budget): one step is one
+//! byte of a reply, or work that takes about as long. A value's *footprint* is its size as
+//! `--max-memory` counts it.
 //!
 //! An entry is atomic, so it cannot be stopped half way. Instead its cost is estimated from the
 //! values of its keys, and from the data that its earlier changes may add to them. The leader
@@ -45,18 +49,21 @@ pub struct Cost {
     pub steps: usize,
     /// About how many bytes it adds to the map; 0 if it stores no new data.
     pub growth: usize,
-    /// The bytes that it adds for longer names of keys and for new consumers.
+    /// The bytes that it adds without storing new data: longer key names, new consumers, and the
+    /// destination key of a moved item. The memory quota gives these more room than `growth`.
     pub bookkeeping: usize,
     /// The bytes that it gives to other keys, by renaming or copying.
     pub moved: usize,
     /// How many keys it copies.
     pub copies: usize,
-    /// The number of its charges that depend on the size of a key's value.
+    /// The number of its charges that depend on the size of a key's value. Only those can rise if
+    /// other changes are applied first.
     pub variable_parts: usize,
-    /// The longest name of a consumer that it may create.
+    /// The length of the longest name of a stream consumer that it may create.
     pub consumer_len: usize,
-    /// How close it comes to a bound that [`Version::SEVENTH`] raises, on a scale where the old
-    /// bound is [`VALUE_BYTES_MAX`]. `None` if no such bound applies.
+    /// The largest size that it needs under a limit that [`Version::SEVENTH`] raises: the length of
+    /// a string, or the size of a deletion. Sizes are scaled so that the old limit is
+    /// [`VALUE_BYTES_MAX`]. `None` if no such limit applies.
     reach: Option<usize>,
 }
 
@@ -70,42 +77,47 @@ impl Cost {
     }
 }
 
-/// Upper bounds on the effects that an entry's earlier changes may have on one key. In the fields,
-/// "they" are those changes.
+/// Upper bounds on the effects that the earlier changes of a log entry may have on one key.
+///
+/// An estimate does not modify the store, so the later changes of a transaction see the earlier
+/// ones only through these notes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Added {
-    /// The longest string that they gave it.
+    /// The length of the longest string that the key may have been given.
     string_len: usize,
-    /// The length that they padded its string to, and `Estimate::non_padding_changes` at that time.
+    /// The length that the string was padded to, and `Estimate::non_padding_changes` at that time.
     padded: (usize, usize),
-    /// The most bytes that they added to its collection.
+    /// The most bytes that were added to the collection.
     pub(crate) bytes: usize,
-    /// They may have given it a number of any size, or brought any item to an end of its list.
+    /// Whether the stored value is no longer a guide: it may have been replaced, hold a number of
+    /// any size, or be a list with any of its items at an end.
     pub(crate) is_rewritten: bool,
-    /// The length of the longest item that its list held before them, if one of them measured it.
+    /// The length of the longest item that the list held before the entry, once it is measured.
     pub(crate) longest_held: Option<usize>,
-    /// They may have given members of its sorted set different scores.
+    /// Whether members of the sorted set may have been given different scores.
     pub(crate) mixes_scores: bool,
-    /// The most members that they popped from its sorted set, and the steps charged for those.
+    /// The most members that were popped from the sorted set, and the steps charged for them.
     pub(crate) popped_members: (usize, usize),
-    /// The length of the longest item that they added.
+    /// The length of the longest item that was added.
     pub(crate) longest: usize,
-    /// The most items that they added, or gave a consumer group to read.
+    /// The most items that were added, or that became readable for a consumer group.
     pub(crate) items: usize,
-    /// The most entries that they made pending.
+    /// The most stream entries that became pending (delivered, but not acknowledged).
     pub(crate) pending: usize,
-    /// The items that they popped at each end of its list.
+    /// The number of items that were popped at the left and at the right end of the list.
     pub(crate) popped: [usize; 2],
-    /// The bytes that their pops were charged for items which could not be inspected in advance.
+    /// The bytes that pops were charged for items which could not be inspected in advance.
     pub(crate) prepaid: usize,
 }
 
 /// Accumulates the cost of an entry, change by change, without modifying the store.
 pub(crate) struct Estimate<'a> {
     pub(crate) store: &'a Store,
+    /// The operation's timestamp. Keys that have expired by then count as missing.
     pub(crate) now: Timestamp,
     /// The log's version once the entry is in it.
     pub(crate) version: Version,
+    /// The total so far.
     pub(crate) cost: Cost,
     pub(crate) is_transaction: bool,
     /// The number of changes so far that were not writes of bits, and so may have shortened a
@@ -137,7 +149,9 @@ impl Store {
         // The first pass does not track the effects of earlier changes. Most entries need no more.
         let cost = estimate(None);
 
-        // No change precedes the charges for watched keys, or the first charge of a single change.
+        // The number of size-dependent charges that no earlier change can affect: those for the
+        // watched keys of a transaction, or the first charge of a single change. Any further charge
+        // calls for a second pass.
         let independent = match operation.change {
             Change::Transaction(transaction) => transaction.watched().count(),
             _ => 1,
@@ -160,6 +174,7 @@ impl Store {
 }
 
 impl<'a> Estimate<'a> {
+    /// Adds the cost of one change, or of all changes of a transaction.
     fn add(&mut self, change: &Change<'a>) {
         match *change {
             Change::Set {
@@ -182,7 +197,7 @@ impl<'a> Estimate<'a> {
             Change::Add { key, .. } => self.grow(key, 0),
             Change::Expire { key, .. } | Change::Persist { key } => self.move_string(key),
             Change::Take { key } | Change::GetAndExpire { key, .. } => self.return_string(key),
-            Change::Value(key, change) => self.value(key, change),
+            Change::Value(key, change) => self.add_value_change(key, change),
             Change::Bits(key, change) => change.estimate(self, key),
             Change::Places(key, places) => places.estimate(self, key),
             Change::Restore(key, _, dump) => dump.estimate(self, key),
@@ -226,7 +241,8 @@ impl<'a> Estimate<'a> {
         }
     }
 
-    fn value(&mut self, key: &'a [u8], change: ValueChange<'a>) {
+    /// Charges for `INCRBYFLOAT`, `SETRANGE`, `RENAME` or `COPY`.
+    fn add_value_change(&mut self, key: &'a [u8], change: ValueChange<'a>) {
         match change {
             ValueChange::AddDecimal { by } => {
                 self.add_decimal(key, self.store.value(key, self.now), by)
@@ -269,6 +285,7 @@ impl<'a> Estimate<'a> {
         self.grow(key, 0);
     }
 
+    /// Records that a change needs this size under a limit that version 7 raises (`Cost::reach`).
     fn reach(&mut self, reach: usize) {
         self.cost.reach = self.cost.reach.max(Some(reach));
     }
@@ -285,6 +302,7 @@ impl<'a> Estimate<'a> {
         }
     }
 
+    /// Whether the steps so far exceed the budget, so that estimating can stop.
     pub(crate) fn is_exceeded(&self) -> bool {
         self.cost.steps > STEPS_MAX
     }
@@ -319,6 +337,7 @@ impl<'a> Estimate<'a> {
         self.added.iter().all(|added| !added.contains_key(key))
     }
 
+    /// The recorded effects of the earlier changes on a key. All are zero in the first pass.
     pub(crate) fn added(&self, key: &[u8]) -> Added {
         self.added
             .as_ref()
@@ -373,7 +392,7 @@ impl<'a> Estimate<'a> {
         let non_padding_changes = self.non_padding_changes;
         let held = self.store.value(key, self.now).map_or(0, <[u8]>::len);
 
-        // A known length is a lower bound only while no change since can have shortened the string.
+        // The string's known length is a lower bound only if no later change can have shortened it.
         let min_len = match non_padding_changes {
             0 => held.max(padded),
             _ if since == non_padding_changes => padded,
@@ -404,6 +423,7 @@ impl<'a> Estimate<'a> {
         self.note_items(to, len, 1);
     }
 
+    /// Records for the later changes that a key gets `items` items with `len` bytes in total.
     fn note_items(&mut self, key: &'a [u8], len: usize, items: usize) {
         let bytes = len + items * ITEM_BYTES_MIN;
         self.note(key, |added| {
@@ -437,11 +457,13 @@ impl<'a> Estimate<'a> {
     }
 }
 
+/// The sum of the lengths of the strings, in bytes.
 pub(crate) fn total_len(strings: Strings<'_>) -> usize {
     strings.iter().map(<[u8]>::len).sum()
 }
 
-/// Whether a text is a number of more than 30 digits, or too long to find out.
+/// Whether `text` is a number of more than 30 digits, or is too long to be parsed cheaply. Printing
+/// a sum with such a number costs `LONG_DECIMAL`.
 pub(crate) fn is_long(text: &[u8]) -> bool {
     text.len() > 512 || decimal(text).is_some_and(|number| number.abs() > 1e30)
 }

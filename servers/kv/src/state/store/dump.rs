@@ -2,13 +2,18 @@
 //!
 //! # Format
 //!
-//! The magic `kv-value` and the version byte, the value's footprint (8), whether it is a string
-//! (1), the string to the end or what `Value::save` writes, and the CRC-32 of all that (4).
+//! The payload is not compatible with that of Redis. It consists of:
 //!
-//! The footprint lets the quota count a payload without decoding it. A payload comes from a client,
-//! so its value has to encode to exactly the same bytes, which rules out a false footprint and
-//! items that are repeated or out of order. Replicas decode it, so what is accepted is part of the
-//! log's format.
+//! - the magic `kv-value` and a version byte;
+//! - the value's *footprint*, its size as `--max-memory` counts it (8 bytes);
+//! - whether the value is a string (1 byte);
+//! - the bytes of the string, or a collection as `Value::save` writes it;
+//! - the CRC-32 of everything before (4 bytes).
+//!
+//! The footprint lets the memory quota count a payload without decoding it. A payload comes from a
+//! client, so `RESTORE` encodes the decoded value again and requires the same bytes. That rules out
+//! a false footprint, and items that are repeated or out of order. Every replica decodes the
+//! payload from the log, so all releases must accept exactly the same payloads.
 
 use resp::encode::Encoder;
 
@@ -28,7 +33,9 @@ const TOO_LONG: &str = "ERR the payload would exceed the 1 MiB that RESTORE take
 /// `RESTORE`, without its key and its expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dump<'a> {
+    /// The bytes that `DUMP` returned.
     pub(crate) payload: &'a [u8],
+    /// Whether an existing key is overwritten (`REPLACE`).
     pub(crate) replaces: bool,
 }
 
@@ -39,8 +46,9 @@ fn encode(value: Value<'_>) -> Option<Vec<u8>> {
     let mut out = HEAD.to_vec();
     (value.footprint() as u64, value.string().is_some()).put(&mut out);
 
-    // Only one of the next two steps writes anything. Both truncate their output to bound memory,
-    // and the checksum then takes a truncated payload over the limit.
+    // `extend` writes a string, and `save` a collection; the other one writes nothing. Both
+    // truncate their output to bound memory. The checksum then takes a truncated payload over the
+    // limit, so that it is refused.
     let string = value.string().unwrap_or_default();
     out.extend(string.iter().take(VALUE_BYTES_MAX));
     value.save(&mut out, &mut |out| out.truncate(VALUE_BYTES_MAX));
@@ -59,6 +67,7 @@ impl<'a> Dump<'a> {
         (crc32fast::hash(body).to_le_bytes() == *checksum).then_some((footprint, is_string, rest))
     }
 
+    /// Builds the map entry for `key` from the payload. `None` if the payload is invalid.
     fn decode(self, key: &[u8], expiry: Option<Timestamp>) -> Option<Entry> {
         let (_, is_string, mut rest) = self.open()?;
         let len = rest.len() as u64;
@@ -66,7 +75,7 @@ impl<'a> Dump<'a> {
             Entry::new(key, rest, expiry)
         } else {
             let collection = Collection::load(&mut Input::new(&[], &mut rest, len)).ok()?;
-            Entry::with(key, collection, expiry)
+            Entry::with_collection(key, collection, expiry)
         };
 
         // Loading does not check all invariants of hashes and streams, and a client may break them.
@@ -78,7 +87,8 @@ impl<'a> Dump<'a> {
         (is_valid && encode(entry.value())? == self.payload).then_some(entry)
     }
 
-    /// Charges for a `RESTORE` without decoding it. These numbers are part of the log's format.
+    /// Adds the cost of a `RESTORE` without decoding it. Replicas must agree on the cost, so these
+    /// numbers are part of the log's format.
     pub(super) fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
         let (footprint, is_string, rest) = self.open().unwrap_or_default();
 
@@ -98,6 +108,7 @@ impl Store {
     pub(crate) fn dump(&self, key: &[u8], now: Timestamp, encoder: &mut Encoder<'_>) {
         match self.held(key, now) {
             None => encoder.null(),
+            // The request exceeds its work budget, and gets an error instead.
             Some(value) if !encoder.spend(value.footprint()) => {}
             Some(value) => match encode(value) {
                 Some(payload) => encoder.bulk(&payload),

@@ -1,9 +1,13 @@
-//! A key with its value and expiry.
+//! One entry of the hash table: a key with its value and expiry. It is not an entry of the log.
 //!
 //! A large map does not fit the CPU caches, so the cost of an access is its number of cache misses.
-//! A string therefore shares one allocation with its key. The first byte holds the key's state (2
-//! bits) and length (6 bits). Then come the length of a longer key, the expiry if any (8 bytes),
-//! the key, and the value.
+//! A string is therefore packed into one allocation with its key:
+//!
+//! - one byte, with the key's state in bits 0 and 1, and its length in bits 2 to 7;
+//! - the key's length as a `usize`, only if it is `LONG_KEY` (63) or more;
+//! - the expiry (8 bytes), only if the state is `EXPIRES`;
+//! - the key;
+//! - the value, which takes the rest.
 
 use crate::base::timestamp::Timestamp;
 use crate::state::types::{Collection, Value};
@@ -14,8 +18,9 @@ const PERSISTENT: u8 = 0;
 const EXPIRES: u8 = 1;
 /// The state of a tombstone, which hides an older entry of a removed key.
 const REMOVED: u8 = 2;
+/// The number of low bits of the first byte that hold the state.
 const STATE_BITS: u8 = 2;
-/// In place of a length: the key's length does not fit the first byte, and follows it.
+/// The length in the first byte which means that the real length follows that byte.
 const LONG_KEY: u8 = u8::MAX >> STATE_BITS;
 
 /// A key with its value and expiry. A string is packed as the module describes.
@@ -44,24 +49,26 @@ struct Unpacked<'a> {
     value: &'a [u8],
 }
 
+/// Packs a string entry. `state` must be `EXPIRES` exactly if there is an expiry.
 fn pack(state: u8, Unpacked { expiry, key, value }: Unpacked<'_>) -> Box<[u8]> {
-    let short = u8::try_from(key.len()).map_or(LONG_KEY, |len| len.min(LONG_KEY));
-    let long = (short == LONG_KEY).then(|| key.len().to_ne_bytes());
+    let short_len = u8::try_from(key.len()).map_or(LONG_KEY, |len| len.min(LONG_KEY));
+    let long_len = (short_len == LONG_KEY).then(|| key.len().to_ne_bytes());
     let time = expiry.map(|at| at.0.to_le_bytes());
-    let long = long.as_ref().map_or(&[][..], |bytes| bytes);
+    let long_len = long_len.as_ref().map_or(&[][..], |bytes| bytes);
     let time = time.as_ref().map_or(&[][..], |bytes| bytes);
 
-    let first = [short << STATE_BITS | state];
-    [&first, long, time, key, value].concat().into()
+    let first = [short_len << STATE_BITS | state];
+    [&first, long_len, time, key, value].concat().into()
 }
 
+/// The inverse of `pack`. It returns `None` only for bytes that `pack` did not write.
 #[inline]
 fn unpack(packed: &[u8]) -> Option<Unpacked<'_>> {
     let (first, mut rest) = packed.split_first()?;
     let mut len = usize::from(first >> STATE_BITS);
     if len == usize::from(LONG_KEY) {
-        let (long, tail) = rest.split_first_chunk()?;
-        len = usize::from_ne_bytes(*long);
+        let (long_len, tail) = rest.split_first_chunk()?;
+        len = usize::from_ne_bytes(*long_len);
         rest = tail;
     }
 
@@ -77,12 +84,17 @@ fn unpack(packed: &[u8]) -> Option<Unpacked<'_>> {
 }
 
 impl Entry {
+    /// An entry that holds a string.
     pub(super) fn new(key: &[u8], value: &[u8], expiry: Option<Timestamp>) -> Self {
         let state = expiry.map_or(PERSISTENT, |_| EXPIRES);
         Self::String(pack(state, Unpacked { expiry, key, value }))
     }
 
-    pub(super) fn with(key: &[u8], collection: Collection, expiry: Option<Timestamp>) -> Self {
+    pub(super) fn with_collection(
+        key: &[u8],
+        collection: Collection,
+        expiry: Option<Timestamp>,
+    ) -> Self {
         Self::Collection(Box::new(Keyed {
             key: key.into(),
             expiry,
@@ -94,15 +106,16 @@ impl Entry {
     pub(super) fn renamed(self, key: &[u8]) -> Self {
         match self {
             Self::String(packed) => {
-                let held = unpack(&packed).unwrap_or_default();
-                Self::new(key, held.value, held.expiry)
+                let unpacked = unpack(&packed).unwrap_or_default();
+                Self::new(key, unpacked.value, unpacked.expiry)
             }
-            Self::Collection(keyed) => Self::with(key, keyed.collection, keyed.expiry),
+            Self::Collection(keyed) => Self::with_collection(key, keyed.collection, keyed.expiry),
         }
     }
 
-    /// A tombstone for `key`. It hides the key's older entry in the base of a `Section`.
-    pub(super) fn removed(key: &[u8]) -> Self {
+    /// A tombstone for `key`. While a snapshot shares the table, it hides the key's old entry (see
+    /// `Section`).
+    pub(super) fn tombstone(key: &[u8]) -> Self {
         let nothing = Unpacked::default();
         Self::String(pack(REMOVED, Unpacked { key, ..nothing }))
     }
@@ -132,16 +145,16 @@ impl Entry {
 
     /// Pads the string with zeros to at least `len` bytes, and returns it. `None` for a collection.
     pub(super) fn padded(&mut self, len: usize) -> Option<&mut [u8]> {
-        let held = self.value().string()?.len();
+        let old_len = self.value().string()?.len();
         let Self::String(packed) = self else {
             return None;
         };
 
         // The value comes last in the allocation, so it grows without repacking.
-        let start = packed.len() - held;
-        if len > held {
+        let start = packed.len() - old_len;
+        if len > old_len {
             let mut grown = Vec::from(core::mem::take(packed));
-            grown.reserve_exact(len - held);
+            grown.reserve_exact(len - old_len);
             grown.resize(start + len, 0);
             *packed = grown.into();
         }
@@ -165,18 +178,19 @@ impl Entry {
         }
     }
 
+    /// Whether the key has not expired at `now`.
     pub(super) fn is_live(&self, now: Timestamp) -> bool {
         self.expiry().is_none_or(|expiry| expiry > now)
     }
 
-    pub(super) fn is_removed(&self) -> bool {
+    pub(super) fn is_tombstone(&self) -> bool {
         matches!(self, Self::String(packed) if packed.first().is_some_and(|first| first & REMOVED != 0))
     }
 
     /// Replaces the value with a string, and sets the expiry. Returns the previous expiry.
     pub(super) fn put(&mut self, value: &[u8], expiry: Option<Timestamp>) -> Option<Timestamp> {
         let before = self.expiry();
-        let has_same_len = matches!(self.value(), Value::String(held) if held.len() == value.len());
+        let has_same_len = matches!(self.value(), Value::String(old) if old.len() == value.len());
         match self {
             // Usually the new value is as long as the old one, and the allocation is reused.
             Self::String(packed) if has_same_len => {
@@ -196,16 +210,16 @@ impl Entry {
             Self::Collection(keyed) => return core::mem::replace(&mut keyed.expiry, expiry),
         };
 
-        let held = unpack(packed).unwrap_or_default();
-        let before = held.expiry;
+        let unpacked = unpack(packed).unwrap_or_default();
+        let before = unpacked.expiry;
         match (before, expiry) {
             (None, None) => {}
             // An expiry is overwritten in place. Adding or removing one changes the layout.
             (Some(_), Some(at)) => {
-                let end = packed.len() - held.key.len() - held.value.len();
+                let end = packed.len() - unpacked.key.len() - unpacked.value.len();
                 packed[end - size_of::<u64>()..end].copy_from_slice(&at.0.to_le_bytes());
             }
-            _ => *self = Self::new(held.key, held.value, expiry),
+            _ => *self = Self::new(unpacked.key, unpacked.value, expiry),
         }
         before
     }
@@ -227,11 +241,11 @@ mod tests {
                 assert_eq!(entry.put(value.as_bytes(), expiry), before);
                 assert_eq!(entry.value(), Value::String(value.as_bytes()));
                 assert_eq!((entry.key(), entry.expiry()), (&key[..], expiry));
-                assert!(!entry.is_removed());
+                assert!(!entry.is_tombstone());
                 before = expiry;
             }
-            let removed = Entry::removed(&key);
-            assert!(removed.is_removed() && removed.key() == key);
+            let tombstone = Entry::tombstone(&key);
+            assert!(tombstone.is_tombstone() && tombstone.key() == key);
         }
     }
 }

@@ -1,11 +1,14 @@
-//! Records the events of applied operations, for keyspace notifications and pub/sub.
+//! Records the events of applied operations, for keyspace notifications and pub/sub. The engine
+//! calls [`Store::record_events`] before it applies an entry, and then passes [`Store::events`] to
+//! the subscribers.
 //!
 //! These events are local to this node, and neither saved nor replicated. Still, all
 //! replicas produce the same events in the same order. Each change of a key calls [`Store::touch`],
 //! which serves both `WATCH` and the subscribers.
 //!
-//! The module also counts the work done in one turn of the engine, so that applying entries does
-//! not keep the node from serving its peers.
+//! The module also counts the work of one *turn*, a pass of the engine's loop, in the steps of the
+//! [budget](crate::base::budget). The engine stops applying entries when a turn has done enough, so
+//! that the node keeps serving its peers.
 
 use core::ops::Range;
 
@@ -50,11 +53,14 @@ pub enum Item<'a> {
 /// own.
 #[derive(Clone, Debug)]
 enum StoredItem {
+    /// The key, and the event name.
     Changed(Range<usize>, &'static str),
     Cleared,
     Left(Slots),
     Arrived(Slots),
+    /// Whether earlier messages are missing.
     Relayed(bool),
+    /// The channel, the message, and whether the channel is sharded.
     Published(Range<usize>, Range<usize>, bool),
 }
 
@@ -68,6 +74,7 @@ pub(super) struct Events {
     /// The event name of the change that is being applied.
     event: &'static str,
     items: Vec<StoredItem>,
+    /// The keys, channels and messages of `items`, concatenated.
     bytes: Vec<u8>,
 }
 
@@ -77,6 +84,7 @@ impl Events {
         self.event = event;
     }
 
+    /// Records an event, unless recording is off.
     pub(super) fn add(&mut self, item: Item<'_>) {
         if !self.is_recording {
             return;
@@ -101,6 +109,7 @@ impl Events {
         self.items.push(stored);
     }
 
+    /// Appends a string to `bytes`, and returns its range there.
     fn push_bytes(&mut self, string: &[u8]) -> Range<usize> {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(string);

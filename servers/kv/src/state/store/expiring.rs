@@ -1,11 +1,15 @@
-//! The index of the keys that expire. Each section of the table has its own, so that a slot can
-//! leave or arrive with its index in one step.
+//! The expiry index: the keys that have an expiry, soonest first. The store uses it to remove
+//! expired keys from memory without scanning the table.
+//!
+//! The table is divided into *sections*: one for each hash slot in a shard, or a single one
+//! otherwise. Each section has its own queue here, so that a slot can move to another shard with
+//! its part of the index in one step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::timestamp::Timestamp;
 
-/// The keys of one section that expire, soonest first.
+/// The expiring keys of one section, each after its expiry, soonest first.
 pub(super) type Queue = BTreeSet<(Timestamp, Box<[u8]>)>;
 
 /// All keys with an expiry, in one queue for each section.
@@ -47,7 +51,8 @@ impl Expiring {
         edited
     }
 
-    /// The keys that have expired at `now`, beginning with the earliest.
+    /// The keys that have expired at `now`, section by section. The first one has the earliest
+    /// expiry.
     pub(super) fn due(&self, now: Timestamp) -> impl Iterator<Item = &[u8]> {
         let heads = self.heads.iter().take_while(move |(at, _)| *at <= now);
         heads
@@ -56,7 +61,7 @@ impl Expiring {
             .map(|(_, key)| &**key)
     }
 
-    /// Removes the key with the earliest expiry, if it has expired at `now`.
+    /// Removes and returns the key with the earliest expiry, if it has expired at `now`.
     #[inline]
     pub(super) fn pop(&mut self, now: Timestamp) -> Option<Box<[u8]>> {
         let &(_, section) = self.heads.first().filter(|(at, _)| *at <= now)?;

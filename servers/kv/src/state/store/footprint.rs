@@ -1,11 +1,14 @@
-//! How much memory the map takes, as `--max-memory` and `INFO memory` count it.
+//! Memory accounting. A value's *footprint* is its size as `--max-memory` and `INFO memory` count
+//! it.
 //!
-//! The count is a function of the contents alone: their bytes, and a fixed overhead for each key
-//! and item, as on a 64-bit machine. So it is the same on all replicas and after a restart. The
-//! [cost](super::Cost) of `COPY` depends on it, which fixes the overheads within collections.
+//! The footprint is a function of the contents alone: their bytes, and a fixed overhead for each
+//! key and item, as on a 64-bit machine. So it is the same on all replicas and after a restart. The
+//! overheads within collections must not change, because the [cost](super::Cost) of `COPY` depends
+//! on them, and replicas must agree on costs.
 //!
-//! The total is maintained incrementally: the table updates it at every change of an entry, and a
-//! collection that keeps its items in a `Sorted` always knows their sum.
+//! The total is maintained incrementally. The store adds, removes and changes entries through the
+//! methods at the end of this file, and the table updates the total each time. A collection that
+//! keeps its items in a `Sorted` always knows their sum.
 
 use std::sync::Arc;
 
@@ -13,10 +16,11 @@ use super::entry::Entry;
 use super::{Shard, Store};
 use crate::base::timestamp::Timestamp;
 
-/// A key's slot in the table, a share of the free slots, and the allocator's header.
+/// The bytes that a key takes besides its own: its bucket in the hash table, a share of the empty
+/// buckets, and the allocator's header.
 pub(super) const KEY_OVERHEAD: usize = 48;
 
-/// Something that takes memory in the map.
+/// A value whose memory counts against `--max-memory`.
 pub(crate) trait Footprint {
     /// The size in bytes, including overhead. This must take constant time.
     fn footprint(&self) -> usize;
@@ -36,6 +40,7 @@ impl Footprint for u64 {
 
 impl Footprint for Arc<[u8]> {
     fn footprint(&self) -> usize {
+        // The overhead allows for the pointer, the reference counts and the allocator's header.
         48 + self.len()
     }
 }
@@ -49,8 +54,8 @@ impl<A: Footprint, B: Footprint> Footprint for (A, B) {
 impl Footprint for Entry {
     fn footprint(&self) -> usize {
         // The index of expiring keys holds a second copy of the key.
-        let keys = 1 + usize::from(self.expiry().is_some());
-        keys * (KEY_OVERHEAD + self.key().len()) + self.value().footprint()
+        let key_copies = 1 + usize::from(self.expiry().is_some());
+        key_copies * (KEY_OVERHEAD + self.key().len()) + self.value().footprint()
     }
 }
 
@@ -69,7 +74,7 @@ impl Store {
 
     /// Adds an entry to the table and the expiry index. Its key must not be in the table.
     pub(super) fn insert_entry(&mut self, entry: Entry) {
-        self.index(entry.key(), None, entry.expiry());
+        self.reindex_expiry(entry.key(), None, entry.expiry());
         self.entries.insert(entry);
     }
 
@@ -77,7 +82,7 @@ impl Store {
     /// subscribers.
     pub(super) fn remove_entry(&mut self, key: &[u8]) -> Option<Entry> {
         let entry = self.entries.remove(key)?;
-        self.index(key, entry.expiry(), None);
+        self.reindex_expiry(key, entry.expiry(), None);
         Some(entry)
     }
 

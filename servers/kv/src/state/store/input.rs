@@ -1,5 +1,8 @@
-//! Buffered input for loading a snapshot. The buffer holds at least one item, but never the whole
-//! map.
+//! Buffered input for loading a snapshot as a stream.
+//!
+//! The snapshot loader and the value types read through an [`Input`], one *item* at a time: a
+//! number, a key with its value, or a member of a collection. The buffer grows to hold the longest
+//! item, so the encoded map never has to be in memory beside the decoded one.
 
 use std::io::{self, Read};
 
@@ -11,11 +14,12 @@ const CHUNK_BYTES: usize = 256 * 1024;
 /// Reads the bytes of a snapshot up to its checksum, and computes their CRC on the way.
 pub(crate) struct Input<'a> {
     source: &'a mut dyn Read,
-    /// The bytes before the checksum that are still in the source.
+    /// The number of bytes before the checksum that are still in the source.
     unread: u64,
     buffer: Vec<u8>,
-    /// How much of the buffer is parsed.
+    /// The number of bytes at the start of `buffer` that are already parsed.
     used: usize,
+    /// The CRC of all bytes that were read so far.
     sum: crc32fast::Hasher,
     /// An error of the source. Parsers see it as truncated input, and `finish` reports it.
     failure: Option<io::Error>,
@@ -37,8 +41,8 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Parses the next item. If `parse` runs out of bytes, it is called again with more of them, so
-    /// it must change nothing before it has taken all that it needs.
+    /// Parses the next item. If `parse` runs out of bytes, it is called again from the item's start
+    /// with more bytes. So it must have no side effects until it has decoded the whole item.
     pub(crate) fn item<T>(
         &mut self,
         mut parse: impl FnMut(&mut &[u8]) -> Result<T, DecodeError>,
@@ -56,7 +60,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Parses a value that borrows nothing.
+    /// Parses a value that does not borrow from the buffer.
     pub(crate) fn take<T: for<'b> Layout<'b>>(&mut self) -> Result<T, DecodeError> {
         self.item(|rest| T::take(rest))
     }

@@ -1,7 +1,8 @@
 //! Read-only access to the store: keys, expiries, counts, and the addresses of nodes.
 //!
 //! A lookup hides the keys that have expired by the caller's `now`, or by the store's clock if that
-//! is later. It never removes them.
+//! is later. The store's clock is the highest timestamp of any applied operation. A lookup never
+//! removes a key, because reads are not replicated. A key that has not expired is *live*.
 
 use super::entry::Entry;
 use super::{Address, Lifetime, Store, Value};
@@ -24,8 +25,9 @@ impl Store {
         self.live(key, now).map(Entry::expiry)
     }
 
-    /// Visits about `count` keys, and returns the next cursor, or 0 at the end. The map may change
-    /// between calls; a key that exists throughout is visited once.
+    /// One step of `SCAN`: visits about `count` keys from the cursor `start` on, and returns the
+    /// next cursor, or 0 at the end. The map may change between calls; a key that exists throughout
+    /// is visited once.
     pub fn scan<'a>(
         &'a self,
         start: usize,
@@ -41,7 +43,8 @@ impl Store {
         })
     }
 
-    /// A hash of a key's value and expiry at `now`; `None` if the key is absent.
+    /// A hash of a key's value and expiry at `now`, by which a transaction checks its watched keys.
+    /// `None` if the key is absent.
     pub fn fingerprint(&self, key: &[u8], now: Timestamp) -> Option<u64> {
         let entry = self.live(key, now)?;
         let expiry = entry.expiry().unwrap_or_default();
@@ -77,12 +80,13 @@ impl Store {
         self.expiring.due(now)
     }
 
-    /// The highest stamp applied. A leader never stamps lower, even if its own clock is behind.
+    /// The highest timestamp of any applied operation. A leader never gives an operation a lower
+    /// one, even if its own clock is behind.
     pub fn clock(&self) -> Timestamp {
         self.clock
     }
 
-    /// The latest version of an applied operation. A node must support it to use this map.
+    /// The highest version of any applied operation. A node must support it to use this map.
     pub fn version(&self) -> Version {
         self.version
     }

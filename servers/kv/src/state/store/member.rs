@@ -1,4 +1,8 @@
 //! The members of lists, sets and sorted sets, and the index that finds them by name.
+//!
+//! A [`Member`] is the byte string itself. The index is a B+ tree (`Sorted`) whose keys are
+//! [`Hashed`] members, so it is ordered by a fixed hash function. That order is the same on all
+//! replicas, which lets `SSCAN` and `ZSCAN` use a hash as their cursor.
 
 use core::cmp::Ordering;
 use core::ops::Deref;
@@ -23,6 +27,7 @@ pub struct Member(Form);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
+    /// The length, and the bytes padded with zeros.
     Inline(u8, [u8; INLINE_MAX]),
     Shared(Arc<[u8]>),
 }
@@ -64,6 +69,8 @@ impl PartialOrd for Member {
 }
 
 impl Footprint for Member {
+    /// The fixed overheads approximate the member's slot in a tree and, for a long one, its
+    /// allocation.
     fn footprint(&self) -> usize {
         match &self.0 {
             Form::Inline(..) => 32,
@@ -103,6 +110,7 @@ impl Footprint for Hashed {
 }
 
 impl<V: Item> Sorted<Hashed, V> {
+    /// The value that is stored for `member`, if it is in the index.
     pub(crate) fn find(&self, member: &[u8]) -> Option<&V> {
         Some(&self.search(Hashed::seek(member))?.1)
     }
@@ -121,6 +129,7 @@ impl<V: Item> Sorted<Hashed, V> {
     }
 }
 
+/// The top `HASH_BITS` bits of the member's xxHash.
 fn hash(member: &[u8]) -> u64 {
     xx64(0, member) >> (u64::BITS - HASH_BITS)
 }

@@ -1,4 +1,4 @@
-//! Sorts the entries of a map by their keys, for a snapshot.
+//! Sorts the entries of a map by their keys, so that equal maps give identical snapshots.
 //!
 //! Comparing two keys costs two cache misses. So eight bytes of each key are stored beside the
 //! pointer to its entry, and the list is sorted by those. Only ties are sorted again, by their next
@@ -8,8 +8,8 @@ use super::entry::Entry;
 
 const PREFIX_BYTES: usize = size_of::<u64>();
 
-/// The entries in ascending order of their keys. The number beside each is scratch space of the
-/// sort.
+/// Returns the entries in ascending order of their keys. The caller should ignore the number beside
+/// each entry, which is scratch space of the sort.
 pub(super) fn by_key<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<(u64, &'a Entry)> {
     let mut list: Vec<_> = entries.map(|entry| (0, entry)).collect();
 
@@ -31,6 +31,7 @@ pub(super) fn by_key<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<(u64, 
         }
 
         part.sort_unstable_by_key(|(prefix, _)| *prefix);
+        // Queue each run of equal prefixes, to be sorted by its next eight bytes.
         for run in part.chunk_by(|one, other| one.0 == other.0) {
             if run.len() > 1 {
                 pending.push((start..start + run.len(), depth + PREFIX_BYTES));
@@ -41,7 +42,8 @@ pub(super) fn by_key<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<(u64, 
     list
 }
 
-/// The eight bytes of a key from `depth` on, padded with zeros, as a number that sorts like them.
+/// The eight bytes of a key from offset `depth` on, padded with zeros, as a big-endian number. Such
+/// numbers compare as the bytes do.
 fn bytes_at(key: &[u8], depth: usize) -> u64 {
     let mut bytes = [0; PREFIX_BYTES];
     for (target, byte) in bytes.iter_mut().zip(key.iter().skip(depth)) {

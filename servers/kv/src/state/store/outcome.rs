@@ -1,4 +1,7 @@
 //! The result of applying an operation.
+//!
+//! `Store::apply` returns an [`Outcome`], which is independent of the client's protocol version.
+//! `state::answer` encodes it as a RESP2 or RESP3 reply.
 
 use super::Effect;
 use super::member::Member;
@@ -12,9 +15,9 @@ pub enum Outcome {
     Done,
     /// A condition did not hold, such as that of a `Set`; nothing changed.
     Refused,
-    /// How many keys changed, or the number a key now holds.
+    /// An integer reply, such as a count, a length, or the number that a key now holds.
     Integer(i64),
-    /// The value a key held before.
+    /// A string reply, such as a key's previous value. `None` is a null reply.
     Value(Option<Box<[u8]>>),
     /// The key's value is not an integer; nothing changed.
     NotAnInteger,
@@ -29,11 +32,11 @@ pub enum Outcome {
     Diverted(Box<str>),
     /// The key holds another type; nothing changed.
     WrongType,
-    /// The value does not allow the change, for this reason; nothing changed.
+    /// The change failed, and this is the error for the client; nothing changed.
     Failed(Box<str>),
     /// There was nothing to pop.
     NullArray,
-    /// An item of a collection.
+    /// A string reply that shares its memory with a collection, such as a popped item.
     Shared(Member),
     /// Several results in order.
     Array(Vec<Outcome>),
@@ -45,14 +48,15 @@ pub enum Outcome {
     Popped(Box<Popped>),
     /// The id of a new entry of a stream.
     Added(Id),
-    /// The entries delivered to a consumer, by the key of each stream that had any.
+    /// The result of `XREADGROUP`: the key of each stream, with the entries delivered from it.
     Batches(Vec<(Box<[u8]>, Vec<stream::Item>)>),
     /// The entries that a consumer has claimed from other consumers.
     Claimed(Box<Claimed>),
 }
 
 impl Outcome {
-    /// The result of an edit of a collection that fails with this error, and changes nothing.
+    /// The result for `Store::edit` of a change that fails with the error `text`, and leaves its
+    /// collection as it was.
     pub(crate) fn failure(text: &str) -> (Self, Effect) {
         (Self::Failed(text.into()), Effect::None)
     }

@@ -1,4 +1,5 @@
-//! A hash table split into many small partitions, called parts.
+//! A hash table split into many small partitions, called *parts*. Each `Section` of the store keeps
+//! its keys in such a table.
 //!
 //! A key stays in the same partition for as long as the process runs. So `SCAN` can visit the
 //! partitions in turn, with any pause between them, and returns each key that exists throughout
@@ -34,12 +35,14 @@ static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 type Part = HashTable<Entry>;
 
+/// A partitioned hash table of entries. Its *width* is its number of parts.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Parts {
     /// The only part until the table is split, and empty afterwards.
     single: Part,
     /// Empty until the table is split.
     parts: Box<[Part]>,
+    /// The number of entries in all parts.
     len: usize,
 }
 
@@ -118,10 +121,11 @@ impl Parts {
         part.find_mut(key.hash, |entry| entry.key() == key.bytes)
     }
 
-    /// Prefetches the entries of some keys. In a large table each access costs four dependent cache
-    /// misses; here the CPU can overlap those of different keys.
+    /// Prefetches the entries of some keys, each given with its table. In a large table each access
+    /// costs four dependent cache misses; here the CPU can overlap those of different keys.
     pub(super) fn fetch<'a, 'k>(mut keys: impl Iterator<Item = (&'a Self, &'k [u8])>) {
         loop {
+            // Hash a batch of keys first, so that the lookups below follow each other closely.
             let mut hashes = [None; FETCHED_MAX];
             let batch = hashes.iter_mut().zip(&mut keys);
             let hashed =
@@ -147,6 +151,7 @@ impl Parts {
     /// Inserts an entry, replacing any previous entry of its key.
     pub(super) fn insert(&mut self, entry: Entry) {
         let Key { bytes, hash } = Key::new(entry.key());
+        // Split a table that has outgrown its single part.
         if self.single.len() >= SINGLE_LEN_MAX {
             let unsplit = core::mem::replace(self, Self::new(SLOT_PARTS));
             for moved in unsplit.single {
@@ -158,8 +163,8 @@ impl Parts {
         if part.len() == part.capacity() {
             // The part is about to grow and rehash all its keys, with one cache miss after another.
             // Reading them first lets the CPU overlap the misses.
-            let ends = part.iter().filter_map(|known| known.key().last());
-            core::hint::black_box(ends.fold(0, |sum, byte| sum ^ byte));
+            let last_bytes = part.iter().filter_map(|known| known.key().last());
+            core::hint::black_box(last_bytes.fold(0, |sum, byte| sum ^ byte));
         }
 
         let has_same_key = |known: &Entry| known.key() == bytes;
@@ -180,7 +185,7 @@ impl Parts {
         Some(entry)
     }
 
-    /// Passes at most `count` entries to `take`, and removes them. All come from one part, so at
+    /// Removes at most `count` entries, and passes them to `take`. All come from one part, so at
     /// most one part of the receiving table has to grow.
     pub(super) fn drain(&mut self, count: usize, mut take: impl FnMut(Entry)) {
         let mut parts = self.parts.iter_mut().chain([&mut self.single]);

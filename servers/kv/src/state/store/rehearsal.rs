@@ -1,4 +1,5 @@
-//! A scratch map in which changes are applied speculatively before they enter the log.
+//! Methods for using a [`Store`] as a scratch map, in which the leader applies changes
+//! speculatively before they enter the log. `io::script` calls them.
 //!
 //! A script needs the results of its writes. So the keys that it changes are copied into a separate
 //! map, and the changes are applied there by the same code. This works for every value type, as
@@ -13,12 +14,14 @@ use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 
 impl Store {
-    /// The steps that [`copy_key`](Self::copy_key) takes for a key of this map.
+    /// The work that [`copy_key`](Self::copy_key) takes for a key of this map, in the steps of the
+    /// [budget](crate::base::budget).
     pub fn copy_steps(&self, key: &[u8]) -> usize {
         match self.entries.find(key).map(Entry::value) {
             None => 0,
             Some(Value::String(bytes)) => bytes.len(),
-            // A collection's copy shares its memory. The cap lets any one collection fit a budget.
+            // => A collection's copy shares its memory, so it is cheap. The cap ensures that even
+            // the largest collection fits a script's budget.
             Some(collection) => (collection.footprint() / 1024).min(STEPS_MAX / 16),
         }
     }
@@ -37,7 +40,7 @@ impl Store {
         self.untidy.0.remove(key);
     }
 
-    /// Sets the version whose bounds apply to the next speculative change.
+    /// Sets the version of the log, which decides the size limits of the next speculative change.
     pub fn set_version(&mut self, version: Version) {
         self.version = version;
     }

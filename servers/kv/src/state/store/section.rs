@@ -1,15 +1,18 @@
-//! A set of keys and values that is copied in constant time: one slot, or a whole unsharded map.
+//! A *section* of the table: the keys of one hash slot in a shard, or all keys of an unsharded map.
+//! It is cloned in constant time, for a snapshot or to move the slot.
 //!
 //! Saving a large map takes seconds, during which writes continue. A deep copy would stall the node
-//! and double its memory. Instead a copy shares the base, and while it does, changes go to a delta
-//! on top. When the copy is dropped, the delta is merged into the base in bounded steps. The extra
-//! memory is what changed meanwhile.
+//! and double its memory. Instead a copy shares the section's hash table, the *base*. While it
+//! does, changes go to a second table, the *delta*, which lookups consult first. When the copy is
+//! dropped, the delta is merged into the base in bounded steps. Only the entries that changed in
+//! the meantime take extra memory.
 
 use std::sync::Arc;
 
 use super::entry::Entry;
 use super::parts::{Key, Parts};
 
+/// A copy-on-write hash table of entries.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Section {
     /// The entries that copies of this section share.
@@ -18,7 +21,7 @@ pub(super) struct Section {
     delta: Option<Box<Parts>>,
     /// The number of keys. The `Table` keeps this and `bytes` up to date.
     pub(super) len: usize,
-    /// The sum of their footprints.
+    /// The memory that the keys and their values take, as `--max-memory` counts it.
     pub(super) bytes: usize,
 }
 
@@ -33,7 +36,7 @@ enum Layer<'a> {
 
 /// Applies one entry of a delta to the base.
 fn merge(base: &mut Parts, changed: Entry) {
-    if changed.is_removed() {
+    if changed.is_tombstone() {
         base.remove(Key::new(changed.key()));
     } else {
         base.insert(changed);
@@ -41,6 +44,7 @@ fn merge(base: &mut Parts, changed: Entry) {
 }
 
 impl Section {
+    /// An empty section whose hash table has `width` partitions (parts).
     pub(super) fn new(width: usize) -> Self {
         Self {
             base: Arc::new(Parts::new(width)),
@@ -50,10 +54,12 @@ impl Section {
         }
     }
 
+    /// Whether a copy still shares the base, which therefore must not change.
     pub(super) fn is_shared(&self) -> bool {
         Arc::strong_count(&self.base) > 1
     }
 
+    /// Whether the base has all changes, so that there is no delta.
     pub(super) fn is_merged(&self) -> bool {
         self.delta.is_none()
     }
@@ -62,11 +68,12 @@ impl Section {
     pub(super) fn find(&self, key: &[u8]) -> Option<&Entry> {
         let key = Key::new(key);
         match self.delta.as_ref().and_then(|delta| delta.get(key)) {
-            Some(changed) => Some(changed).filter(|entry| !entry.is_removed()),
+            Some(changed) => Some(changed).filter(|entry| !entry.is_tombstone()),
             None => self.base.get(key),
         }
     }
 
+    /// Returns the layer in which `key` is to be written, and creates the delta if it is needed.
     #[inline]
     fn layer_for(&mut self, key: &[u8]) -> Layer<'_> {
         if self.is_shared() {
@@ -89,7 +96,8 @@ impl Section {
         Layer::Base(base)
     }
 
-    /// Calls `change` on a key's entry, if there is one. An entry in a shared base is copied first.
+    /// Calls `change` on a key's entry and returns its result, or `None` if there is no entry. An
+    /// entry in a shared base is copied to the delta first.
     pub(super) fn change<T>(
         &mut self,
         key: &[u8],
@@ -99,7 +107,7 @@ impl Section {
         match self.layer_for(key.bytes) {
             Layer::Base(base) => base.get_mut(key).map(change),
             Layer::Delta { base, delta } => match delta.get_mut(key) {
-                Some(entry) => (!entry.is_removed()).then(|| change(entry)),
+                Some(entry) => (!entry.is_tombstone()).then(|| change(entry)),
                 None => {
                     let mut entry = base.get(key)?.clone();
                     let changed = change(&mut entry);
@@ -125,14 +133,15 @@ impl Section {
 
                 // The shared base cannot change, so a tombstone hides its entry.
                 if in_base.is_some() {
-                    delta.insert(Entry::removed(key.bytes));
+                    delta.insert(Entry::tombstone(key.bytes));
                 }
-                removed.filter(|entry| !entry.is_removed())
+                removed.filter(|entry| !entry.is_tombstone())
             }
         }
     }
 
-    /// Merges at most `count` changes, and returns their number. A shared base is copied first.
+    /// Merges at most `count` changes of the delta into the base, and returns their number. A
+    /// shared base is copied first.
     pub(super) fn merge(&mut self, count: usize) -> usize {
         let Some(delta) = &mut self.delta else {
             return 0;
@@ -179,7 +188,7 @@ impl Section {
         let changed = delta
             .into_iter()
             .flat_map(select)
-            .filter(|entry| !entry.is_removed());
+            .filter(|entry| !entry.is_tombstone());
         unchanged.chain(changed)
     }
 

@@ -5,8 +5,13 @@
 //! ownership, and the modules here move the keys accordingly.
 //!
 //! A move is a two-phase commit. The source freezes the slots, and sends their keys (the cargo) to
-//! the target in pieces. It then commits the move with `Give`, or aborts it with `Thaw`. The target
-//! follows with `Take` or `Drop`. Shards learn of each other's slots by exchanging views.
+//! the target in chunks (pieces). It then commits the move with `Give`, or aborts it with `Thaw`.
+//! The target follows with `Take` or `Drop`.
+//!
+//! Shards learn of each other's slots by exchanging [`View`]s. A *claim* names a slot's owner, with
+//! a generation that rises at each change of owner; the claim to another shard's slot is only a
+//! *hint*. A *recovery* restarts a shard that lost its majority as a new group, from a survivor
+//! that may lack the end of the log.
 
 mod cargo;
 mod changes;
@@ -48,18 +53,22 @@ type Machine = Handoff<{ ALL_SLOTS.count() }, SHARDS_MAX>;
 /// The replicated state of a shard, apart from its keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shard {
+    /// The id of the cluster.
     cluster: u64,
-    /// This shard's record as the others get it. Its members come from the map's addresses.
+    /// This shard's own record. Its members stay empty here: a view fills them in from the store's
+    /// addresses.
     own: Peer,
+    /// The owner of each slot, and the state of the moves in progress.
     handoff: Box<Machine>,
     /// The other shards, including removed ones.
     peers: BTreeMap<u16, Peer>,
+    /// The slots that an operator has ordered to be moved.
     plans: Plans,
     /// When the outgoing move was frozen or, once it is given, when it was given.
     moved_at: Timestamp,
     /// Decided moves that their targets have not confirmed yet, at most one for each target.
     parked: Vec<Parked>,
-    /// The pieces of each source's open transfer.
+    /// The data received for each incoming move, by the id of its source shard.
     pieces: BTreeMap<u16, Pieces>,
     /// During a recovery, the shards that have answered since they fenced this shard's old moves.
     /// `None` at other times.
@@ -68,12 +77,14 @@ pub struct Shard {
     has_recovered: bool,
     /// Whether another group was recovered in place of this one.
     is_replaced: bool,
+    /// Rises with every change of this state.
     changes: u64,
+    /// The sequence numbers of the pub/sub messages that shards pass to each other.
     pub(super) relays: Relays,
 }
 
-/// Whether `KV_PLANTED_BUG` names this deliberate bug, which shows that the tests find it. Always
-/// `false` without the `trial` feature.
+/// Whether the environment variable `KV_PLANTED_BUG` enables this deliberate bug. Tests enable one
+/// to show that they catch it. Always `false` without the `trial` feature.
 fn is_planted(bug: &str) -> bool {
     thread_local! {
         static PLANTED: Option<String> = std::env::var("KV_PLANTED_BUG").ok();
@@ -105,12 +116,12 @@ impl Shard {
         }
     }
 
-    /// The id of its cluster.
+    /// The id of this shard's cluster.
     pub fn cluster(&self) -> u64 {
         self.cluster
     }
 
-    /// Its id in the cluster, from 1.
+    /// This shard's id in the cluster, from 1.
     pub fn id(&self) -> u16 {
         self.own.id
     }
@@ -131,12 +142,12 @@ impl Shard {
         self.handoff.claim(slot)
     }
 
-    /// Whether it owns a slot, frozen or not.
+    /// Whether this shard owns a slot, frozen or not.
     pub fn holds(&self, slot: u16) -> bool {
         self.handoff.holds(slot)
     }
 
-    /// The owners of all slots, in ascending order.
+    /// The owners of all slots, as ascending ranges of slots with the same claim.
     pub fn runs(&self) -> Vec<Run> {
         self.handoff.runs().collect()
     }
@@ -155,31 +166,32 @@ impl Shard {
     pub fn undecided(&self) -> impl Iterator<Item = Move> {
         self.handoff
             .transfers()
-            .filter(|open| open.is_complete())
-            .map(|open| open.of)
+            .filter(|transfer| transfer.is_complete())
+            .map(|transfer| transfer.of)
     }
 
-    /// Whether a move to this shard has ended here.
+    /// Whether the move `number` from the shard `source` has ended here.
     pub fn has_closed(&self, source: u16, number: u64) -> bool {
         number <= self.handoff.closed(source)
     }
 
-    /// The slots that it has yet to move.
+    /// The slots that this shard has yet to move.
     pub fn plans(&self) -> &[Plan] {
         &self.plans.list
     }
 
-    /// The move of which it is the source.
+    /// The move of which this shard is the source, and its phase.
     pub fn outgoing(&self) -> Option<(Move, Phase)> {
         self.handoff.outgoing()
     }
 
-    /// Whether it may have forgotten moves, and still waits for an answer from another shard.
+    /// Whether this shard was recovered, and still waits for an answer from another shard. Until
+    /// then it may have forgotten moves, and serves no slot.
     pub fn is_recovering(&self) -> bool {
         self.answered_by.is_some()
     }
 
-    /// Whether it has left its cluster, or another group has taken its place.
+    /// Whether this shard has left its cluster, or another group has replaced this one.
     pub fn is_removed(&self) -> bool {
         self.own.is_removed || self.is_replaced
     }
@@ -189,7 +201,10 @@ impl Shard {
         !(self.is_recovering()
             || self.is_removed()
             || matches!(self.outgoing(), Some((_, Phase::Frozen)))
-            || self.handoff.transfers().any(|open| open.is_complete()))
+            || self
+                .handoff
+                .transfers()
+                .any(|transfer| transfer.is_complete()))
     }
 
     /// Where a request for a slot is served.
@@ -212,6 +227,7 @@ impl Store {
         self.shard.as_deref()
     }
 
+    /// The keys of a hash slot. `None` if this group is not a shard, or has no table for the slot.
     fn slot(&self, slot: u16) -> Option<&Section> {
         self.shard().and(self.entries.section(slot))
     }

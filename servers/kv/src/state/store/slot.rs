@@ -1,4 +1,7 @@
-//! The hash slot of a key, fast enough to be computed for every access.
+//! The Redis Cluster hash slot of a key, fast enough to be computed for every access in a shard.
+//!
+//! The slot is the key's CRC-16 modulo 16,384. If the key has a *hash tag*, a part between `{` and
+//! `}`, only that part is hashed.
 //!
 //! `hashring` computes the same slot without tables, for small devices. Here 8 KiB of tables
 //! process eight bytes at a time (slicing-by-8). The same pass detects a `{`, so a key without a
@@ -13,7 +16,9 @@ pub const ALL_SLOTS: Slots = Slots {
     last: SLOTS - 1,
 };
 
+/// The number of bytes that are processed at a time.
 const STRIDE: usize = 8;
+/// The bits of a table entry that hold the CRC. The higher bits flag a `{`.
 const CRC_MASK: u32 = 0xffff;
 
 /// Row `n` has the CRC-16/XMODEM of each byte followed by `n` zeros. The entry for `{` also has bit
@@ -25,6 +30,7 @@ static TABLES: [[u32; 256]; STRIDE] = {
         let mut crc = byte << 8;
         let mut bit = 0;
         while bit < 8 * STRIDE {
+            // One step of the division by the polynomial. Every eighth step completes a row.
             crc = (crc << 1) ^ ((crc >> 15) * 0x1_1021);
             tables[bit / 8][byte as usize] = crc | ((byte == b'{' as u32) as u32) << (16 + bit / 8);
             bit += 1;
@@ -48,7 +54,7 @@ fn slot_of_tagged(key: &[u8]) -> u16 {
     (checksum(hash_tag(key).unwrap_or(key)) & CRC_MASK) as u16 % SLOTS
 }
 
-/// The CRC in the low 16 bits. A higher bit is set if there is a `{`.
+/// Returns the CRC of `bytes` in the low 16 bits. A higher bit is set if they contain a `{`.
 #[inline(always)]
 fn checksum(bytes: &[u8]) -> u32 {
     let lookup = |bytes: &[u8]| {
@@ -59,17 +65,18 @@ fn checksum(bytes: &[u8]) -> u32 {
     // The CRC starts at 0, so the bytes that do not fill a word are simplest to process first.
     let (head, words) = bytes.as_rchunks::<STRIDE>();
     let mut crc = lookup(head);
-    let mut seen = crc;
+    let mut brace_bits = crc;
     for word in words {
+        // The CRC so far acts as if it were XORed into the first two bytes of the word.
         let high = (crc >> 8 & 0xff) as usize;
         let low = (crc & 0xff) as usize;
         let sum = lookup(word);
 
         // Take the brace bits only from the key's bytes: `high` or `low` may equal `{` by chance.
-        seen |= sum;
+        brace_bits |= sum;
         crc = sum ^ TABLES[STRIDE - 1][high] ^ TABLES[STRIDE - 2][low];
     }
-    (crc & CRC_MASK) | (seen & !CRC_MASK)
+    (crc & CRC_MASK) | (brace_bits & !CRC_MASK)
 }
 
 #[cfg(test)]

@@ -1,5 +1,9 @@
 //! The snapshot format, used on disk and to catch up a node that is far behind.
 //!
+//! [`Store::freeze`] takes a copy-on-write image of the map, which another thread saves while
+//! writes continue. [`Store::read`] loads a snapshot as a stream. Two versions appear below: that
+//! of the snapshot format, and the [`Version`] of the log's operations, which decides the format.
+//!
 //! # Format
 //!
 //! Numbers are little-endian, with their size in bytes in parentheses. Version 2 consists of:
@@ -21,10 +25,10 @@
 //!   for as long as it can be sent the log.
 //! - Version 4 is written while there are hashes or streams. Strings are as in version 3. Before
 //!   the checksum come the number of other keys (8) and, per key in ascending order, its expiry
-//!   (8), the length-prefixed key, its type tag (1), and what `ValueType::save` writes.
+//!   (8), the length-prefixed key, its type tag (1), and the output of `ValueType::save`.
 //! - Version 5 is written from [`Version::FIFTH`] on. It adds tags for lists, sets and sorted sets,
 //!   and has the number of other keys even if that is 0. From [`Version::SIXTH`] on, a flag before
-//!   the clock says whether the map is a shard (1), followed if so by what `Shard::save` writes.
+//!   the clock says whether the map is a shard (1), followed if so by `Shard::save`'s output.
 //!   From [`Version::SEVENTH`] on, the checksum is preceded by the length (4) and the bytes of an
 //!   operation whose last part has not been applied, if there is one.
 //!   The flag may then also be 2: the numbers of relayed messages follow the shard.
@@ -54,7 +58,7 @@ use sink::Sink;
 const MAGIC: &[u8; 7] = b"kv-map\n";
 /// The format of a map that only operations of the first version have changed.
 const VERSION: u8 = 2;
-/// The format of a map of strings after operations of the second to fourth version.
+/// The format of a map that has only strings, after operations of the second to fourth version.
 const VERSION_LATER: u8 = 3;
 /// The format of a map with hashes or streams, before the fifth version of operations.
 const VERSION_TYPES: u8 = 4;
@@ -105,6 +109,7 @@ pub struct Frozen {
     clock: Timestamp,
     version: Version,
     addresses: BTreeMap<u64, Address>,
+    /// The parts received so far of an operation that spans several log entries.
     staged: Vec<u8>,
 }
 
@@ -211,7 +216,7 @@ impl Store {
 }
 
 /// Reads the header and the checksum, and lets `parse` read the body between them. `parse` gets the
-/// version of the format and that of the operations.
+/// version of the format and that of the operations, and returns `None` for a malformed body.
 fn read<T>(
     source: &mut dyn Read,
     len: u64,
@@ -219,6 +224,7 @@ fn read<T>(
 ) -> io::Result<Result<T, LoadError>> {
     let mut head = Vec::new();
     Read::take(&mut *source, len.min(MAGIC.len() as u64 + 1)).read_to_end(&mut head)?;
+    // The body lies between the header and the 4 bytes of the checksum.
     let (version, unread) = match (
         head.strip_prefix(MAGIC),
         len.checked_sub(head.len() as u64 + 4),
@@ -249,8 +255,11 @@ fn read<T>(
     })
 }
 
-/// Writes a snapshot of the live `entries`. `shift` is added to the clock and to each timestamp, in
-/// milliseconds.
+/// Writes a snapshot of those `entries` that have not expired at `clock`.
+///
+/// `shift` is added to the clock and to each timestamp, in milliseconds. It is 0 except for the
+/// keys of an incoming slot move. `staged` is the start of an operation that spans several log
+/// entries.
 pub(super) fn save<'a>(
     entries: impl Iterator<Item = &'a Entry>,
     (version, clock): (Version, Timestamp),
@@ -270,6 +279,7 @@ pub(super) fn save<'a>(
     // without waiting for this snapshot.
     if version >= Version::SIXTH {
         let relays = shard.and_then(|shard| shard.relays.to_bytes());
+        // The flag is 0 without a shard, 1 for a shard, and 2 if its relay counts follow it.
         sink.push(&[&[u8::from(shard.is_some()) + u8::from(relays.is_some())]])?;
         let write = &mut |bytes: &[u8]| sink.push(&[bytes]);
         shard.map_or(Ok(()), |shard| shard.save(version, write))?;
@@ -337,6 +347,7 @@ pub(super) fn save<'a>(
     sink.finish()
 }
 
+/// Writes a key that holds a collection: its expiry (0 for none), the key, and the value.
 fn save_collection(entry: &Entry, sink: &mut Sink<'_, impl Write>) -> io::Result<()> {
     let mut bytes = Vec::new();
     // `flush` cannot return an error, so the first one is kept here and later output is dropped.
@@ -358,7 +369,7 @@ fn parse_collection(input: &mut Input<'_>) -> Result<Entry, DecodeError> {
     let expiry: Timestamp = input.take()?;
     let key = input.item(|rest| <&[u8] as Layout>::take(rest).map(Vec::from))?;
     let collection = Collection::load(input)?;
-    Ok(Entry::with(
+    Ok(Entry::with_collection(
         &key,
         collection,
         (expiry.0 != 0).then_some(expiry),

@@ -1,11 +1,14 @@
-//! A sorted map with ranks, whose copies share their memory.
+//! A sorted map with access by rank, whose copies share their memory. Lists, sets, sorted sets,
+//! streams and large hashes keep their items in it. An *item* is a key with its value, and its
+//! *rank* is its position in the order, from 0.
 //!
 //! A value that changes during a snapshot or in a script is copied first, and it may hold millions
 //! of items. So this is a copy-on-write B+ tree: a copy takes one pointer, and a change copies only
 //! the path to its leaf. Each subtree knows its length, so access by rank is logarithmic too. With
 //! `()` for keys it is a plain sequence.
 //!
-//! The shape of the tree depends on its history and differs between replicas. No result reveals it.
+//! The shape of the tree depends on its history and differs between replicas, so no result may
+//! depend on it.
 
 mod node;
 #[cfg(test)]
@@ -19,7 +22,8 @@ use super::footprint::Footprint;
 use super::table::discard;
 use node::{ByKey, ByRank, Seek, Subtree};
 
-/// More items than this are freed on another thread.
+/// The most items that are freed on the calling thread. More would stall it, and are passed to
+/// `discard`, which frees them on another thread.
 const INLINE_FREE_MAX: usize = 32 * 1024;
 
 /// A type that can be a key or a value of the map.
@@ -30,6 +34,7 @@ impl<T: Footprint + Clone + Send + Sync + 'static> Item for T {}
 /// A sorted map with access by rank, which is cloned in constant time.
 #[derive(Clone, Debug)]
 pub(crate) struct Sorted<K: Item, V: Item> {
+    /// `None` if the map is empty.
     root: Option<Subtree<K, V>>,
 }
 
@@ -59,7 +64,8 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
         Some(&self.search(|other| other.borrow().cmp(key))?.1)
     }
 
-    /// Finds an item as `binary_search_by` does.
+    /// Finds an item by a comparator, as `binary_search_by` does: `compare` gets a key of the map,
+    /// and returns how it compares with the sought key.
     pub(crate) fn search(&self, compare: impl Fn(&K) -> Ordering) -> Option<&(K, V)> {
         let (items, position) = self.root.as_ref()?.leaf(ByKey(compare));
         items.get(position.ok()?)
@@ -165,6 +171,7 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
         }
     }
 
+    /// Inserts an item at the position that `seek` finds, and returns the value that it replaced.
     fn put(&mut self, seek: impl Seek<K, V>, item: (K, V)) -> Option<V> {
         let Some(root) = &mut self.root else {
             self.root = Some(Subtree::single(item));
@@ -180,6 +187,7 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
         replaced.map(|(_, value)| value)
     }
 
+    /// Removes and returns the item that `seek` finds.
     fn take(&mut self, seek: impl Seek<K, V>) -> Option<(K, V)> {
         let item = self.root.as_mut()?.remove(seek)?;
         self.shrink_root();
@@ -201,6 +209,7 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
 #[derive(Clone)]
 pub(crate) struct Iter<'a, K, V> {
     root: Option<&'a Subtree<K, V>>,
+    /// The ranks that have not been yielded yet.
     ranks: Range<usize>,
     /// The remaining items of the current leaf at each end.
     front: &'a [(K, V)],
@@ -245,7 +254,8 @@ impl<K: Item, V: Item> Default for Sorted<K, V> {
 
 impl<K: Item, V: Item> Drop for Sorted<K, V> {
     fn drop(&mut self) {
-        // Nodes that a copy shares are not freed now, so only the others count.
+        // Free a large tree on another thread. Nodes that a copy shares are not freed now, so only
+        // the others count.
         let is_large = |root: &mut Subtree<K, V>| {
             root.len > INLINE_FREE_MAX && root.spend_on_unshared(INLINE_FREE_MAX).is_none()
         };

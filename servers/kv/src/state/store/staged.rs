@@ -1,4 +1,8 @@
 //! Reassembles an operation that is too long for one log entry from its [parts](Part).
+//!
+//! The leader (`replicate::long`) proposes the parts in order. Each replica collects them in the
+//! buffer `Store::staged`, which snapshots include. A change of leader can cut the sequence short;
+//! the buffer is then discarded, and the write has no effect.
 
 use super::{Audience, Observer, Outcome, Store};
 use crate::state::operation::{Change, Operation, Part};
@@ -38,8 +42,8 @@ impl Store {
         }
         self.events.steps = self.events.steps.saturating_add(part.bytes.len());
 
-        // Only the last part has a checksum. It fails if parts are missing, or come from different
-        // leaders.
+        // Only the last part has a checksum. It does not match if parts are missing, or come from
+        // different leaders.
         let Some(checksum) = part.checksum else {
             return Some(Outcome::Done);
         };

@@ -1,7 +1,12 @@
-//! The keys and their values, in sections: one for an unsharded map, and one per slot in a shard.
+//! The table of all keys and values of a store. It is divided into *sections*, which are
+//! copy-on-write hash tables: one for each hash slot in a shard, or a single one otherwise.
 //!
 //! A slot can therefore be counted, copied, removed or installed in constant time, however many
 //! keys it has.
+//!
+//! [`Table::freeze`] shares the sections with a snapshot. Writes then go to a *delta* on top of
+//! each section, until [`Table::thaw`] merges it back. A section's hash table is itself partitioned
+//! into *parts*, which are the units of a scan.
 
 use std::thread;
 
@@ -20,7 +25,7 @@ pub(crate) fn discard<T: Send + 'static>(value: T) {
         .spawn(move || drop(value));
 }
 
-/// The most entries that one step of a merge moves.
+/// The most entries that one call of `Table::thaw` merges.
 const MERGED_MAX: usize = 1024;
 
 /// All entries of a store. A clone shares their memory, and does not see later changes.
@@ -28,11 +33,13 @@ const MERGED_MAX: usize = 1024;
 pub(super) struct Table {
     /// Indexed by slot in a shard, where an unused slot may have no section.
     sections: Vec<Option<Section>>,
-    /// The sections that may have changes to merge.
+    /// The numbers of the sections that may have a delta to merge.
     unmerged: Vec<u16>,
     /// While a shard applies a change, the slot of all its keys, to avoid hashing them again.
-    pub(super) focus: Option<u16>,
+    pub(super) known_slot: Option<u16>,
+    /// The number of keys in all sections.
     len: usize,
+    /// The sum of their footprints: their memory, as `--max-memory` counts it.
     bytes: usize,
 }
 
@@ -47,7 +54,7 @@ impl Table {
         Self {
             sections,
             unmerged: Vec::new(),
-            focus: None,
+            known_slot: None,
             len: 0,
             bytes: 0,
         }
@@ -74,9 +81,9 @@ impl Table {
     /// The number of the section that a key belongs to.
     #[inline]
     pub(super) fn section_of(&self, key: &[u8]) -> u16 {
-        debug_assert!(self.focus.is_none_or(|slot| slot == slot_of(key)));
+        debug_assert!(self.known_slot.is_none_or(|slot| slot == slot_of(key)));
         if self.is_by_slot() {
-            self.focus.unwrap_or_else(|| slot_of(key))
+            self.known_slot.unwrap_or_else(|| slot_of(key))
         } else {
             0
         }
@@ -115,7 +122,7 @@ impl Table {
 
     /// Returns a section for writing, and creates it if it is missing.
     #[inline]
-    fn open(&mut self, number: u16) -> &mut Section {
+    fn section_for_write(&mut self, number: u16) -> &mut Section {
         let section = self.sections[usize::from(number)].get_or_insert_default();
 
         // The write is about to create a delta, which `thaw` has to merge later.
@@ -128,7 +135,7 @@ impl Table {
     /// Calls `change` on a key's entry, and updates the footprints. Returns whether there is an
     /// entry.
     pub(super) fn change(&mut self, key: &[u8], change: impl FnOnce(&mut Entry)) -> bool {
-        let section = self.open(self.section_of(key));
+        let section = self.section_for_write(self.section_of(key));
         let Some((before, after)) = section.change(key, |entry| {
             let before = entry.footprint();
             change(entry);
@@ -144,7 +151,7 @@ impl Table {
 
     /// Adds an entry. Its key must not be in the table, or it is counted twice.
     pub(super) fn insert(&mut self, entry: Entry) {
-        let section = self.open(self.section_of(entry.key()));
+        let section = self.section_for_write(self.section_of(entry.key()));
         let bytes = entry.footprint();
         section.insert(entry);
 
@@ -155,7 +162,7 @@ impl Table {
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Entry> {
-        let section = self.open(self.section_of(key));
+        let section = self.section_for_write(self.section_of(key));
         let removed = section.remove(key)?;
         let bytes = removed.footprint();
 

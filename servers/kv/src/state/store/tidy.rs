@@ -1,6 +1,9 @@
 //! Frees, in bounded steps, the members that were deleted from sorted sets by range.
 //!
-//! The progress of this cleanup differs between replicas, and no result depends on it.
+//! Removing millions of members from a sorted set's index at once would stall the node. So
+//! `ZREMRANGEBY*` leaves stale entries there, which makes the set *untidy*, and the engine calls
+//! [`Store::tidy`] between its other work until they are gone. The progress of this cleanup differs
+//! between replicas, and no result depends on it.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +11,8 @@ use super::Store;
 use crate::state::types::Registered as _;
 use crate::state::types::zset::SortedSet;
 
-/// The most items that one deletion is charged for, and that one step frees.
+/// The most items that one deletion is charged for in its cost estimate, and the most that one call
+/// of `Store::tidy` frees.
 pub(crate) const DELETED_MAX: usize = 1024;
 
 /// The keys that may have members to free.
@@ -25,10 +29,10 @@ impl PartialEq for Untidy {
 impl Eq for Untidy {}
 
 impl Store {
-    /// Remembers a key if it has members to free.
+    /// Queues `key` for cleanup if it holds a sorted set with deleted members to free.
     pub(crate) fn note_untidy(&mut self, key: &[u8]) {
-        let held = self.held(key, self.clock).and_then(SortedSet::of);
-        if held.is_some_and(|set| !set.is_tidy()) {
+        let set = self.held(key, self.clock).and_then(SortedSet::of);
+        if set.is_some_and(|set| !set.is_tidy()) {
             self.untidy.0.insert(key.into());
         }
     }

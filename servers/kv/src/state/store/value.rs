@@ -1,5 +1,9 @@
-//! Access to values by their type. All reads go through [`Store::held`], and all changes to a
-//! collection through `Store::edit`.
+//! Access to the values of keys by their type, for the modules in `state::types`.
+//!
+//! A value is a string or a *collection*: a hash, list, set, sorted set or stream. Reads go through
+//! [`Store::held`], which returns the value that a key holds. Changes to a collection go through
+//! `Store::edit`, which creates and removes the key as Redis does, and notifies watchers and
+//! subscribers.
 
 use super::entry::Entry;
 use super::{Outcome, Store};
@@ -10,7 +14,8 @@ use crate::state::types::{Registered, Value};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrongType;
 
-/// The effect of a change on a collection, which decides about notifications and the key's removal.
+/// The effect of a change on a collection. It decides whether watchers and subscribers are
+/// notified, and whether the key is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// Nothing changed.
@@ -68,7 +73,8 @@ impl Store {
         held.map(|held| held.string().ok_or(WrongType)).transpose()
     }
 
-    /// The collection that a key holds at `now`.
+    /// The collection that a key holds at `now`: `Ok(None)` if the key is missing, and an error if
+    /// its value is not a `T`.
     pub(crate) fn get<T: Registered>(
         &self,
         key: &[u8],
@@ -81,19 +87,24 @@ impl Store {
     /// Replaces a key's value of any type, and clears its expiry. `None` removes the key.
     pub(crate) fn put_collection<T: Registered>(&mut self, key: &[u8], value: Option<T>) {
         match value {
-            Some(value) => self.put_entry(key, Entry::with(key, value.into_collection(), None)),
+            Some(value) => self.put_entry(
+                key,
+                Entry::with_collection(key, value.into_collection(), None),
+            ),
             None => _ = self.remove(key),
         }
     }
 
-    /// Lets `change` work on the collection of a key. A missing key counts as an empty collection,
-    /// which is kept only if it is changed.
+    /// Calls `change` on the collection of a key, acts on the `Effect` that it returns, and returns
+    /// its outcome. A missing key counts as an empty collection, which is kept only if it is
+    /// changed.
     pub(crate) fn edit<T: Registered>(
         &mut self,
         key: &[u8],
         change: impl FnOnce(&mut T) -> (Outcome, Effect),
     ) -> Outcome {
-        // Any live entry consumes `change`. If it has another type, the result stays `WrongType`.
+        // An unexpired entry takes `change` out of this option. If the entry has another type,
+        // `change` is not called, and the result stays `WrongType`.
         let mut change = Some(change);
         let clock = self.clock;
         let mut result = (Outcome::WrongType, Effect::None);
@@ -105,7 +116,7 @@ impl Store {
             }
         });
 
-        // `change` is still here, so the key is missing or has expired.
+        // No entry took `change`, so the key is missing or has expired.
         if let Some(change) = change {
             let mut new = T::default();
             result = change(&mut new);
@@ -114,7 +125,7 @@ impl Store {
             }
             // An expired entry may not have been swept yet.
             self.remove(key);
-            self.insert_entry(Entry::with(key, new.into_collection(), None));
+            self.insert_entry(Entry::with_collection(key, new.into_collection(), None));
         }
 
         let (outcome, effect) = result;

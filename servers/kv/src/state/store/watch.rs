@@ -1,6 +1,7 @@
-//! The keys that clients watch, and whether they have been modified.
+//! The keys that clients watch, and whether they have been modified. This serves `WATCH`, and wakes
+//! clients that block on a key. To *touch* a key is to report that it was modified.
 //!
-//! This state is local to the node: it is not saved or replicated, and depends on nothing that is.
+//! This state is local to the node: it is neither saved nor replicated.
 //! Each watching client holds a `Mark`, which is set when one of its keys is modified. A key's
 //! watches end at its first modification, and replacing the map counts as modifying all keys.
 
@@ -20,6 +21,7 @@ pub struct Mark(Arc<Flag>);
 #[derive(Debug, Default)]
 struct Flag {
     is_touched: AtomicBool,
+    /// The task to wake when the flag is set, if the client is blocked.
     waker: Option<Waker>,
 }
 
@@ -38,14 +40,17 @@ impl Mark {
     }
 }
 
+/// The watched keys of one store.
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     /// The marks of each key. They are weak, so a client stops watching by dropping its `Mark`.
     keys: HashMap<Box<[u8]>, Vec<Weak<Flag>>>,
+    /// The number of keys that the last purge left.
     len_after_purge: usize,
 }
 
 impl Watches {
+    /// Registers `mark`, to be set at the next modification of `key`.
     pub(super) fn add(&mut self, key: &[u8], mark: &Mark) {
         if self.keys.len() > PURGE_LEN_MIN.max(2 * self.len_after_purge) {
             self.keys
@@ -64,6 +69,7 @@ impl Watches {
         marks.push(Arc::downgrade(&mark.0));
     }
 
+    /// Sets the marks that watch `key`, and ends their watches on it.
     #[inline]
     pub(super) fn touch(&mut self, key: &[u8]) {
         if !self.keys.is_empty()

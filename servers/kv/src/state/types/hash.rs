@@ -3,6 +3,10 @@
 //! Most hashes are small. Their fields are packed into one allocation, which is searched linearly.
 //! In a large hash each field gets a sequence number when it is added. The numbers are the same on
 //! all replicas, so an `HSCAN` cursor survives a change of leader.
+//!
+//! This file has the storage and applies the changes. The child modules parse the commands, answer
+//! the reads and estimate the costs. The *digest* is a hash of the value that every change updates,
+//! so that `WATCH` can compare values in constant time.
 
 mod answer;
 mod command;
@@ -43,8 +47,10 @@ enum Form {
     Large(Box<Large>),
 }
 
+/// A field or a value of a large hash. The two trees share the fields.
 type Bytes = Arc<[u8]>;
 
+/// A large hash, as two copy-on-write trees.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Large {
     /// The sequence number of each field.
@@ -64,6 +70,7 @@ impl Default for Hash {
 }
 
 impl Footprint for Hash {
+    /// The size that counts against `--max-memory`. The constants are fixed overheads in bytes.
     fn footprint(&self) -> usize {
         match &self.0 {
             Form::Small(bytes) => 96 + bytes.len(),
@@ -74,7 +81,8 @@ impl Footprint for Hash {
 }
 
 impl Hash {
-    /// The most steps that it takes to find a field.
+    /// The most work that it takes to find a field, in the steps of the request
+    /// [budget](crate::base::budget).
     pub fn search_steps(&self) -> usize {
         match &self.0 {
             Form::Small(bytes) => bytes.len() / 2,
@@ -177,17 +185,20 @@ impl Hash {
             Form::Small(bytes) => {
                 let rest =
                     split_around(bytes, field).map(|(before, after)| [before, after].concat());
-                rest.map(|rest| *bytes = rest.into()).is_some()
+                let Some(rest) = rest else { return false };
+                *bytes = rest.into();
+                true
             }
             Form::Large(large) => large.remove(field).is_some(),
         }
     }
 
+    /// Applies a change. Returns the outcome for the client, and the effect on the key.
     fn change(&mut self, change: &HashChange<'_>) -> (Outcome, Effect) {
         match *change {
             HashChange::Set { pairs, is_counted } => {
-                let all = pairs.pairs();
-                let new = all
+                let new = pairs
+                    .pairs()
                     .filter(|(field, value)| self.insert(field, value))
                     .count();
                 let outcome = if is_counted {
@@ -210,21 +221,21 @@ impl Hash {
                 }
             }
             HashChange::Add { field, by } => {
-                let Some(held) = self.get(field).map_or(Some(0), integer) else {
+                let Some(current) = self.get(field).map_or(Some(0), integer) else {
                     return Outcome::failure("ERR hash value is not an integer");
                 };
-                let Some(sum) = held.checked_add(by) else {
+                let Some(sum) = current.checked_add(by) else {
                     return (Outcome::Overflow, Effect::None);
                 };
                 self.insert(field, sum.to_string().as_bytes());
                 (Outcome::Integer(sum), Effect::Changed)
             }
             HashChange::AddDecimal { field, by } => {
-                let held = self.get(field).map_or(Some(0.0), decimal);
-                let Some((held, by)) = held.zip(decimal(by)) else {
+                let current = self.get(field).map_or(Some(0.0), decimal);
+                let Some((current, by)) = current.zip(decimal(by)) else {
                     return Outcome::failure("ERR hash value is not a float");
                 };
-                let Some(sum) = decimal_sum(held, by) else {
+                let Some(sum) = decimal_sum(current, by) else {
                     return Outcome::failure("ERR increment would produce NaN or Infinity");
                 };
                 self.insert(field, sum.as_bytes());
@@ -243,6 +254,7 @@ impl Large {
         known.is_none()
     }
 
+    /// Stores a field, which must not be in the hash, under the sequence number `number`.
     fn add(&mut self, number: u64, field: &[u8], value: &[u8]) {
         self.digest = self.digest.wrapping_add(digest(number, field, value));
         let field = Bytes::from(field);
@@ -299,8 +311,8 @@ impl ValueType for Hash {
         now: Timestamp,
         encoder: &mut Encoder<'_>,
     ) -> Result<(), WrongType> {
-        let held = store.get(key, now)?;
-        answer::read(held.unwrap_or(&Self::default()), read, encoder);
+        let current = store.get(key, now)?;
+        answer::read(current.unwrap_or(&Self::default()), read, encoder);
         Ok(())
     }
 
@@ -360,6 +372,8 @@ impl ValueType for Hash {
     }
 }
 
+/// The hash of one field of a large hash. The digest is the sum of these, so a field can be
+/// subtracted again.
 fn digest(number: u64, field: &[u8], value: &[u8]) -> u64 {
     xx64(xx64(number, field), value)
 }

@@ -3,6 +3,10 @@
 //! The items are kept in a tree, so access at any position takes logarithmic time. A *rank* is a
 //! position counted from the left, starting at 0. An *index* comes from a client, and counts from
 //! the right if it is negative.
+//!
+//! This file has the storage. The child modules parse the commands, apply the changes, answer the
+//! reads and estimate the costs. The *digest* is a hash of the value that every change updates, so
+//! that `WATCH` can compare values in constant time.
 
 mod answer;
 mod changes;
@@ -27,12 +31,13 @@ use crate::state::store::{Estimate, Footprint, Input, Outcome, Sorted, Store, Wr
 pub use answer::{ListRead, Search};
 pub use operation::{End, ListChange};
 
-/// The footprint of a list without its items.
+/// The bytes that a list counts against `--max-memory` besides its items.
 const OVERHEAD: usize = 192;
 
 /// A sequence of items, which may repeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct List {
+    /// The tree has no keys, so it is a plain sequence.
     items: Sorted<(), Member>,
     /// A running hash of all insertions and removals so far. It depends on the history, so
     /// snapshots store it.
@@ -52,6 +57,7 @@ impl List {
     /// Iterates over the items and their ranks, starting at the end `from` and omitting the first
     /// `skipped` items.
     fn walk(&self, from: End, skipped: usize) -> impl Iterator<Item = (usize, &Member)> {
+        // Skipping items at one end leaves those at the opposite end.
         let ranks = self.outermost(from.opposite(), self.len().saturating_sub(skipped));
         let mut items = ranks.clone().zip(self.items.range(ranks));
         let items = core::iter::from_fn(move || match from {
@@ -112,6 +118,7 @@ impl List {
         self.digest_removal(ranks);
     }
 
+    /// Records in the digest that the items with these ranks were removed.
     fn digest_removal(&mut self, ranks: Range<usize>) {
         self.update_digest([1, ranks.start as u64, ranks.end as u64]);
     }

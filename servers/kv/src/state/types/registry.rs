@@ -1,10 +1,18 @@
-//! Generates the enums that span all value types. Their methods dispatch to the
+//! The macro that generates the enums over all value types. The parent module invokes it once.
+//!
+//! The store, the log and the parser handle every type through these enums: `Value` (borrowed),
+//! `Collection` (owned), `TypedChange` (a write) and `TypedRead`. Their methods dispatch to the
 //! [`ValueType`](super::ValueType) implementation of each variant, where they are documented.
 
-/// Takes one row for each type: its name, the form in which the map holds it, its change and read
-/// enums, its kind of log entry, and its tag in a snapshot.
+/// Takes one row for each type:
+///
+/// - `$type`: the type, which also names its variant in each enum;
+/// - `$stored`: the form in which the map stores it, boxed or not;
+/// - `$change` and `$read`: its enums of writes and reads;
+/// - `$kind`: its opcode in the log;
+/// - `$tag`: its number in a snapshot.
 macro_rules! value_types {
-    ($($(#[$doc:meta])* $type:ident($held:ty), $change:ident, $read:ident, kind $kind:literal, tag $tag:literal;)*) => {
+    ($($(#[$doc:meta])* $type:ident($stored:ty), $change:ident, $read:ident, kind $kind:literal, tag $tag:literal;)*) => {
         /// The commands of each type.
         pub(crate) const COMMANDS: &[&[Specification]] = &[$($type::COMMANDS),*];
 
@@ -19,7 +27,7 @@ macro_rules! value_types {
         /// An owned value of any type other than a string.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub(crate) enum Collection {
-            $($type($held),)*
+            $($type($stored),)*
         }
 
         /// A change to a value of one type.
@@ -36,11 +44,11 @@ macro_rules! value_types {
 
         $(impl Registered for $type {
             fn of(value: Value<'_>) -> Option<&Self> {
-                if let Value::$type(held) = value { Some(held) } else { None }
+                if let Value::$type(inner) = value { Some(inner) } else { None }
             }
 
             fn of_mut(collection: &mut Collection) -> Option<&mut Self> {
-                if let Collection::$type(held) = collection { Some(held) } else { None }
+                if let Collection::$type(inner) = collection { Some(inner) } else { None }
             }
 
             fn into_collection(self) -> Collection {
@@ -68,7 +76,7 @@ macro_rules! value_types {
                 use hashring::hash::xx64;
                 match self {
                     Self::String(bytes) => xx64(seed, bytes),
-                    $(Self::$type(held) => xx64(!seed, &held.digest().to_le_bytes()),)*
+                    $(Self::$type(inner) => xx64(!seed, &inner.digest().to_le_bytes()),)*
                 }
             }
 
@@ -76,9 +84,9 @@ macro_rules! value_types {
             pub(crate) fn save(self, out: &mut Vec<u8>, flush: &mut Flush<'_>) {
                 match self {
                     Self::String(_) => {}
-                    $(Self::$type(held) => {
+                    $(Self::$type(inner) => {
                         out.push($tag);
-                        held.save(out, flush);
+                        inner.save(out, flush);
                     })*
                 }
             }
@@ -87,9 +95,9 @@ macro_rules! value_types {
             pub(crate) fn export(self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()> {
                 match self {
                     Self::String(bytes) => emit(&[b"SET", key, bytes]),
-                    $(Self::$type(held) => {
+                    $(Self::$type(inner) => {
                         emit(&[b"DEL", key])?;
-                        held.export(key, emit)
+                        inner.export(key, emit)
                     })*
                 }
             }
@@ -97,17 +105,17 @@ macro_rules! value_types {
 
         impl Footprint for Value<'_> {
             fn footprint(&self) -> usize {
-                match self { Self::String(bytes) => bytes.len(), $(Self::$type(held) => held.footprint(),)* }
+                match self { Self::String(bytes) => bytes.len(), $(Self::$type(inner) => inner.footprint(),)* }
             }
         }
 
         impl Collection {
             pub(crate) fn value(&self) -> Value<'_> {
-                match self { $(Self::$type(held) => Value::$type(held),)* }
+                match self { $(Self::$type(inner) => Value::$type(inner),)* }
             }
 
             pub(crate) fn shift_times(&mut self, millis: i64) {
-                match self { $(Self::$type(held) => held.shift_times(millis),)* }
+                match self { $(Self::$type(inner) => inner.shift_times(millis),)* }
             }
 
             /// Reads a collection that [`Value::save`] wrote.

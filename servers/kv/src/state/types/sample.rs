@@ -1,5 +1,7 @@
-//! Random sampling for reads such as `HRANDFIELD`. Writes must not use it, because replicas would
-//! diverge: they take their seed from the log instead.
+//! Random sampling for the reads `HRANDFIELD`, `SRANDMEMBER` and `ZRANDMEMBER`.
+//!
+//! It draws *ranks*, positions in a collection counted from 0, with local randomness. Writes must
+//! not use it, because replicas would diverge: `SPOP` takes its seed from the log instead.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -26,6 +28,7 @@ pub(super) fn ranks(len: usize, count: i64) -> Vec<usize> {
     let mut swapped = HashMap::new();
     let next = |draw: usize| {
         let position = draw + random_below(draw, len - draw)?;
+        // Swap the values at `draw` and `position`, and yield the one that was at `position`.
         let first = swapped.get(&draw).copied().unwrap_or(draw);
         Some(swapped.insert(position, first).unwrap_or(position))
     };

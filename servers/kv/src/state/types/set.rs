@@ -2,6 +2,10 @@
 //!
 //! The order depends only on the members. So an `SSCAN` cursor is valid on every replica, and
 //! `SPOP`, which draws ranks from a seed in its log entry, removes the same members everywhere.
+//!
+//! This file has the storage. The child modules parse the commands, apply the changes, answer the
+//! reads and combine sets. The *digest* is a hash of the value that every change updates, so that
+//! `WATCH` can compare values in constant time.
 
 mod algebra;
 mod answer;
@@ -24,7 +28,7 @@ pub use algebra::Operator;
 pub use answer::SetRead;
 pub use changes::SetChange;
 
-/// The footprint of a set without its members.
+/// The bytes that a set counts against `--max-memory` besides its members.
 const OVERHEAD: usize = 192;
 
 /// A set of distinct members.
@@ -61,6 +65,7 @@ impl Set {
         is_new
     }
 
+    /// Removes a member and returns it, or `None` if it is not in the set.
     fn remove(&mut self, member: &[u8]) -> Option<Member> {
         let (key, ()) = self.members.remove_by(Hashed::seek(member))?;
         self.digest = self.digest.wrapping_sub(xx64(1, member));

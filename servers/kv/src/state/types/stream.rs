@@ -3,6 +3,11 @@
 //!
 //! Each change carries its own timestamp in the log, so all replicas agree on the ids of new
 //! entries and on which deliveries are idle.
+//!
+//! This file has the storage. The child modules parse the commands, apply the changes, answer the
+//! reads and estimate the costs. An entry is *pending* from its delivery to a consumer until it is
+//! acknowledged. The *digest* is a hash of the value that every change updates, so that `WATCH` can
+//! compare values in constant time. The *footprint* is the size that counts against `--max-memory`.
 
 pub(crate) mod answer;
 mod changes;
@@ -37,13 +42,15 @@ pub use operation::{
 /// again anyway. This must never change, because all replicas have to agree on it.
 pub const BATCH_LEN_MAX: usize = 10_000;
 
-/// A read ends with the entry that takes it beyond this size. This must never change either.
+/// A read from one stream ends with the entry that takes it beyond this many bytes. Like
+/// `BATCH_LEN_MAX`, this must never change.
 const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Entries in order, and the groups that read them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stream {
     entries: Entries,
+    /// The consumer groups, by name.
     groups: BTreeMap<Box<[u8]>, Group>,
     /// The footprint of the groups and their names.
     groups_footprint: usize,
@@ -57,7 +64,7 @@ pub struct Entries {
     by_id: Sorted<Id, Fields>,
     /// The last id that was assigned. The id of the next entry must exceed it.
     pub last: Id,
-    /// The greatest id that was deleted; trimming does not count.
+    /// The greatest id that `XDEL` has deleted, or zero if there is none. Trimming does not count.
     pub deleted: Id,
     /// The number of entries that were ever added.
     pub added: u64,
@@ -72,13 +79,15 @@ pub type Item = (Id, Option<Fields>);
 
 impl Fields {
     fn new(pairs: Strings<'_>) -> Self {
+        // Reserve two bytes for each length prefix, and one for the count. That fits most entries.
         let len = pairs.iter().map(|string| string.len() + 2).sum::<usize>();
         let mut bytes = Vec::with_capacity(len + 1);
         pairs.put(&mut bytes);
         Self(bytes.into())
     }
 
-    /// The approximate steps for putting the fields into a reply.
+    /// The approximate work of putting the fields into a reply, in the steps of the request
+    /// [budget](crate::base::budget).
     pub fn reply_steps(&self) -> usize {
         // The encoding begins with the number of strings, which takes one byte if it is below 128.
         let count = match self.0.first() {
@@ -108,6 +117,7 @@ impl Footprint for Fields {
 
 impl Footprint for Stream {
     fn footprint(&self) -> usize {
+        // The constant is the fixed overhead of a stream, in bytes.
         320 + self.entries.by_id.footprint() + self.groups_footprint
     }
 }
@@ -310,7 +320,8 @@ impl Entries {
         )
     }
 
-    /// Whether commands could have produced these entries. Loading does not check this.
+    /// Whether commands could have produced these entries. Loading does not check that, so
+    /// `RESTORE` does.
     pub(crate) fn is_valid(&self) -> bool {
         let is_valid = |(id, fields): &(Id, Fields)| {
             let len = fields.strings().len();
@@ -323,6 +334,7 @@ impl Entries {
     /// metadata does not determine it.
     fn added_until(&self, id: Id) -> Option<u64> {
         let first = self.first();
+        // In a stream that has no entries left, all entries ever added count as lying before `id`.
         if self.added == 0 || (self.is_empty() && id <= self.last) {
             return Some(self.added);
         }

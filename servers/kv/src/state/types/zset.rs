@@ -2,6 +2,10 @@
 //!
 //! Finding a member, a rank or the end of a range takes logarithmic time. `SORT` is here too,
 //! because it shares its scores, its limits and its access to other types with `ZUNION`.
+//!
+//! This file connects the type to the store by implementing `ValueType`. `members` has the storage,
+//! `command` the parsers, `changes` the writes, `answer` the reads, and `cost` the estimates for
+//! the request [budget](crate::base::budget). `geo` builds the geospatial commands on sorted sets.
 
 mod answer;
 mod changes;

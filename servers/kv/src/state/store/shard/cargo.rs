@@ -1,8 +1,14 @@
-//! The cargo of a slot move: its keys, encoded as a snapshot so that every value type can move.
+//! The *cargo* of a slot move: the keys of the slots, encoded as a snapshot so that every value
+//! type can move. The source sends it in chunks (*pieces*), and deletes the keys when it commits
+//! the move. The target then installs them. The [parent module](super) describes a move.
 //!
-//! The snapshot's clock is the source's clock at `Freeze`. The target shifts each timestamp by the
-//! difference between that and its own clock at the first piece. That piece is the later event, so
-//! whatever the clock skew, a key may expire slightly late but never early.
+//! The shards' clocks may differ. The snapshot's clock is the source's clock at `Freeze`. The
+//! target shifts each timestamp by the difference between that time and its own clock at the first
+//! piece. The first piece comes after the `Freeze`, so whatever the clock skew, a key may expire
+//! slightly late but never early.
+//!
+//! A variable named `of` is the `Move` that a step belongs to. `is_planted` guards deliberate bugs
+//! for tests, and is `false` in production.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -30,7 +36,9 @@ const _: () = assert!(
 /// The keys of some slots, shared with the map, to be encoded on another thread.
 #[derive(Clone, Debug)]
 pub struct Cargo {
+    /// A copy-on-write clone of each slot's table.
     sections: Vec<Section>,
+    /// Keys that have expired at this time are left out.
     clock: Timestamp,
     /// The milliseconds to add to the clock and to each time.
     shift: i64,
@@ -101,6 +109,7 @@ impl Cargo {
 
 /// Cuts its input into pieces of `PIECE_BYTES_MAX` bytes. Only the last one may be shorter.
 struct PieceWriter<'a> {
+    /// The piece that is being filled.
     piece: Vec<u8>,
     emit: &'a mut dyn FnMut(&[u8]) -> io::Result<()>,
 }
@@ -161,10 +170,11 @@ impl Store {
                 ));
             }
         }
+        // Free the keys on another thread.
         discard(freed);
 
-        // This includes watched keys that do not exist. Another shard may write them, and the slot
-        // may be back before `EXEC`.
+        // Abort the transactions that watch a key of a lost slot, even a key that does not exist.
+        // Another shard may write it, and the slot may be back before `EXEC`.
         self.watches.touch_if(|key| !shard.holds(slot_of(key)));
     }
 
@@ -185,7 +195,8 @@ impl Store {
             keys.remove_entry(&key);
         }
 
-        // Skip the slots that have got a later claim than the move's.
+        // Skip any slot that has a newer claim than the move's, because another owner has got it
+        // since.
         let taken = of
             .slots
             .iter()
@@ -199,6 +210,7 @@ impl Store {
             {
                 keys.remove_entry(entry.key());
             }
+            // Move the slot's table and its expiry queue over, each in one step.
             self.entries.replace(slot, keys.entries.replace(slot, None));
             self.expiring.edit(slot, |queue| {
                 *queue = keys.expiring.edit(slot, core::mem::take)

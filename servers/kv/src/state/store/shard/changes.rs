@@ -1,6 +1,8 @@
-//! Applies the operations of sharding, the variants of `ShardChange`.
+//! Applies the log entries of sharding, the variants of [`ShardChange`]. The [parent module](super)
+//! describes a move, and defines claims, views and recoveries. A variable named `of` is the `Move`
+//! that a step belongs to.
 //!
-//! Each may be retried, and may arrive late. So its preconditions are checked here, when it is
+//! An operation may be retried, and may arrive late. So its preconditions are checked when it is
 //! applied, and all replicas accept or refuse it alike.
 
 use hashring::handoff::{Applied, Move, StepError};
@@ -42,11 +44,13 @@ impl From<DecodeError> for Refusal {
     }
 }
 
+/// Refuses the operation with the error text `otherwise`, unless `condition` holds.
 fn require(condition: bool, otherwise: &str) -> Result<(), Refusal> {
     condition.then_some(()).ok_or_else(|| otherwise.into())
 }
 
 impl Store {
+    /// Applies a sharding operation. The outcome is `Done`, or `Failed` with the reason.
     pub(in crate::state::store) fn change_shard(&mut self, change: &ShardChange<'_>) -> Outcome {
         // The shard is taken out of the store, so that both can be borrowed mutably.
         let result = match self.shard.take() {
@@ -82,13 +86,8 @@ impl Store {
                         self.entries().next().is_none(),
                         "ERR only an empty group can join a cluster",
                     )?;
-                    require(
-                        id > 0
-                            && view
-                                .shards()
-                                .all(|peer| peer.id != id || peer.group == group),
-                        TAKEN,
-                    )?;
+                    let allows_id = |peer: &Peer| peer.id != id || peer.group == group;
+                    require(id > 0 && view.shards().all(allows_id), TAKEN)?;
 
                     let mut shard = Shard::new(view.cluster, id, group);
                     shard.learn_hints(&view);
@@ -108,6 +107,7 @@ impl Store {
         Ok(())
     }
 
+    /// Applies an operation to a group that is already a shard.
     fn apply_to_shard(
         &mut self,
         shard: &mut Shard,
@@ -162,6 +162,8 @@ impl Store {
                     self.clock >= shard.plans.paused_until,
                     "TRYAGAIN moves are paused",
                 )?;
+                // The leader chose these slots from a plan, which may have been stopped or replaced
+                // since.
                 let plan = shard
                     .plans
                     .of(slots.first)
@@ -229,10 +231,11 @@ impl Store {
                 has_gap,
                 messages,
             } => {
-                let taken = shard
-                    .relays
-                    .take_batch((origin, has_gap), messages, &mut self.events);
-                require(taken.is_ok(), "ERR the messages are malformed")?;
+                let delivered =
+                    shard
+                        .relays
+                        .take_batch((origin, has_gap), messages, &mut self.events);
+                require(delivered.is_ok(), "ERR the messages are malformed")?;
             }
             ShardChange::Recover { group } => shard.recover(group, self.clock),
             ShardChange::Adopt { slots } => {
@@ -263,11 +266,15 @@ impl Store {
         Ok(())
     }
 
-    /// Takes the complete transfers that are the last copy of their slots, and for which no `Take`
-    /// will come: this shard has forgotten it in a recovery, or the source is lost.
+    /// Takes over the slots of fully received moves for which no `Take` will come, because the
+    /// received data is their last copy. Either this shard has forgotten the `Take` in a recovery,
+    /// or the source is lost, which `is_lost` tells by its id.
     fn salvage(&mut self, shard: &mut Shard, is_lost: impl Fn(u16) -> bool) {
-        let complete = shard.handoff.transfers().filter(|open| open.is_complete());
-        for of in Vec::from_iter(complete.map(|open| open.of)) {
+        let complete = shard
+            .handoff
+            .transfers()
+            .filter(|transfer| transfer.is_complete());
+        for of in Vec::from_iter(complete.map(|transfer| transfer.of)) {
             let is_orphaned = is_lost(of.source) && !shard.is_recovering();
 
             // Each slot must have the move's claim or a later one, or belong to the lost source.
@@ -300,7 +307,8 @@ impl Store {
         Ok(())
     }
 
-    /// Takes ownership of the slots of a given move, and installs their keys.
+    /// Takes ownership of the slots of a move that the source has committed, and installs their
+    /// keys.
     fn take(&mut self, shard: &mut Shard, of: &Move, given_at: Timestamp) -> Result<(), Refusal> {
         // Decode first, so that damaged pieces leave the ownership unchanged.
         let decoded = shard
@@ -343,6 +351,7 @@ impl Shard {
         require(peer.revision > 0, UNKNOWN)
     }
 
+    /// Checks that this shard is neither removed nor recovering.
     fn check_serving(&self) -> Result<(), Refusal> {
         require(!self.is_removed(), REMOVED)?;
         require(!self.is_recovering(), "TRYAGAIN the shard is recovering")
@@ -378,6 +387,7 @@ impl Shard {
         Ok(())
     }
 
+    /// Aborts the outgoing move, so that writes to its slots resume.
     fn thaw(&mut self, number: u64) -> Result<(), Refusal> {
         if let (Applied::Now, Some((of, _))) = (self.handoff.thaw(number)?, self.outgoing()) {
             // Move this target's plans to the end, so that a full target does not block the others.
@@ -393,8 +403,8 @@ impl Shard {
             return;
         }
 
-        // Skip all numbers that the old group may have used. The time distinguishes two recoveries
-        // from the same state.
+        // Skip all numbers that the old group may have used. The time, scaled to 65,536 numbers per
+        // millisecond, distinguishes two recoveries from the same state.
         let skip_ahead = |count: u64| {
             count
                 .saturating_add(RECOVERY_GAP)
@@ -420,7 +430,7 @@ impl Shard {
         let is_closed = |source: &u16, _: &mut Pieces| {
             self.handoff
                 .transfers()
-                .all(|open| open.of.source != *source)
+                .all(|transfer| transfer.of.source != *source)
         };
         self.pieces.extract_if(.., is_closed).for_each(discard);
 

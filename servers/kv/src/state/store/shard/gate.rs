@@ -1,5 +1,8 @@
-//! Whether a shard serves a request. This is decided when an entry is applied or a read is
-//! answered, because a slot may have moved since the request arrived.
+//! Decides whether a shard serves a request, and builds the Redis Cluster error if it does not:
+//! `MOVED`, `TRYAGAIN`, `CLUSTERDOWN` or `CROSSSLOT`.
+//!
+//! The store asks when it applies a log entry, and the read path when it answers, because a hash
+//! slot may have moved to another shard since the request arrived.
 
 use hashring::handoff::{Access, Route};
 
@@ -15,13 +18,13 @@ const RECOVERING: &str =
 const UNSERVED: &str = "CLUSTERDOWN Hash slot not served";
 
 impl Shard {
-    /// Whether every request for a slot is served here and now.
+    /// Whether this shard now serves both reads and writes for a slot.
     #[inline(always)]
     pub fn is_writable(&self, slot: u16) -> bool {
         self.holds(slot) && self.route(slot, Access::Write) == Route::Here
     }
 
-    /// The error for a request to a slot, unless it is served here and now.
+    /// Returns the error for a request to a slot, or `None` if this shard serves it now.
     #[inline]
     pub fn refusal(&self, slot: u16, access: Access) -> Option<String> {
         match self.route(slot, access) {
@@ -43,24 +46,24 @@ impl Shard {
         format!("MOVED {slot} {host}:{port}")
     }
 
-    /// The error for a request with any number of keys, which `keys` passes to its callback. All
-    /// must be in one slot. A request without keys is always served.
+    /// Like [`refusal`](Self::refusal), for a request with any number of keys, which `keys` passes
+    /// to its callback. All must be in one slot. A request without keys is always served.
     pub fn refusal_of(
         &self,
         access: Access,
         keys: impl FnOnce(&mut dyn FnMut(&[u8])),
     ) -> Option<String> {
-        let mut first = None;
+        let mut first_slot = None;
         let mut is_cross_slot = false;
         keys(&mut |key| {
             let slot = slot_of(key);
-            is_cross_slot |= *first.get_or_insert(slot) != slot;
+            is_cross_slot |= *first_slot.get_or_insert(slot) != slot;
         });
 
         if is_cross_slot {
             Some(CROSSSLOT.into())
         } else {
-            self.refusal(first?, access)
+            self.refusal(first_slot?, access)
         }
     }
 
@@ -80,9 +83,10 @@ impl Shard {
         self.refusal_of_change(change).map_or(Ok(None), Err)
     }
 
+    /// Returns the error for a change that this shard must not apply now, or `None` if it may.
     fn refusal_of_change(&self, change: &Change<'_>) -> Option<String> {
         // These changes have no keys, but still depend on the state of slots.
-        let keyless = |change: Change<'_>| match change {
+        let keyless_refusal = |change: Change<'_>| match change {
             Change::Clear if self.is_recovering() => Some(RECOVERING.into()),
             Change::Clear if self.is_removed() => Some(UNSERVED.into()),
             Change::Clear if !self.can_clear() => Some(MOVING.into()),
@@ -94,10 +98,10 @@ impl Shard {
             _ => None,
         };
 
-        let refusal = self.refusal_of(Access::Write, |show| change.keys(&mut |key| show(key)));
+        let refusal = self.refusal_of(Access::Write, |visit| change.keys(&mut |key| visit(key)));
         refusal.or_else(|| match change {
-            Change::Transaction(transaction) => transaction.changes().find_map(keyless),
-            single => keyless(*single),
+            Change::Transaction(transaction) => transaction.changes().find_map(keyless_refusal),
+            single => keyless_refusal(*single),
         })
     }
 }

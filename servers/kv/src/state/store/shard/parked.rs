@@ -1,10 +1,15 @@
-//! Parked moves: decided moves whose target is unreachable, set aside so that moves to other shards
-//! can begin.
+//! Parked moves. A shard moves one batch of slots at a time, so an unreachable target would hold up
+//! all other moves. Once a move is *decided* (committed or aborted), the source can therefore
+//! *park* it: set it aside until the target confirms the decision. The [parent module](super)
+//! describes a move.
 //!
-//! To the other shards a parked move must look as it did before, because the target may hold the
-//! only copy of its slots. So a [`View`] does not report it as settled, and does not spread its
-//! claim. A recovered former owner of the slots would need that claim, so the view does not answer
-//! a recovery meanwhile. That shard has to wait for the target in any case.
+//! To the other shards, a parked move must still look unfinished, because the target may hold the
+//! only copy of its slots. So the [`View`] that this shard sends them:
+//!
+//! - does not report the move as *settled* (ended), which would make the target drop its data;
+//! - does not spread the move's *claim*, the record that names the target as the new owner;
+//! - does not count as an answer for a shard in disaster recovery. A recovered former owner of the
+//!   slots would need that claim, and has to wait for the target in any case.
 
 use hashring::handoff::{Claim, Move, Phase, StepError};
 
@@ -12,11 +17,12 @@ use super::{Shard, View, is_planted};
 use crate::base::timestamp::Timestamp;
 use crate::state::operation::{DecodeError, Layout, ShardChange, layout};
 
-/// A decided move.
+/// A move that the source has committed or aborted, and that the target has yet to confirm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Parked {
+    /// The move: its source, target, number and slots.
     pub(super) of: Move,
-    /// When the slots were given, or `None` if the move was thawed.
+    /// When the move was committed (`Give`), or `None` if it was aborted (`Thaw`).
     given_at: Option<Timestamp>,
 }
 
@@ -44,7 +50,7 @@ impl Shard {
         })
     }
 
-    /// The parked moves, each with its `Take` or `Drop`. `Done` ends one.
+    /// The parked moves, each with the `Take` or `Drop` to send to its target. `Done` ends one.
     pub fn parked(&self) -> impl Iterator<Item = (Move, ShardChange<'static>)> {
         self.parked
             .iter()
@@ -65,6 +71,7 @@ impl Shard {
 
     /// Removes from this shard's view the facts about parked moves that others must not act on yet.
     pub(super) fn withhold(&self, view: &mut View) {
+        // `is_planted` guards a deliberate bug for tests, and is `false` in production.
         for Parked { of, given_at } in self.parked.iter().filter(|_| !is_planted("settle-parked")) {
             // A target drops the pieces of a settled move.
             view.settled = view.settled.min(of.number.saturating_sub(1));

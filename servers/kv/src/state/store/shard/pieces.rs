@@ -1,13 +1,15 @@
-//! The data of an incoming move at its target: first the [cargo](super::cargo)'s bytes, and then
-//! the decoded keys.
+//! The data of an incoming slot move at its target. The source sends the slots' keys (the
+//! [cargo](super::cargo)) in chunks called *pieces*, one log entry each. The target holds first
+//! these bytes, and then the decoded keys, until the source commits or aborts the move.
 //!
 //! The target never holds both in full. The bytes are collected in blocks, and the decoder frees
 //! each block once it has read it, so a move takes the memory of its keys plus a few blocks. A
 //! snapshot that is saved after the last piece encodes the keys again, so it does not depend on the
 //! progress of this node's decoder.
 //!
-//! An earlier snapshot does not keep the blocks in memory, and the decoder does not wait for it. If
-//! a block is freed before it is written, that snapshot is abandoned and the node begins another.
+//! A snapshot that began before the last piece holds only weak references to the full blocks, and
+//! the decoder does not wait for it. If a block is freed before that snapshot has written it, the
+//! snapshot is abandoned and the node begins another.
 
 use std::collections::VecDeque;
 use std::io::{self, Read};
@@ -24,7 +26,8 @@ use crate::state::store::Store;
 use crate::state::store::expiring::Expiring;
 use crate::state::store::table::Table;
 
-/// Large enough that the [allocator](crate::base::allocator) returns a freed block to the system.
+/// The size of a block of received bytes. It is large enough that the
+/// [allocator](crate::base::allocator) returns a freed block to the system.
 const BLOCK_BYTES: usize = 8 * PIECE_BYTES_MAX;
 /// A larger cargo is decoded on a thread of its own.
 const INLINE_DECODE_BYTES_MAX: usize = 1024 * 1024;
@@ -51,6 +54,7 @@ pub(super) struct Pieces {
     len: usize,
     /// In a [snapshot's copy](Shard::for_snapshot), the full blocks that precede `blocks`.
     weak_blocks: Vec<Weak<Vec<u8>>>,
+    /// The bytes received so far. All blocks but the last are full.
     blocks: Vec<Block>,
     /// Takes over the blocks once all pieces have arrived.
     decoder: Option<Arc<Decoder>>,
@@ -60,6 +64,7 @@ pub(super) struct Pieces {
 /// result.
 #[derive(Debug)]
 struct Decoder {
+    /// This shard's clock at the first piece.
     first_at: Timestamp,
     blocks: Mutex<Vec<Block>>,
     /// Unset while decoding, and `None` if the pieces are damaged.
@@ -133,6 +138,7 @@ impl Pieces {
         self.decoder.as_ref()?.run(&|| true)
     }
 
+    /// The bytes of memory that the move takes: those received, or the keys once they are decoded.
     fn memory(&self) -> usize {
         let decoder = self.decoder.as_ref();
         match decoder.and_then(|decoder| decoder.result.get()) {
@@ -188,7 +194,8 @@ impl PartialEq for Pieces {
 impl Eq for Pieces {}
 
 impl Decoder {
-    /// Decodes the cargo, or waits for the thread that does. Gives up once `is_wanted` is false.
+    /// Decodes the cargo, or waits for the thread that does. Returns `None` if the pieces are
+    /// damaged, or if `is_wanted` became false before the end.
     fn run(&self, is_wanted: &dyn Fn() -> bool) -> Option<&Decoded> {
         let decode = || {
             // The lock is held to the end, so that a panic poisons it and is not mistaken for
@@ -199,6 +206,7 @@ impl Decoder {
         self.result.get_or_init(decode).as_ref()
     }
 
+    /// Loads the cargo, which is a snapshot, and converts its times to this shard's clock.
     fn decode(&self, blocks: Vec<Block>, is_wanted: &dyn Fn() -> bool) -> Option<Decoded> {
         let len: usize = blocks.iter().map(|block| block.len()).sum();
         let mut source = Drain {
@@ -212,6 +220,7 @@ impl Decoder {
         sent.expiring = Expiring::default();
 
         let shift = self.first_at.0.wrapping_sub(sent.clock.0).cast_signed();
+        // `is_planted` guards a deliberate bug for tests, and is `false` in production.
         let shift = if is_planted("keep-times") { 0 } else { shift };
 
         let mut keys = Store {
@@ -234,6 +243,7 @@ impl Decoder {
 /// false.
 struct Drain<'a> {
     blocks: VecDeque<Block>,
+    /// The number of bytes of the first block that have been read.
     used: usize,
     is_wanted: &'a dyn Fn() -> bool,
 }
@@ -255,7 +265,8 @@ impl Read for Drain<'_> {
 }
 
 impl Decoded {
-    /// The keys, shared with any snapshot that is being saved.
+    /// Returns the keys as a store of their own. They share their memory with any snapshot that is
+    /// being saved.
     pub(super) fn keys(&self) -> Store {
         let mut keys = Store {
             entries: self.entries.clone(),
@@ -266,7 +277,7 @@ impl Decoded {
             // An earlier call has taken the index, so it is built again.
             None => {
                 for entry in self.entries.iter() {
-                    keys.index(entry.key(), None, entry.expiry());
+                    keys.reindex_expiry(entry.key(), None, entry.expiry());
                 }
             }
         }
@@ -277,7 +288,7 @@ impl Decoded {
 impl Shard {
     /// The pieces of a move, if all have arrived.
     pub(super) fn complete_pieces(&self, of: &Move) -> Option<&Pieces> {
-        let is_complete = self.undecided().any(|open| open == *of);
+        let is_complete = self.undecided().any(|undecided| undecided == *of);
         self.pieces.get(&of.source).filter(|_| is_complete)
     }
 
@@ -286,6 +297,8 @@ impl Shard {
         let decoder = self
             .complete_pieces(of)
             .and_then(|pieces| pieces.decoder.as_ref());
+        // The outer option is the decoder, the next one whether it has finished, and the innermost
+        // one whether the pieces were intact.
         match decoder.map(|decoder| decoder.result.get()) {
             Some(None) => Arrival::Pending,
             Some(Some(Some(_))) => Arrival::Ready,
@@ -295,14 +308,19 @@ impl Shard {
 
     /// Begins to decode all complete transfers, so that `Take` need not wait for that.
     pub(in crate::state::store) fn prepare(&mut self) {
-        for open in self.handoff.transfers().filter(|open| open.is_complete()) {
+        for transfer in self
+            .handoff
+            .transfers()
+            .filter(|transfer| transfer.is_complete())
+        {
             self.pieces
-                .entry(open.of.source)
+                .entry(transfer.of.source)
                 .and_modify(Pieces::start_decoding);
         }
     }
 
-    /// For each source, the memory that its open move takes here.
+    /// The id of each source shard with a move in progress, and the bytes of memory that the move
+    /// takes here.
     pub fn staged(&self) -> impl Iterator<Item = (u16, usize)> {
         self.pieces
             .iter()

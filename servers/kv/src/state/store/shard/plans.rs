@@ -1,7 +1,10 @@
-//! The plans that say which slots a shard is to move, and the next step for its leader.
+//! A shard's *plans*, an operator's orders to move slots to other shards, and the next step for its
+//! leader.
 //!
 //! A plan is carried out in batches of slots, one move at a time, because writes to a batch wait
-//! while it is copied.
+//! while it is copied. The plans are replicated, so a new leader continues them. The leader's mover
+//! task (`run::shard`) asks the store for the next [`Step`], and performs it. The
+//! [parent module](super) describes a move.
 
 use hashring::handoff::{Move, Slots};
 
@@ -13,8 +16,9 @@ use crate::state::store::Store;
 /// A slot with more bytes moves only if its plan allows that, because writes to it wait for the
 /// whole copy.
 pub const LARGE_BYTES: usize = 64 * 1024 * 1024;
+/// The most slots of one move.
 const BATCH_SLOTS_MAX: usize = 256;
-/// A batch is larger only if it is a single slot.
+/// The most bytes of one move, unless it is a single slot.
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
 
 /// The next action of a shard's leader in moving slots.
@@ -24,14 +28,16 @@ pub enum Step {
     Idle,
     /// Propose this operation to the shard's own log.
     Propose(ShardChange<'static>),
-    /// Send the [cargo](Store::cargo) and give the slots, or thaw them.
+    /// Send the [cargo](Store::cargo), the keys of the frozen slots, to the target. Then commit the
+    /// move with `Give`, or abort it with `Thaw`.
     Copy {
         /// The move.
         of: Move,
         /// The [rate](Plan::rate) of its plan.
         rate: u64,
     },
-    /// Repeat the decision until the target has applied it, and then propose `Done`; or `Park` it.
+    /// Send the decision to the target until the target has applied it, and then propose `Done`. If
+    /// the target is unreachable, the move may be set aside with `Park`.
     Tell {
         /// The move.
         of: Move,
@@ -40,6 +46,7 @@ pub enum Step {
     },
 }
 
+/// The plans of one shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Plans {
     /// The plans do not overlap, and the shard holds all their slots.
@@ -53,6 +60,7 @@ pub(super) struct Plans {
 layout!(struct Plans { list, skipped, paused_until });
 
 impl Plans {
+    /// The plan that includes `slot`, if any.
     pub(super) fn of(&self, slot: u16) -> Option<&Plan> {
         self.list.iter().find(|plan| plan.slots.contains(slot))
     }
@@ -80,6 +88,7 @@ impl Plans {
         }
         self.skipped.retain(|slot| !removed.contains(*slot));
 
+        // Of each plan, keep the slots below and above the removed range.
         let rest = self.list.iter().flat_map(|plan| {
             let Slots { first, last } = plan.slots;
             let below = (first < removed.first).then(|| Slots {
@@ -117,7 +126,8 @@ impl Store {
         self.next_step_avoiding(now, &[])
     }
 
-    /// Like `next_step`, but the plans for `targets` come last, in the given order.
+    /// Like `next_step`, but the plans for the shards in `targets` come last, in the given order.
+    /// The leader lists the targets for which an attempt has failed.
     pub fn next_step_avoiding(&self, now: Timestamp, targets: &[u16]) -> Step {
         // `None` sorts first, so any target that is not listed is preferred.
         let rank = |plan: &&Plan| targets.iter().position(|target| *target == plan.target);

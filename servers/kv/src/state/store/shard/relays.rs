@@ -1,18 +1,22 @@
-//! Numbers a shard's published messages, so that the other shards deliver each one only once.
+//! Sequence numbers for the pub/sub messages that shards *relay* to each other.
+//!
+//! A `PUBLISH` has to reach the subscribers of all shards. So each leader sends its shard's
+//! messages to the others in batches, and each receiver logs a batch as a `Relay` entry.
 //!
 //! The counts are replicated, so they survive a change of leader on either side. A batch can
-//! therefore be resent safely, and a missing batch is detected.
+//! therefore be resent without being delivered twice, and a missing batch is detected.
 
 use super::Shard;
 use crate::state::operation::{DecodeError, Layout, layout};
 use crate::state::store::Item;
 use crate::state::store::events::Events;
 
+/// One shard's counts of the messages that it has published and received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::state::store) struct Relays {
     /// How many messages this shard's clients have published, from version 7 of operations on.
     pub(in crate::state::store) published: u64,
-    /// For each other group, the number of its next message.
+    /// For each other group, its id and the number of the next message that is expected from it.
     expected: Vec<(u64, u64)>,
 }
 
@@ -27,7 +31,12 @@ impl Relays {
         (*self != Self::default()).then_some(bytes)
     }
 
-    /// Applies [`Relay`](crate::state::operation::ShardChange::Relay).
+    /// Applies [`Relay`](crate::state::operation::ShardChange::Relay): records an event for each
+    /// message in `bytes` that was not delivered before.
+    ///
+    /// `origin` is the sending group and the number of the first message, if the batch is numbered.
+    /// `has_gap` is the sender's report of missing messages, which counts only if the numbers
+    /// cannot tell.
     pub(super) fn take_batch(
         &mut self,
         (origin, mut has_gap): (Option<(u64, u64)>, bool),
@@ -40,14 +49,14 @@ impl Relays {
             messages.push(Layout::take(&mut bytes)?);
         }
 
-        let mut repeated = 0;
+        let mut duplicates = 0;
         if let Some((group, first)) = origin {
             let end = first.saturating_add(messages.len() as u64);
             match self.expected.iter_mut().find(|(known, _)| *known == group) {
                 // For a known group, the numbers show both a gap and the messages already seen.
                 Some((_, next)) => {
                     has_gap = first > *next;
-                    repeated = next.saturating_sub(first);
+                    duplicates = next.saturating_sub(first);
                     *next = end.max(*next);
                 }
                 None => self.expected.push((group, end)),
@@ -55,8 +64,8 @@ impl Relays {
         }
 
         events.add(Item::Relayed { has_gap });
-        let repeated = usize::try_from(repeated).unwrap_or(usize::MAX);
-        for (channel, message) in messages.into_iter().skip(repeated) {
+        let duplicates = usize::try_from(duplicates).unwrap_or(usize::MAX);
+        for (channel, message) in messages.into_iter().skip(duplicates) {
             events.add(Item::Published {
                 channel,
                 message,
@@ -73,7 +82,8 @@ impl Shard {
         self.relays.published
     }
 
-    /// The number of the next message of another group, once that has relayed any.
+    /// The number of the next message that is expected from another group, or `None` if that group
+    /// has relayed no numbered message yet.
     pub fn expected(&self, group: u64) -> Option<u64> {
         let mut all = self.relays.expected.iter();
         all.find(|(known, _)| *known == group)

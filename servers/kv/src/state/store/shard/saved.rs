@@ -1,6 +1,8 @@
-//! A shard's state in a snapshot. The fields use the same [layout](Layout) as operations.
+//! Saves and loads a [`Shard`], a group's sharding state, as part of a snapshot.
 //!
-//! The order in which `save` writes and `load` reads them is part of the snapshot format.
+//! `store::snapshot` calls both functions. The fields use the same [encoding](Layout) as log
+//! entries, and their order is part of the snapshot format. After them comes the data received so
+//! far (the *pieces*) of each incoming slot move.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,6 +15,8 @@ use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::input::Input;
 
 impl Shard {
+    /// Passes the encoded state to `write`. `version` is that of the log's operations, which
+    /// decides the fields that the format has.
     pub(in crate::state::store) fn save(
         &self,
         version: Version,
@@ -37,10 +41,12 @@ impl Shard {
         // The pieces follow in the order of the open transfers, which `load` knows by then.
         self.handoff
             .transfers()
-            .filter_map(|open| self.pieces.get(&open.of.source))
+            .filter_map(|transfer| self.pieces.get(&transfer.of.source))
             .try_for_each(|pieces| pieces.save(write))
     }
 
+    /// Reads the state that `save` wrote at the same `version`. The counts of relayed messages are
+    /// stored after it, and are left to the caller.
     pub(in crate::state::store) fn load(
         input: &mut Input<'_>,
         version: Version,
@@ -51,7 +57,7 @@ impl Shard {
         let handoff = Machine::restore(own.id, next_number, outgoing, &runs, &inbound);
         let peers: Vec<Peer> = input.take()?;
 
-        // The fields are read in the order in which they are written here.
+        // The initializers run from top to bottom, so their order must match that of `save`.
         let mut shard = Self {
             own,
             handoff: Box::new(handoff.map_err(|_| DecodeError::Length)?),
@@ -72,14 +78,16 @@ impl Shard {
             pieces: BTreeMap::new(),
         };
 
-        for open in shard.handoff.transfers() {
+        // Each incoming move has the time of its first piece, the number of pieces, and the pieces.
+        for transfer in shard.handoff.transfers() {
             let (first_at, count): (_, u64) = input.take()?;
             let mut pieces = Pieces::new(first_at);
             for _ in 0..count {
-                input
-                    .item(|rest| <&[u8]>::take(rest).map(|piece| pieces.push(piece, open.total)))?;
+                input.item(|rest| {
+                    <&[u8]>::take(rest).map(|piece| pieces.push(piece, transfer.total))
+                })?;
             }
-            shard.pieces.insert(open.of.source, pieces);
+            shard.pieces.insert(transfer.of.source, pieces);
         }
         Ok(shard)
     }

@@ -1,12 +1,16 @@
 //! The views that shards exchange, and how a shard merges them.
 //!
-//! A view may be stale, or come from a follower: everything in it is committed, and is ordered by a
-//! generation or a revision.
+//! A cluster has no central slot map. Instead the leaders gossip (`run::shard::gossip`): each sends
+//! its [`View`], and logs a `Learn` entry if another shard's view has news. A view may be stale, or
+//! come from a follower. That is safe, because everything in it is committed and versioned: the
+//! owner of a slot (its *claim*) by a generation, and a shard's record by a revision.
 //!
-//! A recovered shard may have given slots away in moves that it has forgotten, and a `Take` may
-//! still be in flight. So it skips many move numbers, and every other shard closes them. Only a
-//! view that shows them closed counts as an answer, because after it no forgotten move can take
-//! effect.
+//! A move that has ended is *settled* at its source, and *closed* at its target.
+//!
+//! After a disaster recovery, a shard may have given slots away in moves that it has forgotten, and
+//! a `Take` may still be in flight. So it skips many move numbers, and every other shard closes
+//! them. It serves again once all others have *answered* with a view that shows those numbers
+//! closed, because no forgotten move can take effect after that.
 
 use hashring::handoff::{Claim, Move, Phase, Run, Slots};
 
@@ -19,7 +23,7 @@ use crate::state::store::{ALL_SLOTS, Address, Store};
 /// A shard as the others know it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Peer {
-    /// Its id, which no other shard of the cluster ever has.
+    /// The shard's id, which no other shard of the cluster ever has.
     pub id: u16,
     /// The id of its group.
     pub group: u64,
@@ -27,7 +31,7 @@ pub struct Peer {
     pub revision: u64,
     /// The ids and addresses of its nodes.
     pub members: Vec<(u64, Address)>,
-    /// Its last known leader.
+    /// The node id of its last known leader.
     pub leader: Option<u64>,
     /// Whether it has left the cluster, which is final.
     pub is_removed: bool,
@@ -49,31 +53,31 @@ impl Peer {
 pub struct View {
     /// The id of the cluster.
     pub cluster: u64,
-    /// The shard itself.
+    /// The sender's own record.
     pub own: Peer,
-    /// The others, including removed ones.
+    /// The records of the other shards, including removed ones.
     pub peers: Vec<Peer>,
-    /// The owners of all slots, in ascending order.
+    /// The owners of all slots, as ascending ranges of slots with the same claim.
     pub runs: Vec<Run>,
     /// See [`Shard::is_recovering`].
     pub is_recovering: bool,
-    /// Its outgoing moves up to this number have ended.
+    /// The sender's outgoing moves up to this number have ended.
     pub settled: u64,
-    /// For each source shard, the number up to which its moves are closed here.
+    /// For each source shard, its id and the number up to which the sender has closed its moves.
     pub closed: Vec<(u16, u64)>,
-    /// The slots that it has yet to move.
+    /// The slots that the sender has yet to move.
     pub plans: Vec<Plan>,
     /// The slots that were too large for their plan.
     pub skipped: Vec<u16>,
-    /// No move begins before this time of its clock.
+    /// No move begins before this time, by the sender's clock.
     pub paused_until: Timestamp,
-    /// The move of which it is the source.
+    /// The move of which the sender is the source.
     pub outgoing: Option<(Move, Phase)>,
-    /// The moves whose pieces it holds.
+    /// The moves whose data the sender is receiving.
     pub incoming: Vec<Move>,
-    /// How many keys it has.
+    /// The sender's number of keys.
     pub keys: u64,
-    /// The memory that its keys take.
+    /// The bytes of memory that the sender's keys take.
     pub bytes: u64,
 }
 
@@ -121,6 +125,7 @@ impl View {
             .saturating_add(1)
     }
 
+    /// The records of all shards, including the sender's.
     pub(super) fn shards(&self) -> impl Iterator<Item = &Peer> {
         self.peers.iter().chain([&self.own])
     }
@@ -157,20 +162,21 @@ impl Shard {
         let is_dismissed =
             self.is_removed() || view.shards().any(|reported| self.is_dismissed_by(reported));
 
-        // The claim of a move spreads only once the target has taken the slots. Otherwise a source
-        // that forgot its `Give` would make the target drop the pieces, and then learn the claim
-        // and delete its own copy. Only a former owner that still holds a slot learns it at once.
+        // The claim of the sender's outgoing move must not spread before the target has taken the
+        // slots. Otherwise a source that forgot its `Give` in a recovery would make the target drop
+        // the data, and then learn the claim and delete its own copy. Only a former owner that
+        // still holds a slot learns the claim at once.
         let untaken = view.outgoing.map(|(of, _)| of);
         let mut hints = Vec::new();
         for run in &view.runs {
             let untaken = untaken.filter(|of| of.claim() == run.claim);
             let newer = run.slots.iter().filter(|slot| {
-                self.claim(*slot) < run.claim
-                    && if self.holds(*slot) {
-                        !is_dismissed
-                    } else {
-                        untaken.is_none_or(|of| !of.slots.contains(*slot))
-                    }
+                let may_learn = if self.holds(*slot) {
+                    !is_dismissed
+                } else {
+                    untaken.is_none_or(|of| !of.slots.contains(*slot))
+                };
+                may_learn && self.claim(*slot) < run.claim
             });
             hints.extend(ranges(newer).into_iter().map(|slots| (slots, run.claim)));
         }
@@ -205,7 +211,7 @@ impl Shard {
         let is_open = self
             .handoff
             .transfers()
-            .any(|open| open.of.source == source);
+            .any(|transfer| transfer.of.source == source);
         (view.is_recovering || is_open)
             && self.peer(source).is_some()
             && self.handoff.closed(source) < view.settled
@@ -282,7 +288,8 @@ impl Shard {
 }
 
 impl Store {
-    /// This shard's view for the other shards, with `leader` as its leader.
+    /// Builds this shard's view for the other shards, with the node `leader` as its leader. `None`
+    /// if this group is not a shard.
     pub fn view(&self, leader: Option<u64>) -> Option<View> {
         let shard = self.shard()?;
         let members = self.addresses.clone().into_iter().collect();
@@ -306,7 +313,11 @@ impl Store {
             skipped: shard.plans.skipped.clone(),
             paused_until: shard.plans.paused_until,
             outgoing: shard.outgoing(),
-            incoming: shard.handoff.transfers().map(|open| open.of).collect(),
+            incoming: shard
+                .handoff
+                .transfers()
+                .map(|transfer| transfer.of)
+                .collect(),
             keys: self.len() as u64,
             bytes: self.entries.bytes() as u64,
         };

@@ -1,4 +1,7 @@
-//! Buffered output for saving a snapshot, which ends it with its checksum.
+//! Buffered output for saving a snapshot.
+//!
+//! The parent module writes every field through a [`Sink`], which appends the CRC-32 that ends the
+//! snapshot. `Input` is the counterpart for loading.
 
 use std::io::{self, Write};
 
@@ -21,6 +24,7 @@ impl<'a, W: Write> Sink<'a, W> {
         }
     }
 
+    /// Appends the byte strings in order, and writes the buffer out once it is full.
     pub(super) fn push(&mut self, pieces: &[&[u8]]) -> io::Result<()> {
         for piece in pieces {
             self.chunk.extend_from_slice(piece);

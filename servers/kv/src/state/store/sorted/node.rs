@@ -1,4 +1,9 @@
-//! The nodes of the B+ tree. All leaves have the same depth, and between calls no node is empty.
+//! The nodes of the copy-on-write B+ tree behind `Sorted`. All leaves have the same depth, and
+//! between calls no node is empty.
+//!
+//! A node's *width* is its number of items or children. An item's *rank* is its position in the
+//! order, from 0. Each subtree records its number of items, so a descent can [`Seek`] by rank as
+//! well as by key.
 //!
 //! A change reaches each node through `Arc::make_mut`, which copies the node if another tree shares
 //! it.
@@ -9,7 +14,8 @@ use std::sync::Arc;
 
 use super::{Footprint, Item};
 
-/// The most items of a leaf, and children of a branch. Unit tests get deep trees from few items.
+/// The most items of a leaf, and the most children of a branch. It is small in unit tests, so that
+/// few items make a deep tree.
 pub(super) const WIDTH_MAX: usize = if cfg!(test) { 8 } else { 48 };
 /// A narrower node is merged with a neighbour.
 const WIDTH_MIN: usize = WIDTH_MAX / 4;
@@ -23,6 +29,7 @@ pub(super) struct Subtree<K, V> {
     least: K,
     /// The number of items in the subtree.
     pub(super) len: usize,
+    /// The memory that the items take, as `--max-memory` counts it.
     pub(super) footprint: usize,
     node: Arc<Node<K, V>>,
 }
@@ -33,7 +40,8 @@ enum Node<K, V> {
     Branch(Vec<Subtree<K, V>>),
 }
 
-/// The index of an item in its leaf, or else the index at which it would be.
+/// `Ok` with the index of an item in its leaf, or `Err` with the index at which it would be
+/// inserted.
 type Position = Result<usize, usize>;
 
 /// Guides a descent from the root to an item, by key or by rank.
@@ -114,6 +122,7 @@ impl<K: Item, V: Item> Node<K, V> {
         }
     }
 
+    /// The smallest key in the node, which must not be empty.
     fn least(&self) -> &K {
         match self {
             Self::Leaf(items) => &items[0].0,
@@ -123,10 +132,12 @@ impl<K: Item, V: Item> Node<K, V> {
 }
 
 impl<K: Item, V: Item> Subtree<K, V> {
+    /// A leaf with one item: the root of a new tree.
     pub(super) fn single(item: (K, V)) -> Self {
         Self::new(Node::Leaf(vec![item]))
     }
 
+    /// A branch over the two halves of a root that was split.
     pub(super) fn pair(lower: Self, upper: Self) -> Self {
         Self::new(Node::Branch(vec![lower, upper]))
     }
@@ -162,6 +173,7 @@ impl<K: Item, V: Item> Subtree<K, V> {
         }
     }
 
+    /// The number of keys that satisfy `is_before`, which must hold for a prefix of them.
     pub(super) fn partition_point(&self, is_before: impl Fn(&K) -> bool) -> usize {
         match &*self.node {
             Node::Leaf(items) => prefix_len(items, |(key, _)| is_before(key)),
@@ -173,8 +185,8 @@ impl<K: Item, V: Item> Subtree<K, V> {
         }
     }
 
-    /// Subtracts the number of items that no copy shares from `allowance`. Returns `None` as soon
-    /// as they exceed it.
+    /// Counts the items that no other tree shares, and that dropping this subtree would free.
+    /// Returns `allowance` minus their number, or `None` as soon as they exceed it.
     pub(super) fn spend_on_unshared(&self, allowance: usize) -> Option<usize> {
         match &*self.node {
             _ if Arc::strong_count(&self.node) > 1 => Some(allowance),
@@ -239,6 +251,8 @@ impl<K: Item, V: Item> Subtree<K, V> {
         Some(upper)
     }
 
+    /// Removes and returns the item that `seek` finds. The node may become too narrow or empty, so
+    /// the caller has to rebalance it.
     pub(super) fn remove(&mut self, mut seek: impl Seek<K, V>) -> Option<(K, V)> {
         let (index, item) = match Arc::make_mut(&mut self.node) {
             Node::Leaf(items) => {
@@ -309,14 +323,18 @@ impl<K: Item, V: Item> Subtree<K, V> {
         match Arc::make_mut(&mut self.node) {
             Node::Leaf(items) => {
                 let mut wanted = ranks.iter().copied().peekable();
-                let mut rank = start..;
+                let mut item_ranks = start..;
                 let drained = items.extract_if(.., |_| {
-                    wanted.next_if(|next| Some(*next) == rank.next()).is_some()
+                    wanted
+                        .next_if(|next| Some(*next) == item_ranks.next())
+                        .is_some()
                 });
                 self.footprint -= drained.map(|item| item.footprint()).sum::<usize>();
                 release_spare_capacity(items);
             }
             Node::Branch(children) => {
+                // Pass each child the ranks that fall within it, and drop the children that become
+                // empty.
                 let mut rest = ranks;
                 children.retain_mut(|child| {
                     let end = start + child.len;
@@ -372,6 +390,7 @@ fn release_spare_capacity<T>(items: &mut Vec<T>) {
     }
 }
 
+/// Splits the child at `index` in two if it is too wide.
 fn split_child<K: Item, V: Item>(children: &mut Vec<Subtree<K, V>>, index: usize) {
     if let Some(upper) = children[index].split() {
         children.insert(index + 1, upper);

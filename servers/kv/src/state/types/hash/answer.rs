@@ -1,4 +1,8 @@
 //! Writes the replies to the commands that read a hash.
+//!
+//! Each read is charged to the [budget](crate::base::budget) of its request, in abstract units of
+//! work called *steps*. `Encoder::spend` returns `false` once the budget is exceeded. The read may
+//! then stop anywhere, because an error replaces its reply.
 
 use super::{Hash, HashRead, Shown};
 use crate::base::budget::VISIT;
@@ -7,6 +11,7 @@ use crate::state::types::sample::ranks;
 use resp::Protocol;
 use resp::encode::Encoder;
 
+/// A field and its value.
 type Pair<'a> = (&'a [u8], &'a [u8]);
 
 /// Charges a read to the encoder's budget, and writes its reply if it fits.
@@ -49,14 +54,15 @@ pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) 
             pattern,
             shown,
         } => {
+            // `seen` counts the fields of this call, and `number` is a field's sequence number.
             let mut fields = hash.numbered(cursor).enumerate().peekable();
 
             // A small hash has no sequence numbers to resume from, so it is returned whole.
             let is_next = |(seen, (number, ..)): &(usize, (u64, _, _))| {
                 *number == 0 || *seen < limited(count, SCAN_MAX)
             };
-            let seen = core::iter::from_fn(|| fields.next_if(is_next));
-            let pairs = seen.map(|(_, (_, field, value))| (field, value));
+            let visited = core::iter::from_fn(|| fields.next_if(is_next));
+            let pairs = visited.map(|(_, (_, field, value))| (field, value));
             let is_wanted =
                 |(field, _): &Pair<'_>| matches(pattern.unwrap_or(b"*"), field, encoder);
             let pairs: Vec<_> = pairs.filter(is_wanted).collect();

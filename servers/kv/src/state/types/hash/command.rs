@@ -1,4 +1,8 @@
 //! Parses the hash commands into a `HashChange` for the log, or a `HashRead`.
+//!
+//! Each row of `COMMANDS` gives a command's name, arity, category, access, key positions, options,
+//! parser and summary. The arity includes the name, and a negative one is a minimum. The command
+//! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use super::{Hash, HashChange};
 use crate::state::command::table::{Specification, commands};
@@ -26,7 +30,7 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "hrandfield" -2 Hash ReadOnly First "WITHVALUES" sample, "Returns fields by chance.";
 };
 
-/// A read of one hash.
+/// A read of one hash. The byte strings are the names of fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashRead<'a> {
     /// `HGET`.
@@ -69,6 +73,7 @@ pub enum Shown {
     Both,
 }
 
+/// `HSET`.
 fn set(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let pairs = keys::pairs(words, "hset")?;
@@ -84,6 +89,7 @@ fn set_many(mut words: Words<'_>) -> Parsed<'_> {
     Hash::write(key, HashChange::Set { pairs, is_counted })
 }
 
+/// `HSETNX`.
 fn set_new(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let field = words.word()?;
@@ -97,6 +103,7 @@ fn delete(mut words: Words<'_>) -> Parsed<'_> {
     Hash::write(key, HashChange::Delete { fields })
 }
 
+/// `HINCRBY`.
 fn add(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let field = words.word()?;
@@ -104,6 +111,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
     Hash::write(key, HashChange::Add { field, by })
 }
 
+/// `HINCRBYFLOAT`.
 fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let field = words.word()?;
@@ -129,10 +137,12 @@ fn exists(mut words: Words<'_>) -> Parsed<'_> {
     Hash::read(words.word()?, HashRead::Exists(words.word()?))
 }
 
+/// `HSTRLEN`.
 fn length(mut words: Words<'_>) -> Parsed<'_> {
     Hash::read(words.word()?, HashRead::Length(words.word()?))
 }
 
+/// `HLEN`.
 fn size(mut words: Words<'_>) -> Parsed<'_> {
     Hash::read(words.word()?, HashRead::Size)
 }
@@ -149,6 +159,7 @@ fn all(mut words: Words<'_>) -> Parsed<'_> {
     Hash::read(words.word()?, HashRead::All(Shown::Both))
 }
 
+/// `HRANDFIELD key [count [WITHVALUES]]`.
 fn sample(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     if words.rest().is_empty() {
@@ -166,6 +177,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     Hash::read(key, HashRead::Sample(count, shown))
 }
 
+/// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let cursor = keys::cursor(&mut words)?;

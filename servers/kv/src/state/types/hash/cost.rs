@@ -1,5 +1,10 @@
 //! Estimates the cost of a change to a hash. Replicas must agree on which log entries exceed the
 //! budget, so these numbers are part of the log's format.
+//!
+//! Work is counted in the *steps* of the request [budget](crate::base::budget): one step is one
+//! byte of a reply, or work that takes about as long. The estimate sees each hash as it is before
+//! the log entry. Earlier changes of the same transaction are known only by the notes that they
+//! left (`Estimate::note`).
 
 use super::{Hash, HashChange};
 use crate::base::budget::{ITEM, scan};
@@ -9,7 +14,8 @@ impl<'a> Estimate<'a> {
     /// Adds the work and the memory of one change to the hash at `key`.
     pub(super) fn hash(&mut self, key: &'a [u8], change: HashChange<'a>) {
         // A field that gets a very long number makes a later `HINCRBYFLOAT` in the same entry
-        // expensive. `added` is `None` if no notes are kept, and the values then need no check.
+        // expensive. `added` is `None` in a pass that keeps no notes, and the values then need no
+        // check.
         let is_rewritten = match change {
             HashChange::Set { pairs, .. } => {
                 self.added.is_some() && pairs.pairs().any(|(_, value)| is_long(value))
@@ -21,15 +27,16 @@ impl<'a> Estimate<'a> {
         };
         self.note(key, |added| added.is_rewritten |= is_rewritten);
 
+        // The number of fields that are written, and their bytes.
         let (fields, bytes) = match change {
             HashChange::Set { pairs, .. } => {
-                self.drop_fields(key, pairs.iter().step_by(2));
+                self.charge_old_values(key, pairs.iter().step_by(2));
                 (pairs.len() / 2, total_len(pairs))
             }
             HashChange::SetNew { field, value } => (1, field.len() + value.len()),
             HashChange::Add { field, .. } => (1, field.len()),
             HashChange::Delete { fields } => {
-                self.drop_fields(key, fields.iter());
+                self.charge_old_values(key, fields.iter());
                 return self.spend(fields.len() * ITEM);
             }
             HashChange::AddDecimal { field, by } => {
@@ -40,12 +47,13 @@ impl<'a> Estimate<'a> {
         };
 
         self.spend(fields * ITEM);
+        // A field and its value count as two items.
         self.grow_collection(key, bytes, 2 * fields);
     }
 
-    /// Pays for hashing the old values of `fields`, which must be taken out of the hash's digest
-    /// when they are replaced or deleted.
-    fn drop_fields(&mut self, key: &[u8], fields: impl Iterator<Item = &'a [u8]>) {
+    /// Charges for hashing the old values of `fields`. The hash keeps a running digest of its
+    /// contents, from which they are subtracted when they are replaced or deleted.
+    fn charge_old_values(&mut self, key: &[u8], fields: impl Iterator<Item = &'a [u8]>) {
         let Ok(Some(hash)) = self.store.get::<Hash>(key, self.now) else {
             return;
         };

@@ -1,4 +1,7 @@
 //! The changes to a hash, and their layout in the log.
+//!
+//! The parsers in `command` build a [`HashChange`], the log entry adds the key, and `Hash::change`
+//! applies it on every replica.
 
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 
@@ -40,6 +43,7 @@ pub enum HashChange<'a> {
     },
 }
 
+// The encoding: the number of each variant, and the order of its fields. It must never change.
 layout!(enum HashChange<'a> {
     1 Set { pairs, is_counted }
     2 SetNew { field, value }

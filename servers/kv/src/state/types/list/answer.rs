@@ -1,4 +1,8 @@
-//! Reads of a list, and their replies.
+//! The commands that read a list, and their replies.
+//!
+//! Each read is charged to the [budget](crate::base::budget) of its request, in abstract units of
+//! work called *steps*. `Encoder::spend` returns `false` once the budget is exceeded. The read may
+//! then stop anywhere, because an error replaces its reply.
 
 use resp::encode::Encoder;
 
@@ -23,6 +27,7 @@ pub enum ListRead<'a> {
 /// The arguments of `LPOS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Search<'a> {
+    /// The item to search for.
     pub(super) item: &'a [u8],
     /// `RANK`: the first match to return, counted from 1, and from the right if negative. Never 0.
     pub(super) rank: i64,
@@ -32,6 +37,7 @@ pub struct Search<'a> {
     pub(super) len_max: u64,
 }
 
+/// Writes the reply to a read. A missing key is passed as an empty list.
 pub(super) fn read(list: &List, read: &ListRead<'_>, encoder: &mut Encoder<'_>) {
     let range = |first, last| {
         list.items
@@ -55,6 +61,7 @@ pub(super) fn read(list: &List, read: &ListRead<'_>, encoder: &mut Encoder<'_>) 
 
 /// Answers `LPOS`, paying for each comparison as it goes.
 fn search(list: &List, search: &Search<'_>, encoder: &mut Encoder<'_>) {
+    // For `COUNT` and `MAXLEN`, 0 means no limit.
     let limit = |count| {
         if count == 0 {
             usize::MAX
@@ -77,6 +84,7 @@ fn search(list: &List, search: &Search<'_>, encoder: &mut Encoder<'_>) {
         .collect();
     encoder.spend(ranks.len() * VISIT);
 
+    // With `COUNT` the matches form an array. Without it the reply is the one match, or null.
     match search.count {
         Some(_) => encoder.array(ranks.len()),
         None if ranks.is_empty() => encoder.null(),

@@ -1,10 +1,16 @@
-//! Applies changes to lists.
+//! Applies committed changes to lists, on every replica.
+//!
+//! A change to one key runs inside `Store::edit`, and returns an `Outcome` for the client and an
+//! `Effect`, which tells the store whether to notify watchers and whether to remove the key. A
+//! *rank* is a position from the left, starting at 0.
 
 use super::{End, List, ListChange};
 use crate::state::answer::limited;
 use crate::state::operation::Strings;
 use crate::state::store::{Audience, Effect, Outcome, Store, WrongType, count};
 
+/// Applies a change whose first key is `key`. `audience` says whether a client of this node waits
+/// for the reply.
 pub(super) fn apply(
     store: &mut Store,
     key: &[u8],
@@ -60,7 +66,8 @@ fn move_item(
     };
 
     let item = item.clone();
-    // The item's origin identifies it, so that a long item need not be hashed at every move.
+    // The destination's digest, a running hash of its changes, needs a hash of the item. The item's
+    // origin identifies it, so that a long item need not be hashed at every move.
     let identity = source.digest ^ rank as u64;
 
     // Fail before anything changes if the destination has another type.
@@ -84,6 +91,7 @@ pub(super) fn removal_max(count: i64) -> usize {
 }
 
 impl List {
+    /// Pushes the items one after the other. The outcome is the new length.
     fn push(&mut self, end: End, items: Strings<'_>) -> (Outcome, Effect) {
         for item in items.iter() {
             self.insert(self.outermost(end, 0).start, item);
@@ -91,6 +99,7 @@ impl List {
         (count(self.len()), Effect::changed_if(!items.is_empty()))
     }
 
+    /// Pops one item, or up to `count` items as an array.
     fn pop(&mut self, end: End, count: Option<u64>, audience: Audience) -> (Outcome, Effect) {
         let taken = limited(count.unwrap_or(1), self.len());
         let items = || {
@@ -109,6 +118,7 @@ impl List {
         (outcome, Effect::of_removal(taken, self.len()))
     }
 
+    /// Applies `LSET`.
     fn replace(&mut self, index: i64, item: &[u8]) -> (Outcome, Effect) {
         match self.ranks(index, index).next() {
             None if self.len() == 0 => Outcome::failure("ERR no such key"),
@@ -121,15 +131,18 @@ impl List {
         }
     }
 
+    /// Applies `LINSERT`. The outcome is the new length.
     fn insert_beside(&mut self, side: End, pivot: &[u8], item: &[u8]) -> (Outcome, Effect) {
         let Some(rank) = self.find(End::Left, pivot).next() else {
             // As in Redis, the reply is -1 if the pivot is missing, and 0 if the key is.
-            return (Outcome::Integer(-i64::from(self.len() > 0)), Effect::None);
+            let reply = if self.len() > 0 { -1 } else { 0 };
+            return (Outcome::Integer(reply), Effect::None);
         };
         self.insert(rank + usize::from(side == End::Right), item);
         (count(self.len()), Effect::Changed)
     }
 
+    /// Applies `LREM` with the count `wanted`. The outcome is the number of items removed.
     fn remove_equal(&mut self, wanted: i64, item: &[u8]) -> (Outcome, Effect) {
         let found = self.find(End::by_sign(wanted), item);
         let mut ranks: Vec<usize> = found.take(removal_max(wanted)).collect();

@@ -1,4 +1,8 @@
 //! Parses the list commands into a `ListChange` for the log, or a `ListRead`.
+//!
+//! Each row of `COMMANDS` gives a command's name, arity, category, access, key positions, options,
+//! parser and summary. The arity includes the name, and a negative one is a minimum. The command
+//! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use super::{End, List, ListChange, ListRead, Search};
 use crate::state::answer::limited;
@@ -32,6 +36,7 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "ltrim" 4 List Write First "" trim, "Keeps only the items between two indexes.";
 };
 
+/// The keywords for the left and the right end.
 const ENDS: [&str; 2] = ["LEFT", "RIGHT"];
 const RANK_ZERO: &str = "RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
     or use negative to start from the end of the list";
@@ -56,6 +61,7 @@ fn push<const CREATES: bool>(mut words: Words<'_>, end: End) -> Parsed<'_> {
     List::write(key, change)
 }
 
+/// `LPOP` and `RPOP`: a key, and an optional count.
 fn pop(mut words: Words<'_>, end: End) -> Parsed<'_> {
     if words.rest().len() > 2 {
         // The error names the command, which has the same name as its event.
@@ -95,10 +101,12 @@ fn counted_pop(mut words: Words<'_>) -> Result<(&[u8], ListChange<'_>), CommandE
     Ok((key, ListChange::PopFirst { others, end, count }))
 }
 
+/// `LMPOP`.
 fn pop_many(words: Words<'_>) -> Parsed<'_> {
     counted_pop(words).and_then(|(key, change)| List::write(key, change))
 }
 
+/// `BLMPOP`.
 fn pop_many_waiting(mut words: Words<'_>) -> Parsed<'_> {
     // The timeout comes first, but an error in the other arguments takes precedence.
     let block = words.timeout();
@@ -125,10 +133,12 @@ fn move_item(mut words: Words<'_>, ends: Option<(End, End)>) -> Parsed<'_> {
     }
 }
 
+/// `LLEN`.
 fn size(mut words: Words<'_>) -> Parsed<'_> {
     List::read(words.word()?, ListRead::Size)
 }
 
+/// `LINDEX`.
 fn get(mut words: Words<'_>) -> Parsed<'_> {
     List::read(words.word()?, ListRead::Get(words.integer()?))
 }
@@ -140,6 +150,7 @@ fn range(mut words: Words<'_>) -> Parsed<'_> {
     List::read(key, ListRead::Range(first, last))
 }
 
+/// `LPOS key item [RANK rank] [COUNT count] [MAXLEN len]`.
 fn search(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let item = words.word()?;
@@ -172,6 +183,7 @@ fn set(mut words: Words<'_>) -> Parsed<'_> {
     List::write(key, ListChange::Set { index, item })
 }
 
+/// `LINSERT key BEFORE|AFTER pivot item`.
 fn insert(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let side = end(&mut words, ["BEFORE", "AFTER"])?;
@@ -180,6 +192,7 @@ fn insert(mut words: Words<'_>) -> Parsed<'_> {
     List::write(key, ListChange::Insert { side, pivot, item })
 }
 
+/// `LREM key count item`.
 fn remove(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let count = words.integer()?;

@@ -3,6 +3,9 @@
 //!
 //! The estimate sees each list as it is before the log entry. Earlier changes of the same
 //! transaction are known only by the bounds that they noted (`Estimate::added`).
+//!
+//! Work is counted in the *steps* of the request [budget](crate::base::budget): one step is one
+//! byte of a reply, or work that takes about as long.
 
 use super::changes::removal_max;
 use super::{End, List, ListChange, OVERHEAD};
@@ -14,8 +17,9 @@ use crate::state::store::{DELETED_MAX, Estimate, VALUE_BYTES_MAX, total_len};
 const PASS: usize = VISIT / 8;
 /// The number of bytes compared in one step.
 const COMPARED_PER_STEP: usize = 16;
-/// The most steps that pops pay for guessing the length of items before the list is measured
-/// instead. It also bounds the steps for that measurement.
+/// A pop that cannot inspect its items is charged as if they had the greatest possible length. If
+/// that would take more steps than this, the list's longest item is measured instead. The
+/// measurement may take at most as many steps.
 const GUESS_MAX: usize = STEPS_MAX / 4;
 /// The most steps that `LREM` pays for its search, from version 7 on. So an entry can search a few
 /// lists of any length, but not many.
@@ -49,6 +53,7 @@ pub(super) fn add<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: ListCh
             estimate.grow_collection(key, item.len(), 1);
         }
         ListChange::Remove { count, item } => {
+            // From version 7 of the log on, the search and the removal each have a cap.
             let steps_max = estimate.deletion(key, usize::MAX, SEARCH_MAX);
             let found = search(estimate, key, item, count, steps_max);
             let steps = estimate.deletion(key, found.saturating_mul(ITEM), DELETED_MAX * ITEM);
@@ -83,7 +88,8 @@ fn search(
     let compared = added.items.saturating_mul(sought.len()).min(added.bytes);
     estimate.spend_on_key(added.items * PASS + compared / COMPARED_PER_STEP);
 
-    // An earlier change may have removed the first matches, and then the search goes further.
+    // The number of matches at which the search stops. An earlier change may have removed the first
+    // matches, and then the search goes further.
     let enough = if estimate.is_untouched(key) {
         max
     } else {
@@ -125,7 +131,7 @@ fn pop<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], end: End, count: Option<u
     let items = list
         .into_iter()
         .flat_map(|list| list.walk(end, added.popped[end as usize]));
-    let held: usize = items.take(taken).map(|(_, item)| item.len()).sum();
+    let measured: usize = items.take(taken).map(|(_, item)| item.len()).sum();
 
     // The pop may instead take items that cannot be inspected: those that earlier changes added, or
     // any item if the list was rewritten. Assume the longest, but pay for each byte only once.
@@ -140,13 +146,13 @@ fn pop<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], end: End, count: Option<u
     let unseen = taken
         .saturating_mul(longest)
         .min(bytes.saturating_sub(added.prepaid));
-    estimate.spend(held + unseen);
+    estimate.spend(measured + unseen);
 
     estimate.note(key, |added| {
         added.popped[end as usize] += taken;
         added.prepaid += unseen;
     });
-    held.max(unseen)
+    measured.max(unseen)
 }
 
 /// An upper bound on the length of any item that the list held before the entry. The list is walked
@@ -158,6 +164,8 @@ fn longest_held<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], taken: usize) ->
         return longest;
     }
 
+    // Assume the largest possible items if that is cheap enough, or if the list is too long to
+    // walk.
     let guess = taken
         .saturating_mul(VALUE_BYTES_MAX)
         .saturating_add(added.prepaid);

@@ -1,4 +1,7 @@
 //! The changes to a list, and their layout in the log.
+//!
+//! The parsers in `command` build a [`ListChange`], the log entry adds the first key, and `changes`
+//! applies it on every replica.
 
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 
@@ -111,6 +114,8 @@ pub enum ListChange<'a> {
     },
 }
 
+// The `layout!` lists define the encoding: the number of each variant, and the order of the fields.
+// They must never change, because existing logs have to stay readable.
 layout!(enum End {
     1 Left {}
     2 Right {}

@@ -1,4 +1,9 @@
 //! Unions, intersections and differences of sets, and bounds on their cost.
+//!
+//! The reads (`SUNION`, `SINTER`, `SDIFF`, `SINTERCARD`) and the `*STORE` writes share this code.
+//! They check the bound first, so that an expensive request is refused before it runs. Work is
+//! counted in the *steps* of the request [budget](crate::base::budget): one step is one byte of a
+//! reply, or work that takes about as long.
 
 use super::Set;
 use crate::base::budget::{ITEM, scan};
@@ -24,7 +29,7 @@ layout!(enum Operator {
     3 Difference {}
 });
 
-/// The number of members of a set and their footprint, or upper bounds on them.
+/// The number of members of a set and the bytes of memory that they take, or upper bounds on both.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Size {
     pub(super) len: usize,
@@ -49,7 +54,8 @@ impl Size {
 }
 
 impl Operator {
-    /// Upper bounds on the size of the result, and on the steps for computing it.
+    /// Returns upper bounds on the size of the result, and on the steps for computing it from sets
+    /// of these sizes.
     pub(super) fn bound(self, sizes: &[Size]) -> (Size, usize) {
         let sum = |one: Size, other: Size| Size {
             len: one.len.saturating_add(other.len),
@@ -69,7 +75,7 @@ impl Operator {
         (walked, walked.steps().saturating_mul(passes))
     }
 
-    /// The members of the result, in the order of a set.
+    /// Returns the members of the result, ordered by hash like those of any set.
     pub(super) fn combine(self, sets: &[Set]) -> Vec<&Hashed> {
         match (self, sets) {
             (Self::Intersection, _) => candidates(sets)
@@ -108,10 +114,12 @@ pub(super) fn candidates(sets: &[Set]) -> impl Iterator<Item = &Hashed> {
     smallest.into_iter().flat_map(keys)
 }
 
+/// Whether all sets contain the member `key`.
 pub(super) fn is_common(key: &Hashed, sets: &[Set]) -> bool {
     sets.iter().all(|set| set.members.get(key).is_some())
 }
 
+/// The members of a set with their hashes, which are the keys of its tree.
 fn keys(set: &Set) -> impl Iterator<Item = &Hashed> {
     set.members.iter().map(|(key, ())| key)
 }

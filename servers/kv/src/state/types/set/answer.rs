@@ -1,4 +1,8 @@
-//! Reads of sets, and their replies.
+//! The commands that read sets, and their replies.
+//!
+//! Each read is charged to the [budget](crate::base::budget) of its request, in abstract units of
+//! work called *steps*. `Encoder::spend` returns `false` once the budget is exceeded. The read may
+//! then stop anywhere, because an error replaces its reply.
 
 use resp::decode::Args;
 use resp::encode::Encoder;
@@ -36,6 +40,7 @@ pub enum SetRead<'a> {
     CountCommon(Args<'a>, u64),
 }
 
+/// Writes the reply to a read whose first key is `key`. A missing key counts as an empty set.
 pub(super) fn read(
     store: &Store,
     key: &[u8],
@@ -80,8 +85,9 @@ pub(super) fn read(
 
             // Pay for each candidate as it is checked, so that a low limit is cheap on large sets.
             let steps = |bytes| Size { len: 1, bytes }.steps().saturating_mul(sets.len());
-            let paid = candidates(&sets).take_while(|key| encoder.spend(steps(key.member.len())));
-            let common = paid.filter(|key| is_common(key, &sets));
+            let affordable =
+                candidates(&sets).take_while(|key| encoder.spend(steps(key.member.len())));
+            let common = affordable.filter(|key| is_common(key, &sets));
             let count = common.take(limited(limit, usize::MAX)).count();
             encoder.count(count);
         }
@@ -89,7 +95,7 @@ pub(super) fn read(
     Ok(())
 }
 
-/// The part of a read's cost that is known before it begins.
+/// The part of a read's cost that is known before it begins, in steps.
 fn upfront_steps(set: &Set, read: &SetRead<'_>) -> usize {
     let items = match *read {
         SetRead::All => return set.len().saturating_mul(VISIT),
@@ -108,6 +114,7 @@ fn upfront_steps(set: &Set, read: &SetRead<'_>) -> usize {
     items.saturating_mul(ITEM)
 }
 
+/// Answers `SSCAN`: the next cursor, and the visited members that match `pattern`.
 fn scan(set: &Set, cursor: u64, count: u64, pattern: &[u8], encoder: &mut Encoder<'_>) {
     // As in Redis, a small set of integers is returned whole, whatever the `COUNT`.
     let count = if is_intset(set.iter()) {
@@ -127,6 +134,7 @@ fn scan(set: &Set, cursor: u64, count: u64, pattern: &[u8], encoder: &mut Encode
     bulks(&found, encoder);
 }
 
+/// Writes the members as a set reply, in numeric order if Redis would use that order.
 fn encode_set(mut members: Vec<&[u8]>, encoder: &mut Encoder<'_>) {
     sort_if_intset(&mut members);
     encoder.set(members.len());

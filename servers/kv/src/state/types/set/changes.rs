@@ -1,4 +1,11 @@
-//! Changes to a set: their layout in the log, their effect and their cost.
+//! The changes to a set: their layout in the log, how replicas apply them, and their cost.
+//!
+//! A change to one key runs inside `Store::edit`, and returns an `Outcome` for the client and an
+//! `Effect`, which tells the store whether to notify watchers and whether to remove the key.
+//!
+//! The cost is estimated before the change is applied. Work is counted in the *steps* of the
+//! request [budget](crate::base::budget): one step is one byte of a reply, or work that takes about
+//! as long.
 
 use super::algebra::{Size, operands};
 use super::{OVERHEAD, Operator, Set};
@@ -45,6 +52,7 @@ pub enum SetChange<'a> {
     },
 }
 
+// The encoding: the number of each variant, and the order of its fields. It must never change.
 layout!(enum SetChange<'a> {
     1 Add { members }
     2 Remove { members }
@@ -53,6 +61,7 @@ layout!(enum SetChange<'a> {
     5 Store { operator, sources }
 });
 
+/// Applies a change whose first key is `key`. For `Store` that is the destination.
 pub(super) fn apply(
     store: &mut Store,
     key: &[u8],
@@ -102,6 +111,7 @@ pub(super) fn apply(
     })
 }
 
+/// Applies `SADD`. The outcome is the number of new members.
 fn add(store: &mut Store, key: &[u8], members: Strings<'_>) -> Outcome {
     store.edit::<Set>(key, |set| {
         let new = members
@@ -112,6 +122,7 @@ fn add(store: &mut Store, key: &[u8], members: Strings<'_>) -> Outcome {
     })
 }
 
+/// Applies `SREM`. The outcome is the number of members removed.
 fn remove(store: &mut Store, key: &[u8], members: Strings<'_>) -> Outcome {
     store.edit::<Set>(key, |set| {
         let removed = members
@@ -143,8 +154,8 @@ pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: S
         }
         SetChange::Remove { members } => estimate.spend(members.len() * ITEM),
         SetChange::Pop { count, .. } => {
-            // A set has no ends, so `popped[0]` counts all earlier pops. Each member is charged at
-            // the average size.
+            // `popped` has a count for each end of a list. A set has no ends, so `popped[0]` counts
+            // all earlier pops of the entry. Each member is charged at the average size.
             let Size { len, bytes } = size(key);
             let taken = limited(
                 count.unwrap_or(1),

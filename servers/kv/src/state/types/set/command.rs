@@ -1,4 +1,8 @@
 //! Parses the set commands into a `SetChange` for the log, or a `SetRead`.
+//!
+//! Each row of `COMMANDS` gives a command's name, arity, category, access, key positions, options,
+//! parser and summary. The arity includes the name, and a negative one is a minimum. The command
+//! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -41,6 +45,7 @@ fn remove(mut words: Words<'_>) -> Parsed<'_> {
     Set::write(key, SetChange::Remove { members })
 }
 
+/// `SPOP key [count]`.
 fn pop(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let count = words.pop_count()?;
@@ -49,6 +54,7 @@ fn pop(mut words: Words<'_>) -> Parsed<'_> {
     Set::write(key, SetChange::Pop { seed, count })
 }
 
+/// `SMOVE source destination member`.
 fn move_member(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let to = words.word()?;
@@ -56,14 +62,17 @@ fn move_member(mut words: Words<'_>) -> Parsed<'_> {
     Set::write(key, SetChange::Move { to, member })
 }
 
+/// `SISMEMBER`.
 fn has(mut words: Words<'_>) -> Parsed<'_> {
     Set::read(words.word()?, SetRead::Has(words.word()?))
 }
 
+/// `SMISMEMBER`.
 fn has_each(mut words: Words<'_>) -> Parsed<'_> {
     Set::read(words.word()?, SetRead::HasEach(words.rest()))
 }
 
+/// `SRANDMEMBER key [count]`.
 fn sample(mut words: Words<'_>) -> Parsed<'_> {
     const RANGE: &str =
         "value is out of range, value must between -9223372036854775807 and 9223372036854775807";
@@ -91,11 +100,12 @@ fn combine(mut words: Words<'_>, operator: Operator) -> Parsed<'_> {
     Set::read(words.word()?, SetRead::Combine(operator, keys))
 }
 
-/// `SINTERCARD`.
+/// `SINTERCARD numkeys key... [LIMIT limit]`.
 fn count_common(mut words: Words<'_>) -> Parsed<'_> {
     let count = words.at_least(1, "numkeys should be greater than 0")?;
     let count = limited(count, usize::MAX);
     let keys = words.take(count);
+    // The request must have as many keys as it announces.
     let key = keys.at(0).filter(|_| keys.len() == count);
     let key = key.ok_or(CommandError::Keys("greater than number of args"))?;
 

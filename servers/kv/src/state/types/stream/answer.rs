@@ -1,4 +1,10 @@
-//! Reads of a stream's entries and of its pending entries, and their replies.
+//! The commands that read a stream's entries or its pending entries, and their replies. An entry is
+//! *pending* from its delivery to a consumer until it is acknowledged. The replies to the writes
+//! `XREADGROUP` and `XCLAIM` are encoded here too.
+//!
+//! Each read is charged to the [budget](crate::base::budget) of its request, in abstract units of
+//! work called *steps*. `Encoder::spend` returns `false` once the budget is exceeded. The read may
+//! then stop anywhere, because an error replaces its reply.
 
 use core::cell::Cell;
 
@@ -17,11 +23,13 @@ use resp::encode::Encoder;
 /// added in between.
 #[derive(Clone, Debug)]
 pub struct Following {
+    /// The most entries to return from each stream.
     count: u64,
     /// The key of each stream, and where to read it from.
     streams: Vec<(Box<[u8]>, Cell<Start>)>,
 }
 
+/// The position from which `XREAD` reads one stream.
 #[derive(Clone, Copy, Debug)]
 enum Start {
     /// The entries with ids above this one.
@@ -68,12 +76,14 @@ impl Following {
         )
     }
 
-    /// Answers from the map as it is at `now`.
+    /// Writes the reply from the map as it is at `now`. The reply is null if no stream has entries
+    /// to read.
     pub fn answer(&self, store: &Store, now: Timestamp, encoder: &mut Encoder<'_>) {
         let mut found = Vec::new();
         let empty = Entries::default();
-        // A reader with a long backlog in many streams gets a part of it, and asks again.
-        let mut room = STEPS_MAX / 2;
+        // The steps that the reply may still take. A client with a long backlog in many streams
+        // gets a part of it, and asks again.
+        let mut steps_left = STEPS_MAX / 2;
         for (key, start) in &self.streams {
             let Ok(stream) = store.get::<Stream>(key, now) else {
                 return encoder.error(WRONG_TYPE);
@@ -89,11 +99,12 @@ impl Following {
             };
             start.set(Start::After(after));
 
-            // Keep entries up to and including the one that uses up the room.
-            let mut items = entries.batch(after, if room > 0 { self.count } else { 0 });
+            // Keep entries up to and including the one that uses up the remaining steps.
+            let mut items = entries.batch(after, if steps_left > 0 { self.count } else { 0 });
             items.retain(|(_, fields)| {
-                let has_room = room > 0;
-                room = room.saturating_sub(ITEM + fields.as_ref().map_or(0, Fields::reply_steps));
+                let has_room = steps_left > 0;
+                steps_left = steps_left
+                    .saturating_sub(ITEM + fields.as_ref().map_or(0, Fields::reply_steps));
                 has_room
             });
             if !encoder.spend(items.len() * ITEM / 2) {
@@ -107,6 +118,7 @@ impl Following {
     }
 }
 
+/// Writes the reply to a read of one stream. `stream` is `None` if the key is missing.
 pub(super) fn read(
     key: &[u8],
     stream: Option<&Stream>,
@@ -298,6 +310,7 @@ pub(super) fn entry(entry_id: Id, fields: Option<&Fields>, encoder: &mut Encoder
     }
 }
 
+/// Writes an id as the string `MILLIS-SEQUENCE`.
 pub(crate) fn id(id: Id, encoder: &mut Encoder<'_>) {
     encoder.bulk(id.to_string().as_bytes());
 }

@@ -1,4 +1,9 @@
-//! Applies changes to streams and to their consumer groups.
+//! Applies committed changes to streams and to their consumer groups, on every replica.
+//!
+//! A change to one key runs inside `Store::edit`, and returns an `Outcome` for the client and an
+//! `Effect`, which tells the store whether to notify watchers and whether to remove the key. Each
+//! change is also hashed into the stream's *digest*, by which `WATCH` compares values. `now` is
+//! always the time that the leader put into the log entry, never a local clock.
 
 use hashring::hash::xx64;
 
@@ -9,8 +14,8 @@ use crate::base::timestamp::Timestamp;
 use crate::state::operation::Layout;
 use crate::state::store::{Audience, Effect, Outcome, Store, count};
 
-/// With `~`, entries are trimmed only in whole blocks of this size.
-const ROUGH_STEP: usize = 100;
+/// Approximate trimming (`~`) removes entries only in whole blocks of this many.
+const TRIM_BLOCK_LEN: usize = 100;
 
 const KEY_REQUIRED: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the \
      MKSTREAM option to create an empty stream automatically.";
@@ -86,6 +91,7 @@ impl Store {
         let record = digest_record(now, read);
         let mut delivered = 0usize;
         for (key, id) in read.keys.iter().zip(read.ids.iter()) {
+            // `>`, which asks for new entries, is not an id and gives `None`.
             let after = Id::parse(id);
             let mut items = Vec::new();
             let deliver = |stream: &mut Stream| {
@@ -99,8 +105,8 @@ impl Store {
             };
             self.edit(key, deliver);
 
-            // A log entry from before budgets were introduced can deliver any number of entries.
-            // The deliveries still take place, but the reply is dropped.
+            // Before version 4, log entries have no work budget, and can deliver any number of
+            // stream entries. The deliveries still take place, but a reply that large is dropped.
             delivered = delivered.saturating_add(items.len());
             batches = batches.filter(|_| delivered <= STEPS_MAX / ITEM);
             // A read of pending entries lists its stream even if there are none. A read of new
@@ -128,6 +134,7 @@ impl Stream {
         self.digest = xx64(self.digest, record);
     }
 
+    /// Applies a change to this stream. `key` is needed only for error texts.
     fn change(
         &mut self,
         key: &[u8],
@@ -186,6 +193,7 @@ impl Stream {
         }
     }
 
+    /// Applies a change to the consumer group `name`, which may be missing.
     fn change_group(
         &mut self,
         key: &[u8],
@@ -285,6 +293,7 @@ impl Entries {
     /// Removes the oldest entries, and returns their number.
     fn trim(&mut self, trim: Trim) -> usize {
         let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
+        // `roughly` is set for approximate trimming, and is then the most entries to remove.
         let mut surplus = match trim.keep {
             Keep::Newest { len } => self.len().saturating_sub(size(len)),
             Keep::From { id } => self.by_id.rank(&id, trim.roughly.map_or(usize::MAX, size)),
@@ -294,7 +303,7 @@ impl Entries {
         if let Some(limit) = trim.roughly {
             surplus = surplus.min(size(limit));
             if surplus < self.len() {
-                surplus -= surplus % ROUGH_STEP;
+                surplus -= surplus % TRIM_BLOCK_LEN;
             }
         }
 

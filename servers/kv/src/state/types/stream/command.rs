@@ -1,4 +1,9 @@
-//! Parses the commands about the entries of streams. Those about groups are in [`group_command`].
+//! Parses the commands about the entries of streams into a `StreamChange` for the log, or a
+//! `StreamRead`. Those about consumer groups are parsed in [`group_command`].
+//!
+//! Each row of `COMMANDS` gives a command's name, arity, category, access, key positions, options,
+//! parser and summary. The arity includes the name, and a negative one is a minimum. The command
+//! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use core::time::Duration;
 
@@ -88,11 +93,12 @@ pub struct Follow<'a> {
     pub ids: Args<'a>,
 }
 
+/// Parses an id, `MILLIS-SEQUENCE` or `MILLIS` alone.
 pub(super) fn id(word: &[u8]) -> Result<Id, CommandError> {
     Id::parse(word).ok_or(INVALID_ID)
 }
 
-/// An id, or `-` or `+` for the least or the greatest one.
+/// Parses an id, or `-` or `+` for the least or the greatest one.
 pub(super) fn any_id(word: &[u8]) -> Result<Id, CommandError> {
     match word {
         b"-" => Ok(Id::ZERO),
@@ -101,7 +107,7 @@ pub(super) fn any_id(word: &[u8]) -> Result<Id, CommandError> {
     }
 }
 
-/// The remaining words, which must all be ids.
+/// Returns the remaining words, after checking that all are ids.
 pub(super) fn ids(words: Words<'_>) -> Result<Args<'_>, CommandError> {
     words
         .rest()
@@ -121,7 +127,7 @@ pub(super) fn start(word: &[u8]) -> Result<Id, CommandError> {
 
 /// Parses the upper bound of a range. An id without a sequence covers its whole millisecond.
 pub(super) fn end(word: &[u8]) -> Result<Id, CommandError> {
-    let filled = |id: Id| {
+    let with_sequence = |id: Id| {
         if word.contains(&b'-') {
             id
         } else {
@@ -130,8 +136,8 @@ pub(super) fn end(word: &[u8]) -> Result<Id, CommandError> {
     };
     let invalid = CommandError::Other("invalid end ID for the interval");
     match word.strip_prefix(b"(") {
-        Some(word) => filled(id(word)?).previous().ok_or(invalid),
-        None => any_id(word).map(filled),
+        Some(word) => with_sequence(id(word)?).previous().ok_or(invalid),
+        None => any_id(word).map(with_sequence),
     }
 }
 
@@ -154,8 +160,11 @@ pub(super) fn or_all(count: u64) -> u64 {
 /// The trimming options of `XADD` or `XTRIM` that have been parsed so far.
 #[derive(Default)]
 struct TrimOptions {
+    /// `MAXLEN` or `MINID`.
     keep: Option<Keep>,
-    is_rough: bool,
+    /// Whether `~` was given.
+    is_approximate: bool,
+    /// `LIMIT`: the most entries to remove, where 0 means no limit.
     limit: Option<u64>,
 }
 
@@ -176,7 +185,7 @@ impl TrimOptions {
 
         // `~` or `=` counts as a modifier only if another word follows it.
         if let Some(sign @ (b"~" | b"=")) = words.rest().at(0).filter(|_| words.rest().len() > 1) {
-            self.is_rough = sign == b"~";
+            self.is_approximate = sign == b"~";
             words.next();
         }
         self.keep = Some(if is(option, "MINID") {
@@ -195,11 +204,13 @@ impl TrimOptions {
             (None, Some(1..)) => {
                 "syntax error, LIMIT cannot be used without specifying a trimming strategy"
             }
-            (_, Some(_)) if !self.is_rough => {
+            (_, Some(_)) if !self.is_approximate => {
                 "syntax error, LIMIT cannot be used without the special ~ option"
             }
             (keep, limit) => {
-                let roughly = self.is_rough.then(|| limit.map_or(ROUGH_LIMIT, or_all));
+                let roughly = self
+                    .is_approximate
+                    .then(|| limit.map_or(ROUGH_LIMIT, or_all));
                 return Ok(keep.map(|keep| Trim { keep, roughly }));
             }
         };
@@ -207,6 +218,7 @@ impl TrimOptions {
     }
 }
 
+/// `XADD key [NOMKSTREAM] [trimming options] id field value...`.
 fn add(mut words: Words<'_>) -> Parsed<'_> {
     let arity = || CommandError::Arity("xadd".into());
     let key = words.word()?;
@@ -250,6 +262,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
     Stream::write(key, change)
 }
 
+/// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
 fn trim(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let mut trimming = TrimOptions::default();
@@ -268,6 +281,7 @@ fn delete(mut words: Words<'_>) -> Parsed<'_> {
     Stream::write(key, StreamChange::Delete { ids })
 }
 
+/// `XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]`.
 fn set_id(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let last = id(words.word()?)?;
@@ -306,6 +320,7 @@ fn range(mut words: Words<'_>) -> Parsed<'_> {
     Stream::read(key, StreamRead::Range(span(lower, upper, words)?))
 }
 
+/// `XREVRANGE`, which names the upper bound first.
 fn reversed(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let upper = words.word()?;
@@ -313,6 +328,7 @@ fn reversed(mut words: Words<'_>) -> Parsed<'_> {
     Stream::read(key, StreamRead::Reversed(span(lower, upper, words)?))
 }
 
+/// Parses the bounds of `XRANGE` or `XREVRANGE`, and the optional `COUNT` in `words`.
 fn span(lower: &[u8], upper: &[u8], mut words: Words<'_>) -> Result<Span, CommandError> {
     let start = start(lower)?;
     let end = end(upper)?;
@@ -330,9 +346,9 @@ fn span(lower: &[u8], upper: &[u8], mut words: Words<'_>) -> Result<Span, Comman
 struct ReadOptions<'a> {
     follow: Follow<'a>,
     block: Option<Block>,
-    /// The group and the consumer.
+    /// `GROUP`: the name of the group, and that of the consumer.
     member: Option<(&'a [u8], &'a [u8])>,
-    /// False with `NOACK`.
+    /// Whether delivered entries stay pending until they are acknowledged. False with `NOACK`.
     is_tracked: bool,
 }
 
@@ -416,6 +432,7 @@ fn follow(words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Follow(follow, block)))
 }
 
+/// `XREADGROUP`. It is a write, because the group records its deliveries.
 fn read_group(words: Words<'_>) -> Parsed<'_> {
     let unbalanced = "Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.";
     let ReadOptions {

@@ -1,4 +1,7 @@
-//! Exports a stream as the commands that rebuild it and its groups.
+//! Exports a stream as the Redis commands that rebuild it, for `kv export`.
+//!
+//! Besides the entries, the commands restore the stream's metadata, its consumer groups, and their
+//! *pending* entries: those that were delivered to a consumer and not acknowledged yet.
 
 use std::io;
 
@@ -25,6 +28,7 @@ pub(super) fn rebuild_stream(
     removed.sort_unstable();
     removed.dedup();
 
+    // `XADD` needs ascending ids, so the placeholders are merged with the real entries.
     let present = entries.up_from(Id::ZERO).map(|(id, _)| *id);
     let mut ids: Vec<Id> = present.chain(removed.iter().copied()).collect();
     ids.sort();
@@ -118,6 +122,7 @@ fn rebuild_group(
     Ok(())
 }
 
+/// Formats a number or an id as a command argument.
 fn text(value: impl ToString) -> Vec<u8> {
     value.to_string().into_bytes()
 }

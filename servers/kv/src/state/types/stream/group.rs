@@ -2,6 +2,10 @@
 //!
 //! Each new entry is delivered to one consumer, and is pending until it is acknowledged. If that
 //! consumer dies, another claims the entry, so each is processed at least once.
+//!
+//! The methods that change a group run when a log entry is applied (`changes`), and `now` is that
+//! entry's time. So all replicas record the same deliveries. An entry's *idle* time is the time
+//! since its latest delivery.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +23,12 @@ pub(super) const SCANNED_PER_CLAIM: usize = 10;
 pub struct Group {
     /// The id of the last entry that was delivered to the group.
     pub last: Id,
-    /// The number of entries ever added to the stream up to `last`, if it is known.
+    /// The number of entries ever added to the stream up to `last`, if it is known. Redis calls
+    /// this counter `entries-read`, and derives the group's lag from it.
     pub read: Option<u64>,
     /// All pending entries. Each is also in the `pending` set of exactly one consumer.
     pending: Sorted<Id, Delivery>,
+    /// The consumers by name. Deliveries share the names.
     consumers: BTreeMap<Arc<[u8]>, Consumer>,
     /// The total length of the consumers' names.
     names_len: usize,
@@ -46,6 +52,7 @@ pub struct Consumer {
     pub seen: Timestamp,
     /// When a read or a claim last gave it an entry.
     pub active: Option<Timestamp>,
+    /// The ids that are pending for this consumer. The group has their deliveries.
     pending: Sorted<Id, ()>,
 }
 
@@ -71,6 +78,7 @@ impl Footprint for Delivery {
 
 impl Footprint for Group {
     fn footprint(&self) -> usize {
+        // The fixed overheads are 256 bytes for the group, and 192 for each consumer.
         256 + self.pending.footprint() + 192 * self.consumers.len() + self.names_len
     }
 }
@@ -185,6 +193,7 @@ impl Group {
         let name = self.mark_seen(read.consumer, now);
 
         if let Some(after) = after {
+            // The range includes `after` itself, which the read must leave out.
             let own = self.pending(after, Some(&name));
             let own = own.filter(|(id, _)| *id != after);
             let items = batch(
@@ -240,7 +249,8 @@ impl Group {
         }
     }
 
-    /// Preserves idle times under a clock that is `millis` milliseconds ahead.
+    /// Adds `millis` to all times, so that idle times stay the same when the stream moves to a
+    /// shard whose clock is that far ahead.
     pub(super) fn shift_times(&mut self, millis: i64) {
         for consumer in self.consumers.values_mut() {
             consumer.seen = consumer.seen.saturating_add(millis);
@@ -270,6 +280,7 @@ impl Group {
         name
     }
 
+    /// Records that a consumer was given an entry at `now`.
     fn mark_active(&mut self, name: &[u8], now: Timestamp) {
         if let Some(consumer) = self.consumers.get_mut(name) {
             consumer.active = Some(now);
@@ -314,6 +325,7 @@ impl Group {
         }
     }
 
+    /// Reads a group that `save` wrote.
     pub(super) fn load(input: &mut Input<'_>) -> Result<Self, DecodeError> {
         let mut group = Self {
             last: input.take()?,
@@ -344,11 +356,13 @@ pub(super) struct Claiming<'a> {
     entries: &'a Entries,
     consumer: Arc<[u8]>,
     now: Timestamp,
+    /// Only entries that have been idle for at least this many milliseconds are claimed.
     idle_min: u64,
     /// The delivery time that claimed entries get.
     delivered: Timestamp,
     /// The delivery count that claimed entries get, if the client gave one.
     count: Option<u64>,
+    /// The result so far.
     claimed: Claimed,
 }
 

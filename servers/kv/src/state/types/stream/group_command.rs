@@ -1,4 +1,8 @@
 //! Parses the commands about the consumer groups of a stream, and `XINFO`.
+//!
+//! The table in [`command`] lists these parsers, and checks the number of arguments before it calls
+//! one with the arguments after the name (`Words`). A parser returns a `GroupChange` for the log,
+//! or a `StreamRead`.
 
 use super::command::{self, Span, StreamRead, any_id, at_least_zero, id, or_all};
 use super::{Claim, Delivered, GroupChange, Id, Position, Stream, StreamChange};
@@ -11,12 +15,12 @@ const CLAIM_COUNT: u64 = 100;
 /// The default `COUNT` of `XINFO STREAM … FULL`, which limits each list in the reply.
 const INFO_COUNT: u64 = 10;
 
-/// The command for a change to an existing group.
+/// Builds the parsed command for a change to an existing group.
 fn change<'a>(key: &'a [u8], group: &'a [u8], change: GroupChange<'a>) -> Parsed<'a> {
     Stream::write(key, StreamChange::Group { group, change })
 }
 
-/// `XGROUP`.
+/// `XGROUP` with its subcommands.
 pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     let name = word.to_ascii_uppercase();
@@ -60,6 +64,7 @@ pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
         }
     }
 
+    // `$` stands for the stream's last id, which is known only when the change is applied.
     let last = match third {
         b"$" => None,
         word if is_create => Some(id(word)?),
@@ -88,6 +93,7 @@ fn entries_read(words: &mut Words<'_>) -> Result<Option<u64>, CommandError> {
     }
 }
 
+/// `XACK key group id...`.
 pub(super) fn acknowledge(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let group = words.word()?;
@@ -111,6 +117,7 @@ fn claimant<'a>(words: &mut Words<'a>, error: &'static str) -> Result<Claim<'a>,
     })
 }
 
+/// `XCLAIM key group consumer min-idle-time id... [options]`.
 pub(super) fn claim(mut words: Words<'_>) -> Parsed<'_> {
     const NOW: Delivered = Delivered::Ago { millis: 0 };
     let key = words.word()?;
@@ -163,7 +170,7 @@ pub(super) fn claim(mut words: Words<'_>) -> Parsed<'_> {
     )
 }
 
-/// `XAUTOCLAIM`.
+/// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub(super) fn claim_next(mut words: Words<'_>) -> Parsed<'_> {
     const NO_COUNT: &str = "COUNT must be > 0";
     /// The largest `COUNT` that Redis accepts.
@@ -197,6 +204,7 @@ pub(super) fn claim_next(mut words: Words<'_>) -> Parsed<'_> {
     )
 }
 
+/// `XPENDING key group [[IDLE millis] start end count [consumer]]`.
 pub(super) fn pending(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let group = words.word()?;
@@ -226,6 +234,7 @@ pub(super) fn pending(mut words: Words<'_>) -> Parsed<'_> {
     Stream::read(key, read)
 }
 
+/// `XINFO` with its subcommands.
 pub(super) fn info(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     match (word.to_ascii_uppercase().as_slice(), words.rest().len()) {

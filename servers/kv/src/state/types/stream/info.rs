@@ -1,4 +1,11 @@
 //! The replies to `XINFO`, which describe a stream, its groups and their consumers.
+//!
+//! Each reply is a map with the field names of Redis, whose number of fields is written first.
+//! "PEL" is Redis's pending entries list: the entries that were delivered and not acknowledged yet.
+//!
+//! Each read is charged to the [budget](crate::base::budget) of its request, in abstract units of
+//! work called *steps*. `Encoder::spend` returns `false` once the budget is exceeded. The read may
+//! then stop anywhere, because an error replaces its reply.
 
 use super::answer::{entry, id, number};
 use super::{Entries, Group, Id, Stream};
@@ -35,7 +42,7 @@ fn progress(group: &Group, entries: &Entries, encoder: &mut Encoder<'_>) {
     }
 }
 
-/// Writes a time, or -1 for an event that has never happened.
+/// Writes a time in milliseconds, or -1 for an event that has never happened.
 fn number_or_never(value: Option<u64>, encoder: &mut Encoder<'_>) {
     match value {
         Some(value) => number(value, encoder),
@@ -43,7 +50,7 @@ fn number_or_never(value: Option<u64>, encoder: &mut Encoder<'_>) {
     }
 }
 
-/// `XINFO STREAM`.
+/// Answers `XINFO STREAM`.
 pub(super) fn stream(stream: &Stream, encoder: &mut Encoder<'_>) {
     let entries = stream.entries();
     encoder.map(10);
@@ -60,7 +67,7 @@ pub(super) fn stream(stream: &Stream, encoder: &mut Encoder<'_>) {
     }
 }
 
-/// `XINFO GROUPS`.
+/// Answers `XINFO GROUPS`.
 pub(super) fn groups(stream: &Stream, encoder: &mut Encoder<'_>) {
     encoder.array(stream.groups().len());
     for (name, group) in stream.groups() {
@@ -75,7 +82,7 @@ pub(super) fn groups(stream: &Stream, encoder: &mut Encoder<'_>) {
     }
 }
 
-/// `XINFO CONSUMERS`.
+/// Answers `XINFO CONSUMERS`.
 pub(super) fn consumers(group: &Group, now: Timestamp, encoder: &mut Encoder<'_>) {
     encoder.array(group.consumers().len());
     for (name, consumer) in group.consumers() {
@@ -91,7 +98,8 @@ pub(super) fn consumers(group: &Group, now: Timestamp, encoder: &mut Encoder<'_>
     }
 }
 
-/// `XINFO STREAM … FULL`, with at most `count` items in each list of entries or pending entries.
+/// Answers `XINFO STREAM … FULL`, with at most `count` items in each list of entries or pending
+/// entries.
 pub(super) fn full(stream: &Stream, count: usize, encoder: &mut Encoder<'_>) {
     let entries = stream.entries();
     encoder.map(9);

@@ -1,8 +1,9 @@
-//! The changes to a stream and to its consumer groups, and their layout in the log.
+//! The changes to a stream and to its consumer groups, and their layout in the log. The command
+//! parsers build them, and `changes` applies them on every replica.
 //!
 //! Reading as a member of a group is a change too: the group records which entries it delivered to
-//! which consumer, until they are acknowledged. So a new leader neither forgets a delivery nor
-//! repeats it.
+//! which consumer. They stay *pending* until they are acknowledged. So a new leader neither forgets
+//! a delivery nor repeats it.
 
 use core::fmt;
 
@@ -144,7 +145,7 @@ pub enum GroupChange<'a> {
     Claim {
         /// The claiming consumer, and its conditions.
         claim: Claim<'a>,
-        /// Their ids, as text.
+        /// The ids of the entries to claim, as text.
         ids: Strings<'a>,
         /// The delivery time that the entries get.
         delivered: Delivered,
@@ -171,8 +172,8 @@ pub enum GroupChange<'a> {
 pub struct Trim {
     /// The entries that stay.
     pub keep: Keep,
-    /// Set for approximate trimming (`~`), which removes entries in blocks of a hundred, and at
-    /// most this many at once.
+    /// `Some` for approximate trimming (`~`), which removes entries in blocks of a hundred. The
+    /// value is the most entries to remove at once (`LIMIT`).
     pub roughly: Option<u64>,
 }
 
@@ -200,10 +201,11 @@ pub struct Position {
     pub read: Option<u64>,
 }
 
-/// A consumer that takes over pending entries.
+/// The arguments that `XCLAIM` and `XAUTOCLAIM` share: the consumer that takes over pending
+/// entries, and its conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim<'a> {
-    /// Its name.
+    /// The consumer's name.
     pub consumer: &'a [u8],
     /// Claims only entries that have been idle for at least this many milliseconds.
     pub idle_min: u64,
@@ -245,6 +247,8 @@ pub struct GroupRead<'a> {
     pub ids: Strings<'a>,
 }
 
+// The `layout!` lists define the encoding: the number of each variant, and the order of the fields.
+// They must never change, because existing logs have to stay readable.
 layout!(struct Id { millis, sequence });
 layout!(struct Trim { keep, roughly });
 layout!(struct Position { last, read });

@@ -1,4 +1,8 @@
-//! Reads of sorted sets, and their replies.
+//! The commands that read sorted sets, and their replies.
+//!
+//! Each read is charged to the [budget](crate::base::budget) of its request, in abstract units of
+//! work called *steps*. `Encoder::spend` returns `false` once the budget is exceeded. The read may
+//! then stop anywhere, because an error replaces its reply.
 
 use resp::Protocol;
 use resp::decode::Args;
@@ -27,7 +31,7 @@ pub enum SortedSetRead<'a> {
     Score(&'a [u8]),
     /// `ZMSCORE`.
     Scores(Args<'a>),
-    /// `ZRANK`, `ZREVRANK`.
+    /// `ZRANK`, `ZREVRANK`: the member, and the end from which ranks count.
     Rank(&'a [u8], End),
     /// `ZCOUNT`, `ZLEXCOUNT`.
     Count(Interval<'a>),
@@ -56,6 +60,7 @@ pub enum Shown {
     Both,
 }
 
+/// Writes the reply to a read whose first key is `key`. A missing key counts as an empty set.
 pub(super) fn read(
     store: &Store,
     key: &[u8],
@@ -153,6 +158,7 @@ pub(super) fn encode_range<'a>(
     }
 }
 
+/// Writes a member's score, or null if it is not in the set.
 fn score(set: &SortedSet, member: &[u8], encoder: &mut Encoder<'_>) {
     match encoder.spend(ITEM).then(|| set.score(member)).flatten() {
         Some(score) => score.encode(encoder),
@@ -160,11 +166,13 @@ fn score(set: &SortedSet, member: &[u8], encoder: &mut Encoder<'_>) {
     }
 }
 
+/// Draws random members, each at most once unless `count` is negative.
 fn draw(set: &SortedSet, count: i64) -> impl Iterator<Item = Pair<'_>> {
     let ranks = sample::ranks(set.len(), count).into_iter();
     ranks.filter_map(|rank| set.nth(rank))
 }
 
+/// Answers `ZRANDMEMBER` with a count.
 fn sample(set: &SortedSet, count: i64, shown: Shown, encoder: &mut Encoder<'_>) {
     // With a negative count members repeat, so the set's size does not bound the reply.
     let repeats = count < 0 && set.len() > 0;
@@ -177,6 +185,7 @@ fn sample(set: &SortedSet, count: i64, shown: Shown, encoder: &mut Encoder<'_>) 
     }
 }
 
+/// Answers `ZSCAN`: the next cursor, and the visited members that match `pattern`.
 fn scan(set: &SortedSet, cursor: u64, count: u64, pattern: &[u8], encoder: &mut Encoder<'_>) {
     let (next, mut pairs) = set.scan(cursor, limited(count, SCAN_MAX));
     pairs.retain(|(_, member)| matches(pattern, member, encoder) && encoder.spend(ITEM));
@@ -199,10 +208,11 @@ fn count_common(
     limit: Option<u64>,
     encoder: &mut Encoder<'_>,
 ) {
-    let is_paid = |member: &&[u8]| encoder.spend(key_count.saturating_mul(ITEM + member.len()));
+    let is_affordable =
+        |member: &&[u8]| encoder.spend(key_count.saturating_mul(ITEM + member.len()));
     let common = operands
         .candidates()
-        .take_while(is_paid)
+        .take_while(is_affordable)
         .filter_map(|member| operands.common_score(member));
     let count = common
         .take(limited(limit.unwrap_or(u64::MAX), usize::MAX))

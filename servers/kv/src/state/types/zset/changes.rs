@@ -1,4 +1,7 @@
-//! Applies changes to sorted sets.
+//! Applies committed changes to sorted sets, on every replica.
+//!
+//! A change to one key runs inside `Store::edit`, and returns an `Outcome` for the client and an
+//! `Effect`, which tells the store whether to notify watchers and whether to remove the key.
 
 use core::iter::once;
 
@@ -15,8 +18,10 @@ use crate::state::store::{Audience, Effect, Outcome, Store, WrongType, count};
 /// The members that a pop removed from a sorted set, kept for its reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Popped {
+    /// The key that was popped from. `Member` serves here as a cheap byte string.
     key: Member,
     pairs: Vec<(Score, Member)>,
+    /// The form of the reply.
     shape: Shape,
 }
 
@@ -42,6 +47,8 @@ impl Popped {
     }
 }
 
+/// Applies a change whose first key is `key`. `audience` says whether a client of this node waits
+/// for the reply.
 pub(super) fn apply(
     store: &mut Store,
     key: &[u8],
@@ -139,11 +146,14 @@ pub(super) fn add<'a>(
 
 /// Adds `by` to a member's score. A missing member starts at 0.
 fn increment(set: &mut SortedSet, (by, member): Pair<'_>, rule: Rule) -> (Outcome, Effect) {
-    let held = set.score(member);
-    match Score::new(held.map_or(0.0, Score::value) + by.value()) {
-        Some(sum) if rule.allows(held, sum) => {
+    let current = set.score(member);
+    match Score::new(current.map_or(0.0, Score::value) + by.value()) {
+        Some(sum) if rule.allows(current, sum) => {
             set.insert((sum, member));
-            (Outcome::Score(sum), Effect::changed_if(held != Some(sum)))
+            (
+                Outcome::Score(sum),
+                Effect::changed_if(current != Some(sum)),
+            )
         }
         // The sum of opposite infinities is an error, unless `NX` rules out the update anyway.
         None if rule.may_raise || rule.may_lower => {
@@ -153,8 +163,8 @@ fn increment(set: &mut SortedSet, (by, member): Pair<'_>, rule: Rule) -> (Outcom
     }
 }
 
-/// Removes up to `count` members from one end. They are returned only if a client of this node
-/// waits for the reply.
+/// Removes up to `count` members from one end. Returns them, and the effect on the key. The list is
+/// left empty if no client of this node waits for the reply.
 fn pop(
     set: &mut SortedSet,
     from: End,
@@ -170,7 +180,8 @@ fn pop(
     (pairs, Effect::of_removal(ranks.len(), set.len()))
 }
 
-/// Replaces the value of `key` with `set`, or removes the key if the set is empty.
+/// Replaces the value of `key` with `set`, or removes the key if the set is empty. The outcome is
+/// the number of members.
 fn put(store: &mut Store, key: &[u8], set: SortedSet) -> Outcome {
     let len = set.len();
     store.put_collection(key, (len > 0).then_some(set));

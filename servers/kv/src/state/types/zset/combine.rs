@@ -1,4 +1,9 @@
 //! Unions, intersections and differences of sorted sets. Plain sets can be operands too.
+//!
+//! `ZUNION`, `ZINTER`, `ZDIFF`, `ZINTERCARD` and the `*STORE` writes share this code. A
+//! [`Combination`] has the arguments as the log stores them, and opening it looks up the
+//! [`Operands`]. The writes run on every replica, so the result must be deterministic, down to the
+//! rounding of sums.
 
 use std::collections::HashMap;
 
@@ -34,6 +39,8 @@ pub(super) enum Aggregate {
     Max,
 }
 
+// The `layout!` lists define the encoding: the number of each variant, and the order of the fields.
+// They must never change, because existing logs have to stay readable.
 layout!(struct Combination<'a> { operator, keys, weights, aggregate });
 layout!(enum Operator {
     1 Union {}
@@ -93,8 +100,8 @@ impl Combination<'_> {
         })
     }
 
-    /// Upper bounds on the steps and on the size of the result, given a bound on the size of each
-    /// key.
+    /// Returns upper bounds on the work, in the steps of the request [budget](crate::base::budget),
+    /// and on the size of the result. `size_of` gives a bound on the size of each key.
     pub(super) fn bounds(&self, size_of: impl Fn(&[u8]) -> Size) -> (usize, Size) {
         // A union walks all operands once. An intersection walks the smallest and a difference the
         // first, and both look each member up in the others.
@@ -152,21 +159,24 @@ impl<'a> Operands<'a> {
 
     /// The score of a member in the intersection, or `None` if an operand lacks the member.
     pub(super) fn common_score(&self, member: &[u8]) -> Option<f64> {
+        // Aggregate in the order of the operands. The first one that lacks the member ends the
+        // fold.
         let mut scores = self
             .all
             .iter()
             .map(|operand| Some(operand.score(member)? * operand.weight));
         let first = or_zero(scores.next()??);
-        scores.try_fold(first, |held, score| Some(self.aggregate.of(held, score?)))
+        scores.try_fold(first, |total, score| Some(self.aggregate.of(total, score?)))
     }
 
+    /// The members of all operands, each with its weighted and aggregated score.
     fn union(&self) -> HashMap<&'a [u8], f64> {
         let largest = self.all.last().map(|operand| Size::of(operand.value).len);
         let mut scores = HashMap::with_capacity(largest.unwrap_or(0));
         for operand in &self.all {
             for (member, score) in operand.iter() {
                 let score = or_zero(score * operand.weight);
-                let merge = |held: &mut f64| *held = self.aggregate.of(*held, score);
+                let merge = |total: &mut f64| *total = self.aggregate.of(*total, score);
                 scores.entry(member).and_modify(merge).or_insert(score);
             }
         }
@@ -195,11 +205,12 @@ impl<'a> Operand<'a> {
 }
 
 impl Aggregate {
-    fn of(self, held: f64, score: f64) -> f64 {
+    /// Merges the next operand's score into the result so far.
+    fn of(self, total: f64, score: f64) -> f64 {
         match self {
-            Self::Sum => or_zero(held + score),
-            Self::Min => held.min(score),
-            Self::Max => held.max(score),
+            Self::Sum => or_zero(total + score),
+            Self::Min => total.min(score),
+            Self::Max => total.max(score),
         }
     }
 }

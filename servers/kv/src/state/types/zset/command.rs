@@ -1,5 +1,9 @@
 //! Parses the sorted set commands. Arguments are checked in the same order as in Redis, so that a
 //! request with several mistakes gets the same error.
+//!
+//! Each row of `COMMANDS` gives a command's name, arity, category, access, key positions, options,
+//! parser and summary. The arity includes the name, and a negative one is a minimum. The command
+//! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use super::answer::Shown;
 use super::combine::{Aggregate, Combination, Operator};
@@ -66,6 +70,7 @@ enum By {
     Name,
 }
 
+/// Fails with the message `error` if `is_wrong` holds.
 pub(super) fn refuse_if(is_wrong: bool, error: &'static str) -> Checked<()> {
     (!is_wrong).then_some(()).ok_or(CommandError::Other(error))
 }
@@ -86,6 +91,7 @@ pub(super) fn flags<const N: usize>(words: &mut Words<'_>, names: [&str; N]) -> 
     given
 }
 
+/// `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member...`.
 fn add(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let names = ["NX", "XX", "GT", "LT", "CH", "INCR"];
@@ -159,6 +165,7 @@ fn rank(mut words: Words<'_>, from: End) -> Parsed<'_> {
     SortedSet::read(words.word()?, Read::Rank(words.word()?, from))
 }
 
+/// `ZCOUNT` and `ZLEXCOUNT`.
 fn count(mut words: Words<'_>, by: By) -> Parsed<'_> {
     let key = words.word()?;
     let interval = interval(by, words.word()?, words.word()?)?;
@@ -171,6 +178,7 @@ fn remove_range(mut words: Words<'_>, by: By) -> Parsed<'_> {
     SortedSet::write(key, Change::RemoveRange { interval })
 }
 
+/// Parses the two ends of a range.
 fn interval<'a>(by: By, min: &'a [u8], max: &'a [u8]) -> Checked<Interval<'a>> {
     if by == By::Rank {
         let (first, last) = integer(min)
@@ -226,7 +234,7 @@ fn selection(
 
     let (mut by, mut from) = fixed.unzip();
     let mut shown = Shown::Member;
-    // The offset and the count of `LIMIT`.
+    // The offset and the count of `LIMIT`. A count of -1 means no limit.
     let mut limit = [0, -1];
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
@@ -276,8 +284,10 @@ fn selection(
     Ok((selection, shown))
 }
 
+/// `ZPOPMIN` and `ZPOPMAX`: a key, and an optional count.
 fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
     let key = words.word()?;
+    // These commands have a single key, so the list of other keys is empty.
     let others = words.take(0).into();
     let (count, shape) = match words.rest().len() {
         0 => (1, Shape::Pair),
@@ -310,11 +320,13 @@ fn pop_or_wait(mut words: Words<'_>, from: End) -> Parsed<'_> {
     SortedSet::blocking(key, change, words.timeout()?)
 }
 
+/// `ZMPOP`.
 fn pop_many(words: Words<'_>) -> Parsed<'_> {
     let (key, change) = counted_pop(words)?;
     SortedSet::write(key, change)
 }
 
+/// `BZMPOP`.
 fn pop_many_or_wait(mut words: Words<'_>) -> Parsed<'_> {
     // The timeout comes first, but an error in the other arguments takes precedence.
     let timeout = words.timeout();
@@ -438,6 +450,7 @@ fn score_option<'a>(
     }
 }
 
+/// `ZRANDMEMBER key [count [WITHSCORES]]`.
 fn sample(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     if words.rest().is_empty() {
@@ -445,6 +458,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     }
 
     let count = words.integer()?;
+    // With scores the reply has twice as many items, so the count may be only half as large.
     let (shown, count_max) = match words.next() {
         None => (Shown::Member, i64::MAX),
         Some(word) if is(word, "WITHSCORES") => (Shown::Both, i64::MAX / 2),

@@ -4,6 +4,11 @@
 //! Adding a member also pays for removing it again in the same entry. So a removal counts only the
 //! members that were there before, and stays cheap in a transaction on a large set. Earlier changes
 //! may move any member into a range, so a range is assumed to hold the longest members.
+//!
+//! Work is counted in the *steps* of the request [budget](crate::base::budget): one step is one
+//! byte of a reply, or work that takes about as long. The estimate sees each set as it is before
+//! the log entry. Earlier changes of the same transaction are known only by the bounds that they
+//! noted (`Estimate::added`).
 
 use core::iter::once;
 
@@ -16,7 +21,7 @@ use crate::state::store::{DELETED_MAX, Estimate, ITEM_BYTES_MIN, VALUE_BYTES_MAX
 
 /// The steps for finding both ends of a range.
 pub(super) const SEARCH: usize = 4 * ITEM;
-/// The largest footprint of a member, not counting its own bytes.
+/// The most bytes that a member counts against `--max-memory`, besides its own.
 const MEMBER_BYTES: usize = 120;
 
 /// Adds the work and the memory of one change to the sorted set at `key`.
@@ -80,7 +85,8 @@ pub(super) fn add<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Sorted
 /// Pays for a pop and for its reply, so that a pop whose reply would be too large is refused before
 /// its members are lost. Returns a bound on the members that the entry has popped from `key`.
 fn pop<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], count: u64) -> usize {
-    // All pops of the entry together take at most the longest members, each once.
+    // A bound on the size of any `len` members. All pops of the entry together take at most the
+    // longest members, each once.
     let largest =
         |len: usize| longest(estimate, key, len).plus(inherited(estimate, key).at_most(len));
     let (taken, paid) = estimate.added(key).popped_members;
@@ -102,7 +108,7 @@ pub(super) fn insert<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], size: Size)
     estimate.grow_collection(key, bytes, size.len);
 }
 
-/// Pays for computing a result in `steps`, and for storing it at `key`.
+/// Pays `steps` for computing a result of the size `result`, and pays for storing it at `key`.
 fn store<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], (steps, result): (usize, Size)) {
     estimate.spend_on_key(steps.saturating_add(result.insertion_steps()));
     estimate.cost.copies += 1;
@@ -119,8 +125,8 @@ fn store<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], (steps, result): (usize
     });
 }
 
-/// Upper bounds on the number of members inside and outside an interval, not counting those that
-/// earlier changes added.
+/// Returns upper bounds on the number of members inside and outside an interval, in that order.
+/// Members that earlier changes added are not counted.
 fn split(estimate: &Estimate<'_>, key: &[u8], interval: Interval<'_>) -> [usize; 2] {
     let Some(set) = estimate.held::<SortedSet>(key) else {
         return [0, 0];
@@ -163,6 +169,7 @@ fn added(estimate: &Estimate<'_>, key: &[u8]) -> Size {
 /// A bound on the members that a key got from `RENAME` or `COPY`, which do not pay in advance for
 /// their removal.
 fn inherited(estimate: &Estimate<'_>, key: &[u8]) -> Size {
+    // The factor is 1 if the value may have been replaced, and otherwise 0.
     added(estimate, key).times(estimate.added(key).is_rewritten.into())
 }
 

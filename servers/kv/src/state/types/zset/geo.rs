@@ -1,5 +1,6 @@
-//! The geospatial commands. As in Redis, places are members of a sorted set whose scores are
-//! geohashes.
+//! The geospatial commands: `GEOADD`, `GEOPOS`, `GEOHASH`, `GEODIST` and `GEOSEARCH`. As in Redis,
+//! a *place* (a named location) is a member of a sorted set, and its score is the geohash of its
+//! coordinates.
 //!
 //! The earth is divided into a grid. A score interleaves the 26 bits of a column with those of a
 //! row, so each square of the grid, at any coarser resolution too, is a range of scores. Computing
@@ -46,7 +47,9 @@ type Point = [f64; 2];
 pub struct Places<'a> {
     /// The longitude, latitude and member of each place, as the client wrote them.
     triples: Strings<'a>,
+    /// Which additions and updates `NX` and `XX` allow.
     rule: Rule,
+    /// Whether the reply also counts the places that moved (`CH`).
     counts_changes: bool,
 }
 
@@ -74,11 +77,13 @@ struct Search<'a> {
     center: Option<Point>,
     /// How far the area extends from the center to the east and to the north, in meters.
     reach: Option<[f64; 2]>,
+    /// Whether the area is a box (`BYBOX`) rather than a circle (`BYRADIUS`).
     is_box: bool,
     /// The length of the client's unit in meters.
     unit: f64,
     /// `DESC` or `ASC`, if either was given.
     is_descending: Option<bool>,
+    /// `COUNT`: the most places to return.
     count: Option<usize>,
     /// `ANY`: stop at the first `count` matches, even if others are nearer.
     takes_any: bool,
@@ -95,6 +100,7 @@ impl<'a> Places<'a> {
         estimate.note(key, |added| added.mixes_scores = true);
     }
 
+    /// Applies `GEOADD`, as a `ZADD` with each place's geohash for its score.
     pub(crate) fn apply(self, store: &mut Store, key: &[u8]) -> Outcome {
         let words = Vec::from_iter(self.triples.iter());
         let pairs = words.as_chunks().0.iter().filter_map(|&[x, y, member]| {
@@ -116,6 +122,7 @@ fn interleave(column: i64, row: i64) -> i64 {
     (spread(column) << 1) | spread(row)
 }
 
+/// The geohash of a point, on a grid that extends to `limits` on each side of the origin.
 fn geohash([x, y]: Point, limits: Point) -> i64 {
     interleave(line(x, limits[0]), line(y, limits[1]))
 }
@@ -138,13 +145,14 @@ fn distance(from: Point, to: Point) -> f64 {
     let [x2, y2] = to.map(f64::to_radians);
     let across = ((x2 - x1) / 2.0).sin();
     let along = ((y2 - y1) / 2.0).sin();
-    let square = along * along + y1.cos() * y2.cos() * across * across;
-    2.0 * RADIUS * square.sqrt().min(1.0).asin()
+    let haversine = along * along + y1.cos() * y2.cos() * across * across;
+    2.0 * RADIUS * haversine.sqrt().min(1.0).asin()
 }
 
 /// Disjoint ranges of scores that include every place within `east` and `north` meters of a point.
 /// They cover more than that area, so the caller must check each place.
 fn cover([x, y]: Point, [east, north]: [f64; 2]) -> impl Iterator<Item = RangeInclusive<i64>> {
+    // Convert the reach to degrees of latitude (`height`) and of longitude (`width`).
     let height = (north / RADIUS).to_degrees().min(180.0);
     // Meridians are closest at the latitude that is nearest to a pole.
     let narrowest = (y.abs() + height).min(LIMITS[1]).to_radians().cos();
@@ -185,6 +193,7 @@ fn cover([x, y]: Point, [east, north]: [f64; 2]) -> impl Iterator<Item = RangeIn
 }
 
 impl Search<'_> {
+    /// Answers `GEOSEARCH`. Its work is charged to the request's [budget](crate::base::budget).
     fn answer(&self, set: &SortedSet, encoder: &mut Encoder<'_>) {
         let center = self
             .center
@@ -254,6 +263,7 @@ impl Search<'_> {
 }
 
 impl GeoRead<'_> {
+    /// Writes the reply to a read. A missing key is passed as an empty set.
     pub(super) fn answer(self, set: &SortedSet, encoder: &mut Encoder<'_>) {
         let find = |member: &[u8]| set.score(member).map(position);
         match self {
@@ -302,6 +312,7 @@ fn encode_point(point: Point, encoder: &mut Encoder<'_>) {
 /// Writes the standard geohash, whose latitudes reach the poles, as 11 digits in base 32. As in
 /// Redis, the last digit is always 0.
 fn encode_hash(point: Point, encoder: &mut Encoder<'_>) {
+    // Keep 50 of the 52 bits, which make ten digits, and append five zero bits.
     let bits = (geohash(point, [180.0, 90.0]) >> 2) << 5;
     let digit = |index| b"0123456789bcdefghjkmnpqrstuvwxyz"[((bits >> (5 * index)) & 31) as usize];
     encoder.bulk(&Vec::from_iter((0..11_u32).rev().map(digit)));

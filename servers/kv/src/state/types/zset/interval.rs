@@ -1,4 +1,8 @@
-//! Ranges of a sorted set by rank, by score and by name. Each resolves to a range of ranks.
+//! Ranges of a sorted set, as `ZRANGE`, `ZCOUNT` and `ZREMRANGEBY*` give them: by rank, by score,
+//! or by *name* (the member's bytes, `BYLEX`).
+//!
+//! A *rank* is a member's position in ascending order, from 0. Reads, changes and cost estimates
+//! all resolve a range to ranks first. The types here are also stored in the log.
 
 use core::ops::Range;
 
@@ -39,11 +43,16 @@ pub enum End {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Selection<'a> {
     pub(super) interval: Interval<'a>,
+    /// The end at which counting begins: `Max` for a reversed range.
     pub(super) from: End,
     pub(super) offset: u64,
+    /// The most members to select. A client's negative count becomes a huge one, and so means no
+    /// limit.
     pub(super) count: u64,
 }
 
+// The `layout!` lists define the encoding: the number of each variant, and the order of the fields.
+// They must never change, because existing logs have to stay readable.
 layout!(enum Cut<'a> {
     1 Start {}
     2 End {}
@@ -133,6 +142,7 @@ impl End {
 }
 
 impl Selection<'_> {
+    /// The ranks of the selected members, in ascending order whatever the direction.
     pub(super) fn ranks(self, set: &SortedSet) -> Range<usize> {
         self.from
             .part(self.interval.ranks(set), self.offset, self.count)

@@ -5,6 +5,10 @@
 //! index one by one. So a long range is only *detached*, and its stale entries in the index are
 //! freed later, in bounded steps. Until then, every hit in the index is checked against the first
 //! tree.
+//!
+//! A *rank* is a member's position in the order, from 0. The *digest* is a hash of the value that
+//! every change updates, so that `WATCH` can compare values in constant time. The *footprint* is
+//! the size that counts against `--max-memory`.
 
 use core::ops::Range;
 
@@ -30,6 +34,7 @@ pub(super) type Pair<'a> = (Score, &'a [u8]);
 /// Distinct members in the order of their scores, and of their bytes where scores are equal.
 #[derive(Clone, Debug, Default)]
 pub struct SortedSet {
+    /// The members in the order of the set. This tree alone decides which members exist.
     order: Sorted<(Score, Member), ()>,
     /// Empty until the set outgrows [`UNINDEXED_MAX`]. It may have stale entries for the members in
     /// `detached`.
@@ -38,6 +43,7 @@ pub struct SortedSet {
     detached: Vec<Sorted<(Score, Member), ()>>,
     /// The wrapping sum of the hashes of all members with their scores.
     pub(super) digest: u64,
+    /// A histogram of the members' lengths, for cost estimates.
     pub(super) lengths: Lengths,
 }
 
@@ -46,6 +52,7 @@ impl SortedSet {
         self.order.len()
     }
 
+    /// The score of a member, or `None` if it is not in the set.
     pub(super) fn score(&self, member: &[u8]) -> Option<Score> {
         if self.is_indexed() {
             let score = self.index.find(member).copied();
@@ -114,20 +121,20 @@ impl SortedSet {
 
         let shared = Member::from(member);
         // One descent of the index both finds the old score and sets the new one.
-        let held = if self.is_indexed() {
+        let old_score = if self.is_indexed() {
             self.index.insert(Hashed::new(shared.clone()), score)
         } else {
             self.score(member)
         };
-        let held = held.filter(|held| self.is_current((*held, member)));
-        if held == Some(score) {
+        let old_score = old_score.filter(|old_score| self.is_current((*old_score, member)));
+        if old_score == Some(score) {
             // The index has the new copy of a long member, which both trees must share.
             self.order.insert((score, shared), ());
             return false;
         }
 
-        if let Some(held) = held {
-            self.remove_from_order((held, member));
+        if let Some(old_score) = old_score {
+            self.remove_from_order((old_score, member));
         }
         self.digest = self.digest.wrapping_add(digest((score, member)));
         self.lengths.add(member);
@@ -151,7 +158,7 @@ impl SortedSet {
         self.remove_from_order((score, member)).is_some()
     }
 
-    /// Removes a range from both trees at once.
+    /// Removes a range of ranks from both trees now, leaving no stale entries.
     pub(super) fn remove_range(&mut self, ranks: Range<usize>) {
         // Each removed member has to leave the index, so it may be cheaper to rebuild the set from
         // the members that stay.
@@ -258,6 +265,7 @@ impl<'a> FromIterator<Pair<'a>> for SortedSet {
 
 impl Footprint for SortedSet {
     fn footprint(&self) -> usize {
+        // The constant is the fixed overhead of a sorted set, in bytes.
         384 + self.order.footprint() + INDEX_BYTES * self.len()
     }
 }
@@ -271,10 +279,12 @@ impl PartialEq for SortedSet {
 
 impl Eq for SortedSet {}
 
+/// Borrows a key of the `order` tree as a pair.
 fn pair((score, member): &(Score, Member)) -> Pair<'_> {
     (*score, member)
 }
 
+/// The hash of one member with its score. The set's digest is the sum of these.
 fn digest((score, member): Pair<'_>) -> u64 {
     xx64(xx64(0, member), &score.value().to_le_bytes())
 }

@@ -1,4 +1,7 @@
 //! The changes to a sorted set, and their layout in the log.
+//!
+//! The parsers in `command` build a [`SortedSetChange`], the log entry adds the first key, and
+//! `changes` applies it on every replica.
 
 use super::Score;
 use super::combine::{Combination, Operator};
@@ -71,24 +74,29 @@ pub enum SortedSetChange<'a> {
 /// Which additions and updates the options `NX`, `XX`, `GT` and `LT` allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
+    /// Whether a new member may be added. False with `XX`.
     pub(super) may_add: bool,
+    /// Whether an existing score may rise. False with `NX` or `LT`.
     pub(super) may_raise: bool,
+    /// Whether an existing score may fall. False with `NX` or `GT`.
     pub(super) may_lower: bool,
 }
 
 /// The form of the reply to a pop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// `ZPOPMIN` without a count.
+    /// A member and its score, as for `ZPOPMIN` without a count.
     Pair,
-    /// `ZPOPMIN` with a count.
+    /// A list of members with their scores, as for `ZPOPMIN` with a count.
     Pairs,
-    /// `BZPOPMIN`.
+    /// The key, a member and its score, as for `BZPOPMIN`.
     KeyAndPair,
-    /// `ZMPOP`.
+    /// The key, and a list of members with their scores, as for `ZMPOP`.
     KeyAndPairs,
 }
 
+// The `layout!` lists define the encoding: the number of each variant, and the order of the fields.
+// They must never change, because existing logs have to stay readable.
 layout!(enum SortedSetChange<'a> {
     1 Add { pairs, rule, counts_changes }
     2 Increment { pair, rule }
@@ -115,10 +123,10 @@ impl Rule {
         may_lower: true,
     };
 
-    /// Whether a member may get `score`. `held` is its current score, or `None` if it is new.
-    pub(super) fn allows(self, held: Option<Score>, score: Score) -> bool {
-        held.map_or(self.may_add, |held| {
-            (self.may_raise || score < held) && (self.may_lower || score > held)
+    /// Whether a member may get `score`. `current` is its current score, or `None` if it is new.
+    pub(super) fn allows(self, current: Option<Score>, score: Score) -> bool {
+        current.map_or(self.may_add, |current| {
+            (self.may_raise || score < current) && (self.may_lower || score > current)
         })
     }
 }

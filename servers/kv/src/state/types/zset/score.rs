@@ -1,5 +1,9 @@
 //! The scores of sorted sets. They are parsed and printed as in Redis 7.0, which uses `strtod` and
 //! `%.17g`.
+//!
+//! Scores are keys of a tree, so they need a total order, which `f64` lacks. A [`Score`] therefore
+//! stores the float's bits, rearranged to compare as integers. Every replica parses the scores of a
+//! `ZADD` from the log, so parsing must give the same result on all platforms.
 
 use resp::Protocol;
 use resp::encode::Encoder;
@@ -9,6 +13,7 @@ use crate::base::float;
 use crate::state::operation::{DecodeError, Layout, decimal};
 use crate::state::store::Footprint;
 
+/// The sign bit of an `f64`.
 const SIGN: u64 = 1 << 63;
 
 /// A double that is neither NaN nor a negative zero, stored as an integer with the same order.
@@ -18,7 +23,7 @@ pub struct Score(u64);
 impl Score {
     pub(super) const ZERO: Self = Self(SIGN);
 
-    /// Returns `None` for NaN.
+    /// Converts a float to a score. Returns `None` for NaN.
     pub(super) fn new(value: f64) -> Option<Self> {
         // Adding zero takes the sign off a negative zero.
         let bits = (value + 0.0).to_bits();
@@ -27,6 +32,7 @@ impl Score {
         (!value.is_nan()).then_some(Self(if bits < SIGN { bits | SIGN } else { !bits }))
     }
 
+    /// The score as a float: the inverse of `new`.
     pub(super) fn value(self) -> f64 {
         f64::from_bits(if self.0 < SIGN {
             !self.0
@@ -38,7 +44,7 @@ impl Score {
     /// Parses a decimal or hexadecimal number. Refuses one that would be rounded to infinity or to
     /// zero.
     pub(super) fn parse(text: &[u8]) -> Option<Self> {
-        let (value, exponent) = match decimal(text) {
+        let (value, exponent_marker) = match decimal(text) {
             Some(value) => (value, b'e'),
             None => (hexadecimal(text)?, b'p'),
         };
@@ -48,14 +54,14 @@ impl Score {
         let mut mantissa = text
             .iter()
             .map(u8::to_ascii_lowercase)
-            .take_while(|byte| ![exponent, b'i'].contains(byte));
+            .take_while(|byte| ![exponent_marker, b'i'].contains(byte));
         let is_out_of_range = (value == 0.0 || value.is_infinite())
             && mantissa.any(|byte| byte.is_ascii_hexdigit() && byte != b'0');
         Self::new(value).filter(|_| !is_out_of_range)
     }
 
-    /// Parses the end of a range, or an item for `SORT`. It may also be empty, begin with
-    /// whitespace, or be out of range.
+    /// Parses the end of a range, or an item for `SORT`. Unlike `parse`, it accepts an empty text
+    /// (as 0), leading whitespace, and numbers that round to infinity or to zero.
     pub(super) fn parse_leniently(text: &[u8]) -> Option<Self> {
         let trimmed = text.trim_ascii_start();
         match text {
@@ -64,6 +70,7 @@ impl Score {
         }
     }
 
+    /// Formats the score as `%.17g` does.
     pub(super) fn text(self) -> String {
         float::decimal(self.value(), 17)
     }
@@ -112,10 +119,12 @@ fn hexadecimal(text: &[u8]) -> Option<f64> {
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     // The leading `+` makes the parser refuse another sign among the digits.
     let mantissa = u128::from_str_radix(&format!("+{whole}{fraction}"), 16).ok()?;
+    // Each hexadecimal digit after the point shifts the value by four bits.
     let exponent = i64::from(exponent.parse::<i32>().ok()?) - 4 * fraction.len() as i64;
 
     // `powi` may differ between machines, so powers of two are built from their bits. Applying the
-    // exponent in two halves lets the result reach the subnormal numbers.
+    // exponent in two halves lets the result reach the subnormal numbers. An `f64` stores its
+    // exponent plus 1023, above 52 bits of mantissa.
     let power =
         |exponent: i64| f64::from_bits((exponent.clamp(-1022, 1023) + 1023).cast_unsigned() << 52);
     Some(sign * mantissa as f64 * power(exponent / 2) * power(exponent - exponent / 2))

@@ -1,9 +1,14 @@
-//! Bounds on the members that a command touches. These numbers are part of the log's format.
+//! Upper bounds on the members that a sorted set command touches, and on the work that it takes.
+//!
+//! Cost estimates and reads use them to refuse an expensive request before it runs. Work is counted
+//! in the *steps* of the request [budget](crate::base::budget): one step is one byte of a reply, or
+//! work that takes about as long. Replicas must agree on which log entries exceed the budget, so
+//! these numbers are part of the log's format.
 
 use crate::base::budget::{ITEM, scan};
 use crate::state::store::{Footprint, VALUE_BYTES_MAX, Value};
 
-/// The greatest member length in each class of the `Lengths` histogram.
+/// The greatest member length, in bytes, in each class (bucket) of the `Lengths` histogram.
 const CLASSES: [usize; 8] = [
     1 << 6,
     1 << 8,
@@ -48,7 +53,7 @@ impl Size {
         }
     }
 
-    /// A bound on any `len` of these members.
+    /// A bound on the size of any `len` of these members.
     pub(super) fn at_most(self, len: usize) -> Self {
         Self {
             len: self.len.min(len),
@@ -77,6 +82,7 @@ impl Size {
 /// its members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Lengths {
+    /// The number of members in each of the `CLASSES`.
     counts: [u32; CLASSES.len()],
     /// The exact total length of all members.
     bytes: usize,

@@ -1,7 +1,8 @@
-//! `SORT` and `SORT_RO` of a list, a set or a sorted set.
+//! `SORT` and `SORT_RO` of a list, a set or a sorted set: their parser, their cost and their
+//! result. `SORT` with `STORE` is a write that every replica applies. Without it, it is a read.
 //!
-//! Every command has to name its keys, for scripts and for slots. So, as in Redis Cluster, `BY` and
-//! `GET` cannot look up other keys. `ALPHA` compares bytes, whatever the locale of a replica.
+//! Scripts and sharding have to know all keys of a command in advance. So, as in Redis Cluster,
+//! `BY` and `GET` cannot look up other keys. `ALPHA` compares bytes, whatever a replica's locale.
 
 use core::iter::repeat_n;
 
@@ -24,11 +25,15 @@ const PATTERN: CommandError =
 /// The options of `SORT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sort {
+    /// `ALPHA`: the items are compared as bytes, rather than as numbers.
     is_alphabetic: bool,
     /// `BY` with a pattern that has no `*`, such as `BY nosort`: the items are not sorted.
     keeps_order: bool,
+    /// `Min` for `ASC`, and `Max` for `DESC`.
     from: End,
+    /// The number of items that `LIMIT` skips.
     offset: u64,
+    /// The most items that `LIMIT` returns, or `u64::MAX` for no limit.
     count: u64,
     /// How often `GET #` was given. Each one returns the item itself.
     gets: u64,
@@ -78,7 +83,8 @@ pub(super) fn parse<const MAY_STORE: bool>(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 impl Sort {
-    /// Upper bounds on the steps and on the size of the result, for a value of at most this size.
+    /// Returns upper bounds on the work, in the steps of the request [budget](crate::base::budget),
+    /// and on the size of the result, for a value of at most this size.
     pub(super) fn bounds(self, size: Size) -> (usize, Size) {
         let result = size
             .at_most(limited(self.count, size.len))
@@ -86,6 +92,7 @@ impl Sort {
         (size.steps().max(result.steps()), result)
     }
 
+    /// Answers `SORT` without `STORE`. `value` is `None` if the key is missing.
     pub(super) fn answer(
         self,
         value: Option<Value<'_>>,

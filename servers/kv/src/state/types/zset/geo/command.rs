@@ -1,4 +1,9 @@
-//! Parses the geospatial commands.
+//! Parses the geospatial commands: `GEOADD` into a write for the log, and the others into a
+//! `GeoRead`. A *place* is a named location, stored as a member of a sorted set.
+//!
+//! Each row of `COMMANDS` gives a command's name, arity, category, access, key positions, options,
+//! parser and summary. The arity includes the name, and a negative one is a minimum. The command
+//! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use resp::decode::Args;
 
@@ -20,6 +25,7 @@ pub(crate) const COMMANDS: &[Specification] = commands! {
         search, "Returns the places in a circle or a box.";
 };
 
+/// Builds the parsed command for a read.
 fn read<'a>(key: &'a [u8], read: GeoRead<'a>) -> Parsed<'a> {
     SortedSet::read(key, SortedSetRead::Geo(read))
 }
@@ -32,7 +38,7 @@ pub(super) fn point(x: &[u8], y: &[u8]) -> Checked<Point> {
     refuse_if(x.abs() > LIMITS[0] || y.abs() > LIMITS[1], error).map(|()| [x, y])
 }
 
-/// The length of a unit in meters.
+/// Parses the name of a unit, and returns its length in meters.
 fn unit(word: &[u8]) -> Checked<Score> {
     let units = [("M", 1.0), ("KM", 1000.0), ("FT", 0.3048), ("MI", 1609.34)];
     let found = units.iter().find(|(name, _)| is(word, name));
@@ -42,6 +48,7 @@ fn unit(word: &[u8]) -> Checked<Score> {
         .ok_or(error)
 }
 
+/// `GEOADD key [NX|XX] [CH] longitude latitude member...`.
 fn add(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let [nx, xx, counts_changes] = flags(&mut words, ["NX", "XX", "CH"]);
@@ -53,6 +60,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
     // The log stores the coordinates as text, so they are only validated here.
     while let Some(x) = words.next() {
         point(x, words.word()?)?;
+        // Skip the member.
         words.next();
     }
 
@@ -69,6 +77,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Places(key, places)))
 }
 
+/// `GEODIST key member member [unit]`.
 fn distance(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let members = [words.word()?, words.word()?];
@@ -77,6 +86,7 @@ fn distance(mut words: Words<'_>) -> Parsed<'_> {
     read(key, GeoRead::Distance(members, unit(name)?))
 }
 
+/// `GEOSEARCH`.
 fn search(mut words: Words<'_>) -> Parsed<'_> {
     let args = words.rest();
     // Reject bad options now. They are parsed again when the read is answered.
