@@ -1,8 +1,10 @@
-//! The logic by which one server writes, reads and repairs chunks. All I/O and time go through a
-//! [`Host`], so the simulation runs this same code.
+//! The logic by which one server writes, reads and repairs chunks. The S3 handlers and the
+//! background tasks call the server's [`Agent`]. All its I/O and time go through a [`Host`], so the
+//! simulation runs this same code.
 //!
 //! A file is *listed* if the metadata records it as a copy of a chunk. A *sweep* is a garbage
-//! collection pass over one server's files. The `metadata` module explains write sessions.
+//! collection pass over one server's files. A *write session* is a lease from the metadata, under
+//! which a server stores and lists files; see [`crate::metadata`].
 //!
 //! These invariants keep writes, repair and garbage collection from interfering:
 //!
@@ -32,7 +34,7 @@ use crate::{Error, Result, lock};
 pub use read::{Reader, SEGMENT_BYTES};
 pub use session::Lease;
 
-/// After this time without an answer, the next server is asked as well.
+/// If a server has not answered a read or a store after this time, the next one is asked as well.
 pub const HEDGE_DELAY: Duration = Duration::from_secs(2);
 
 /// The agent's I/O and clock. Every call completes, at the latest with a timeout.
@@ -40,7 +42,8 @@ pub trait Host: Send + Sync {
     /// Executes a command or answers a query on the metadata, linearizably.
     fn ask_metadata(&self, request: Request) -> BoxFuture<'_, Result<Reply>>;
 
-    /// Stores or reads a copy on a server, which may be this one.
+    /// Sends a request to store or read a copy to the server `to`, which may be this one. `data` is
+    /// the chunk to store, and the returned bytes are the data that was read.
     fn call(
         &self,
         to: ServerId,
@@ -58,6 +61,7 @@ pub struct Agent {
     /// The number of bad copies that this agent has reported, on any server.
     pub bad_copies: AtomicU64,
     host: Arc<dyn Host>,
+    /// The cached list of servers and access keys.
     view: Mutex<Arc<View>>,
     sessions: Mutex<session::Sessions>,
     /// Held while a write session is being opened, so that concurrent requests open only one.
@@ -92,6 +96,7 @@ impl Agent {
         Ok(Arc::clone(&view))
     }
 
+    /// Reads the metadata linearizably.
     pub async fn query(&self, query: Query) -> Result<QueryResult> {
         let request = Request::Query(query);
         Ok(take!(Reply::Found, self.host.ask_metadata(request).await?))
@@ -108,17 +113,17 @@ impl Agent {
         self.commit(&self.lease().await?, change).await
     }
 
-    /// Gets a verified copy of a chunk onto this server, and lists it.
+    /// Stores a verified copy of a chunk on this server, and lists it.
     ///
-    /// `late` is a file on this disk that may have arrived after its write had ended. If it is
-    /// intact, it saves the transfer.
+    /// `late` is an unlisted file of that chunk on this disk: the original write may have succeeded
+    /// without waiting for it. If that file is intact, the chunk need not be fetched.
     pub async fn repair(&self, id: ChunkId, late: Option<FileId>) -> Result<()> {
         let located = take!(
             QueryResult::Chunks,
             self.query(Query::Chunks(vec![id])).await?
         );
         let Some((_, chunk)) = located.first().cloned() else {
-            // The chunk has been purged since the repair was planned.
+            // The chunk has been removed since the repair was planned.
             return Ok(());
         };
 
@@ -129,6 +134,7 @@ impl Agent {
             }
         }
 
+        // Otherwise fetch the chunk from its listed copies.
         let mut reader = Reader::new(&[(id, chunk.len)], 0..chunk.len.into(), located);
         let mut data = Vec::with_capacity(chunk.len as usize);
         while let Some(bytes) = reader.next(self).await? {
@@ -137,8 +143,8 @@ impl Agent {
         self.store_and_list(chunk.file(id, id.0), data.into()).await
     }
 
-    /// Stores `data` on this server as a file of the current write session, whichever session
-    /// `file` names, and lists that copy.
+    /// Stores `data` on this server, and lists that copy. The session in `file` is replaced by the
+    /// current one, because only files of an open write session can be listed.
     async fn store_and_list(&self, mut file: File, data: Bytes) -> Result<()> {
         let lease = self.lease().await?;
         file.id.1 = lease.session();
@@ -148,13 +154,14 @@ impl Agent {
             .map(drop)
     }
 
-    /// Returns those of this server's `files` that are to be deleted.
+    /// Asks the metadata about this server's `files`, and returns the ones to delete.
     ///
-    /// An unlisted file whose chunk lacks copies is listed instead: in place after a restore, and
-    /// otherwise as a new file of an open write session.
+    /// A *stray*, an unlisted file whose chunk lacks copies, is listed instead if it is intact.
+    /// After a restore of the metadata it keeps its file name. Otherwise it is written again in an
+    /// open write session.
     ///
-    /// After a restore, this fails if an intact file may be left unlisted, so that the server is
-    /// not recorded as swept.
+    /// After a restore, this fails if an intact stray may be left unlisted, so that the server does
+    /// not report its sweep as complete.
     pub async fn sweep(&self, files: Vec<FileId>) -> Result<Vec<FileId>> {
         let sweep = take!(
             QueryResult::Sweep,
@@ -164,6 +171,7 @@ impl Agent {
 
         let mut intact = Vec::new();
         let mut result = Ok(sweep.garbage);
+        // Reading a stray in full verifies its checksums.
         for file in sweep.strays {
             let read = Request::Read(file, 0..file.len as usize);
             match self.host.call(self.id, read, Bytes::new()).await {

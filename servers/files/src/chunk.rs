@@ -1,9 +1,12 @@
-//! Chunk ids, and the format of the file that holds one copy of a chunk.
+//! Chunk ids, and the format of the file that holds one copy of a chunk. A *chunk* is an immutable
+//! run of up to 8 MiB of an object's bytes. This module does no I/O; `server::disk` does.
 //!
-//! A file consists of a label, a CRC-32 for each block of 64 KiB, and the data. The label has the
-//! format, the cluster, the chunk's id and length, and its own CRC; numbers are little-endian. The
-//! metadata keeps the CRC of the blocks' CRCs, so one block can be verified against the metadata
-//! without reading the others.
+//! A file consists of a *label*, a CRC-32 for each block of 64 KiB, and the data. The metadata
+//! keeps the CRC of the blocks' CRCs, so one block can be verified against the metadata without
+//! reading the others.
+//!
+//! The label has the format tag (8 bytes), the cluster id (8), the chunk id (16), the chunk's
+//! length (4), and the CRC-32 of those fields (4). Numbers are little-endian.
 
 use std::fmt;
 use std::ops::Range;
@@ -13,12 +16,14 @@ use serde::{Deserialize, Serialize};
 use crate::{Error, Result};
 
 pub const CHUNK_BYTES_MAX: usize = 8 << 20;
+/// The unit of checksumming, and so the least that a read fetches from the disk.
 pub const BLOCK_BYTES: usize = 64 << 10;
 pub const LABEL_BYTES: usize = 40;
 const FORMAT: &[u8; 8] = b"chunk 1\n";
 
 pub type ServerId = u64;
-/// The id of a write session. Later sessions have higher ids.
+/// The id of a write session, the lease under which a server stores files (see
+/// [`crate::metadata`]). Later sessions have higher ids.
 pub type SessionId = u64;
 
 /// The write session in which a chunk was first written, and its number in that session.
@@ -26,6 +31,7 @@ pub type SessionId = u64;
 pub struct ChunkId(pub SessionId, pub u64);
 
 impl ChunkId {
+    /// Encodes the session and then the number, both little-endian.
     pub fn to_bytes(self) -> [u8; 16] {
         (u128::from(self.1) << 64 | u128::from(self.0)).to_le_bytes()
     }
@@ -36,7 +42,8 @@ impl ChunkId {
 pub struct FileId(pub ChunkId, pub SessionId);
 
 impl FileId {
-    /// Parses a file name. Only the exact spelling that `Display` writes is accepted.
+    /// Parses a file name, which is `SESSION-NUMBER.COPY_SESSION` in hex. Only the exact spelling
+    /// that `Display` writes is accepted.
     pub fn parse(name: &str) -> Option<Self> {
         let mut numbers = name.split(['-', '.']);
         let mut next = || u64::from_str_radix(numbers.next()?, 16).ok();
@@ -55,6 +62,7 @@ impl fmt::Display for FileId {
 pub struct File {
     pub id: FileId,
     pub len: u32,
+    /// The CRC of the blocks' CRCs, as [`crc()`] computes it.
     pub crc: u32,
 }
 
@@ -64,12 +72,13 @@ fn block_crcs(data: &[u8]) -> Vec<u8> {
     crcs.flat_map(u32::to_le_bytes).collect()
 }
 
-/// The CRC that the metadata keeps for a chunk.
+/// Computes the checksum that the metadata keeps for a chunk: the CRC-32 of its blocks' CRCs.
 pub fn crc(data: &[u8]) -> u32 {
     crc32fast::hash(&block_crcs(data))
 }
 
-/// Whether this is an intact label of another cluster or format. Such a file is never deleted.
+/// Returns whether `label` is intact, and belongs to another cluster or format. Such a file is
+/// never deleted.
 pub fn is_foreign(label: &[u8; LABEL_BYTES], cluster: u64) -> bool {
     let (fields, crc) = label.split_at(LABEL_BYTES - 4);
     let own = [*FORMAT, cluster.to_le_bytes()];
@@ -86,8 +95,8 @@ impl File {
         label
     }
 
-    /// The label and block CRCs that precede `data` in the file. Fails with `Damaged` if `data`
-    /// does not have this file's length and checksum.
+    /// Returns the label and block CRCs that precede `data` in the file. Fails with `Damaged` if
+    /// `data` does not have this file's length and checksum.
     pub fn head(&self, cluster: u64, data: &[u8]) -> Result<Vec<u8>> {
         let crcs = block_crcs(data);
         if data.len() == self.len as usize && crc32fast::hash(&crcs) == self.crc {
@@ -97,8 +106,8 @@ impl File {
         }
     }
 
-    /// Reads a range of the data through `read`, which takes a range of the file, and checks every
-    /// block that it touches.
+    /// Reads a range of the chunk's data, and fails with `Damaged` unless every block that it
+    /// touches has the right checksum. The callback `read` returns a byte range of the file.
     pub fn read(
         &self,
         cluster: u64,

@@ -2,6 +2,9 @@
 //!
 //! `serve` runs a server. Most other subcommands send a signed `AdminRequest` to a running server.
 //! `init`, `recover`, `restore` and `resume` work on a server's directory instead.
+//!
+//! The doc comments of the subcommands and flags are the text of `--help`. In that text, as in all
+//! messages, "the names" are the metadata that Raft replicates (see [`crate::metadata`]).
 
 /// Like `println!`, but a closed pipe returns an error instead of panicking.
 macro_rules! say {
@@ -86,11 +89,12 @@ enum Command {
 #[derive(Args)]
 struct Remote<T: Args> {
     #[command(flatten)]
-    what: T,
+    args: T,
     #[command(flatten)]
-    at: Endpoint,
+    endpoint: Endpoint,
 }
 
+// The flags that say how to reach a running server.
 #[derive(Args)]
 struct Endpoint {
     /// A running server [default: $AWS_ENDPOINT_URL, or http://127.0.0.1:9001]. The key is taken
@@ -116,6 +120,7 @@ fn key_from_environment() -> Option<Key> {
 }
 
 impl Endpoint {
+    /// Creates a client from the flags, and from the environment variables that AWS tools use.
     fn client(self) -> Result<Client> {
         let key = key_from_environment().context("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the key that `files init` has printed; if it is lost, run `files key add --admin --dir DIRECTORY` at a server")?;
         let endpoint = self.endpoint.or(env_variable("AWS_ENDPOINT_URL"));
@@ -133,27 +138,30 @@ impl Endpoint {
 async fn run(command: Command) -> Result<()> {
     match command {
         Command::Init(server) => server.init().await,
-        Command::Join(Remote { what, at }) => what.join(&at.client()?).await,
+        Command::Join(Remote { args, endpoint }) => args.join(&endpoint.client()?).await,
         Command::Serve(options) => server::serve(*options).await,
-        Command::Status(Remote { what, at }) => what.run(&at.client()?).await,
-        Command::OkToStop(Remote { what, at }) => what.run(&at.client()?).await,
-        Command::Key(Remote { what, at }) => what.run(at).await,
-        Command::Drain(Remote { what, at }) => what.run(&at.client()?).await,
-        Command::Check(at) => operate::check(&at.client()?).await,
-        Command::Trash(Remote { what, at }) => what.run(&at.client()?).await,
-        Command::Undelete(Remote { what, at }) => what.run(&at.client()?).await,
-        Command::Purge(Remote { what, at }) => what.run(&at.client()?).await,
-        Command::Backup(Remote { what, at }) => unless_interrupted(what.run(&at.client()?)).await,
+        Command::Status(Remote { args, endpoint }) => args.run(&endpoint.client()?).await,
+        Command::OkToStop(Remote { args, endpoint }) => args.run(&endpoint.client()?).await,
+        Command::Key(Remote { args, endpoint }) => args.run(endpoint).await,
+        Command::Drain(Remote { args, endpoint }) => args.run(&endpoint.client()?).await,
+        Command::Check(endpoint) => operate::check(&endpoint.client()?).await,
+        Command::Trash(Remote { args, endpoint }) => args.run(&endpoint.client()?).await,
+        Command::Undelete(Remote { args, endpoint }) => args.run(&endpoint.client()?).await,
+        Command::Purge(Remote { args, endpoint }) => args.run(&endpoint.client()?).await,
+        Command::Backup(Remote { args, endpoint }) => {
+            unless_interrupted(args.run(&endpoint.client()?)).await
+        }
         Command::Recover(recover) => recover.run().await,
-        Command::Lost(at) => recover::lost(&at.client()?).await,
+        Command::Lost(endpoint) => recover::lost(&endpoint.client()?).await,
         Command::Restore(restore) => restore.run().await,
         Command::Resume(resume) => resume.run(),
         Command::Completions(completions) => Ok(completions.print::<Cli>()?),
         Command::Demo(demo) => demo.run().await,
-        Command::Bench(Remote { what, at }) => what.run(&at.client()?).await,
+        Command::Bench(Remote { args, endpoint }) => args.run(&endpoint.client()?).await,
     }
 }
 
+/// Runs the program. It is single-threaded, except for blocking work such as disk I/O.
 pub fn main() -> ExitCode {
     let command = Cli::parse().command;
 
@@ -198,11 +206,11 @@ pub fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// A progress bar with the label `what`. It is drawn only on a terminal.
-fn progress(what: &'static str, total: u64) -> indicatif::ProgressBar {
+/// A progress bar with a label. It is drawn only on a terminal.
+fn progress(label: &'static str, total: u64) -> indicatif::ProgressBar {
     let style = indicatif::ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len} {elapsed}");
     let bar = indicatif::ProgressBar::new(total)
-        .with_message(what)
+        .with_message(label)
         .with_finish(indicatif::ProgressFinish::AndClear);
     bar.with_style(style.expect("the template is valid"))
 }

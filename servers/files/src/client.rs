@@ -1,4 +1,5 @@
-//! A small S3 client with AWS Signature Version 4, for the commands, the benchmark and the tests.
+//! A small S3 client with AWS Signature Version 4, for the subcommands, the benchmark and the
+//! tests. The server also uses [`Key`], to verify the signatures that the crate `s3s` cannot.
 //!
 //! A request is given as a *line* such as `GET /bucket?prefix=a`, whose target is already encoded.
 
@@ -62,6 +63,7 @@ pub struct Key {
 }
 
 impl Key {
+    /// Generates a key with an id of 80 random bits and a secret of 160, both in hex.
     pub fn random() -> Result<Self> {
         let mut bytes = [0; 30];
         getrandom::fill(&mut bytes).map_err(anyhow::Error::msg)?;
@@ -71,7 +73,8 @@ impl Key {
         })
     }
 
-    /// The version 4 signature of `text`, in a scope such as `20260131/us-east-1/s3/aws4_request`.
+    /// Computes the version 4 signature of `text`, in a scope such as
+    /// `20260131/us-east-1/s3/aws4_request`.
     pub fn signature(&self, scope: &str, text: &str) -> String {
         let mac = |key: Vec<u8>, text: &str| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), text.as_bytes())
@@ -83,7 +86,8 @@ impl Key {
         hex(&mac(scope.split('/').fold(secret, mac), text))
     }
 
-    /// The `Authorization` header that signs a request line and all these headers.
+    /// Returns the `Authorization` header that signs a request line and all of `headers`. These
+    /// must have lower-case names, and include `x-amz-date` and `x-amz-content-sha256`.
     pub fn authorization(
         &self,
         line: &str,
@@ -118,6 +122,7 @@ impl Key {
 
         let request = sha256(request.as_bytes());
         let id = &self.id;
+        // The first eight characters of the time are the date.
         let scope = format!("{time:.8}/{region}/s3/aws4_request");
         let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{request}");
         let signature = self.signature(&scope, &text);
@@ -192,8 +197,8 @@ impl Client {
         Ok(sender)
     }
 
-    /// All headers of a request: the given ones, and those that sign it. The given ones may
-    /// override the host and the body's hash.
+    /// Returns `headers` together with the headers that sign the request. `host` and
+    /// `x-amz-content-sha256` are added only if they are missing.
     pub fn sign(
         &self,
         line: &str,
@@ -233,6 +238,7 @@ impl Client {
             request = request.header(name, value);
         }
 
+        // Take an idle connection out of the pool, if there is one.
         let idle = {
             let mut connections = lock(&self.connections);
             connections.retain(|sender| !sender.is_closed());
@@ -304,15 +310,17 @@ impl Client {
     }
 
     /// Sends an administrative request, and parses its answer from JSON.
-    pub async fn order<T: DeserializeOwned>(&self, order: &AdminRequest) -> Result<T> {
-        let answer = self.call("POST /", &[], serde_json::to_vec(order)?).await?;
+    pub async fn order<T: DeserializeOwned>(&self, request: &AdminRequest) -> Result<T> {
+        let answer = self
+            .call("POST /", &[], serde_json::to_vec(request)?)
+            .await?;
         serde_json::from_slice(&answer)
             .context("the endpoint is not a server of this release of files")
     }
 }
 
-/// The unescaped texts of the XML elements with this name, which must have neither attributes nor
-/// children.
+/// Returns the unescaped text of each XML element with this name. This is no full parser: the
+/// elements must have neither attributes nor children.
 pub fn elements(xml: &str, name: &str) -> impl Iterator<Item = String> {
     // `&amp;` comes last, so that no text is unescaped twice.
     let entities = [

@@ -1,4 +1,8 @@
-//! Why a command, a query or a request to another server fails.
+//! The error of metadata commands and queries, and of requests between servers.
+//!
+//! It is serialized, both in replies to other servers and in the metadata, which stores the answers
+//! to recent changes. The module `s3` converts it into an S3 error; the variants without a comment
+//! correspond to the S3 error of the same name.
 
 use std::fmt;
 
@@ -19,10 +23,11 @@ pub enum Error {
     InvalidWriteOffset,
     InvalidPart,
     TooManyParts,
-    /// The write session has been closed, so it accepts no more changes.
+    /// The sender's write session (see [`crate::metadata`]) has been closed, so it accepts no more
+    /// changes. A retry opens a new session.
     #[serde(rename = "ShiftClosed")]
     SessionClosed,
-    /// A copy is missing or has a wrong checksum.
+    /// A copy of a chunk is missing or has a wrong checksum.
     Damaged,
     /// The receiver has no free buffer.
     Busy,

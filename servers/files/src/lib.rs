@@ -1,6 +1,10 @@
 //! A distributed file store after GFS, for S3 clients. The README describes the program; these
 //! modules are public only for its tests and its fuzz target.
 //!
+//! An object is cut into immutable *chunks*, each of which is stored as a file on three servers.
+//! One Raft group holds the *metadata*: the objects, and the locations of their chunks. Start with
+//! [`metadata`], which defines the terms that the other modules use.
+//!
 //! | module | job |
 //! |---|---|
 //! | [`metadata`] | the state in Raft: objects, chunks, write sessions and servers |

@@ -1,4 +1,7 @@
-//! A cluster of processes on loopback, set up by the ordinary commands, for the demo and the tests.
+//! A cluster of `files serve` child processes on loopback, for `files demo` and the tests.
+//!
+//! It is set up with the ordinary commands `init` and `join`, in a temporary folder that is deleted
+//! when the [`Cluster`] is dropped.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +25,9 @@ const WAIT_MAX: Duration = Duration::from_secs(180);
 /// One server of a local cluster.
 pub struct Server {
     pub directory: PathBuf,
+    /// The address of its S3 port.
     pub listen: SocketAddr,
+    /// The address of its monitoring port.
     pub metrics: SocketAddr,
     pub client: Client,
     /// `None` before the server is started, and after it is killed.
@@ -30,6 +35,7 @@ pub struct Server {
 }
 
 impl Server {
+    /// Returns the paths of all files in the server's chunk folders.
     pub fn chunk_files(&self) -> Result<Vec<PathBuf>> {
         let mut files = Vec::new();
         for folder in fs::read_dir(self.directory.join("chunks"))? {
@@ -51,6 +57,7 @@ impl Server {
 /// Servers whose directories and logs are in one temporary folder.
 pub struct Cluster {
     pub servers: BTreeMap<ServerId, Server>,
+    /// The admin key that `init` has printed.
     pub key: Key,
     pub root: TempDir,
     /// The executable for the next command, and for the next server that starts.
@@ -91,7 +98,8 @@ impl Cluster {
             .filter(|server| server.process.is_some())
     }
 
-    /// Runs a command in the cluster's folder, at the first running server, and returns its output.
+    /// Runs `files` with the arguments in `line`, and returns its standard output. The command runs
+    /// in the cluster's folder, with the first running server as its endpoint.
     pub async fn run(&self, line: &str) -> Result<String> {
         let mut command = Command::new(&self.program);
         command
@@ -157,6 +165,7 @@ impl Cluster {
         self.serve(id)
     }
 
+    /// Starts the process of a prepared server. It does not wait for the server.
     pub fn serve(&mut self, id: ServerId) -> Result<()> {
         self.serve_with(id, "")
     }
@@ -208,14 +217,16 @@ impl Cluster {
         }
     }
 
+    /// Asks the first running server for the status, and retries until it answers.
     pub async fn status(&self) -> Result<Status> {
         let server = self.running().next().context("no server runs")?;
         self.until(async || server.client.order(&AdminRequest::Status).await)
             .await
     }
 
-    /// Waits until the running servers are the ones that answer, those with a Raft address are
-    /// voters, and no drain, repair or scrub is pending.
+    /// Waits until the cluster is stable, and returns its status. Stable means that exactly the
+    /// running servers count as answering, exactly the servers with a Raft address are voters, and
+    /// no drain, repair or scrub is pending.
     pub async fn settle(&self) -> Result<Status> {
         self.until(async || {
             let status = self.status().await?;
@@ -254,7 +265,7 @@ pub enum Role {
     ChunksOnly,
 }
 
-/// Inverts one byte, counted from the end of a file.
+/// Corrupts a file by inverting one byte. With `from_end` 0, that is the last byte.
 pub fn damage(path: &Path, from_end: usize) -> Result<()> {
     let mut bytes = fs::read(path)?;
     *bytes

@@ -8,7 +8,12 @@
 //! command of that session can list a file, and a closed session never reopens. So an unlisted file
 //! of a closed session is garbage for ever, independently of any clock.
 //!
-//! Stored formats and the flag `--shift-time` call a write session a "shift".
+//! Every [`Change`] is sent in a write session too, which numbers it so that a retry is applied
+//! only once. Stored formats and the flag `--shift-time` call a write session a "shift".
+//!
+//! Deleted and replaced objects stay in the *trash* for a while, and a *purge* empties it. Each
+//! server runs a *sweep*, which deletes its garbage, and a *scrub*, which reads its copies to find
+//! damage. To *drain* a server is to move all copies away from it, and then remove it.
 //!
 //! All large maps are persistent data structures, so a clone for a snapshot or a repair plan copies
 //! only their roots.
@@ -44,7 +49,7 @@ pub const COPIES: usize = 3;
 pub const COPIES_MIN: usize = 2;
 /// The most parts or appends of one object.
 pub const PARTS_MAX: usize = 10_000;
-/// The most servers that hold the names. A bootstrap of `raft-driver` can list no more.
+/// The most servers that hold the metadata. `raft-driver` cannot bootstrap a larger group.
 pub const VOTERS_MAX: usize = 7;
 /// The most access keys of a cluster.
 const KEYS_MAX: usize = 1000;
@@ -52,8 +57,10 @@ const KEYS_MAX: usize = 1000;
 /// The metadata of a cluster.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Metadata {
+    /// The servers, the access keys and a few flags, which every server caches.
     pub view: View,
     pub buckets: Map<String, Bucket>,
+    /// All chunks of objects, uploads and the trash, with their listed copies.
     pub chunks: Map<ChunkId, Chunk>,
     /// The unfinished multipart uploads. An id is the log index that began it, so the oldest is
     /// first.
@@ -79,8 +86,8 @@ pub struct Metadata {
     /// recovery.
     #[serde(default)]
     pub cluster: Option<u64>,
-    /// The servers that have not joined again since a recovery. It is `Some` from the recovery
-    /// until deletion is allowed.
+    /// The servers that have not sent `Join` again since a disaster recovery. It is `Some` from the
+    /// recovery until the operator allows servers to delete files again.
     #[serde(default)]
     unheard: Option<BTreeSet<ServerId>>,
     /// The wall time of the last command, in milliseconds since 1970.
@@ -115,6 +122,7 @@ impl InMemory for Metadata {
                     // A session above `current` may have been opened after this command was sent.
                     session.server != server || *id >= current || keep.contains(id)
                 });
+                // Tell the server if its current session has timed out, so that it opens another.
                 self.sessions.get(&current).ok_or(Error::SessionClosed)?;
             }
             Command::Change {
@@ -154,7 +162,8 @@ impl Metadata {
         Ok(Answer::Id(self.last_session))
     }
 
-    /// Applies a change of the session `id`, or repeats the stored answer if it is a retry.
+    /// Applies change `number` of the write session `id`, or repeats the stored answer if the
+    /// change is a retry. The sender no longer waits for answers to numbers below `settled`.
     fn change_once(
         &mut self,
         id: SessionId,
@@ -242,6 +251,7 @@ impl Metadata {
                 condition,
             } => return self.undelete(name, entry, &condition),
             Change::Purge => {
+                // This makes servers close their sessions, so that the files can be deleted soon.
                 self.view.purged = self.view.index;
                 return Ok(Answer::HasMore(self.expire_trash(Duration::ZERO)));
             }

@@ -1,11 +1,14 @@
-//! Decides where the copies of a chunk belong, and plans the steps that get them there.
+//! Decides where the copies of a chunk belong, and plans the steps that get them there. The Raft
+//! leader calls [`plan()`] periodically, and executes the steps (`server::leader`). Writers call
+//! [`preferred`] to place new chunks.
 //!
 //! Repairing, draining and filling a new server all work alike: copy the chunk to a preferred
-//! server that lacks it, and when all three have it, unlist the other copies.
+//! server that lacks it, and when all three have it, *unlist* the other copies, which removes them
+//! from the metadata. A copy is *live* if it is not known to be damaged, and its server answers.
 //!
-//! No step deletes a file. A copy is added before one is unlisted, and only its server's sweep
-//! removes an unlisted file. The metadata checks each step again when it is committed, so a stale
-//! plan can only waste work.
+//! No step deletes a file. A copy is added before one is unlisted, and only its server's garbage
+//! collection removes an unlisted file. The metadata checks each step again when it is committed,
+//! so a stale plan can only waste work.
 
 mod queue;
 
@@ -40,6 +43,7 @@ pub fn preferred(
         return Vec::new();
     };
 
+    // `hashring` takes a list of failure domains for each server. Here the zone is the only one.
     let zone = |id| {
         [servers
             .get(&id)
@@ -68,7 +72,7 @@ impl Step {
         chunk
     }
 
-    /// The server that has to store something.
+    /// The server that receives a copy, or `None` for `Unlist`.
     fn target(self) -> Option<ServerId> {
         match self {
             Self::Copy { to, .. } => Some(to),
@@ -109,6 +113,7 @@ pub fn plan(metadata: &Metadata) -> (Vec<Step>, Census) {
     // Indexed by the chunk's number of live copies.
     let mut steps = [const { Vec::new() }; COPIES + 1];
     let mut census = Census::default();
+    // The number of steps so far, by live copies and target server.
     let mut counts = BTreeMap::new();
 
     for (id, chunk) in &metadata.chunks {
@@ -116,9 +121,10 @@ pub fn plan(metadata: &Metadata) -> (Vec<Step>, Census) {
         census.by_copies[live] += 1;
         if let Some(step) = step(&metadata.view.servers, *id, chunk, live) {
             census.pending += 1;
-            // After a restore, a server that is still sweeping may have an unlisted copy of the
-            // chunk, or lack a listed one.
-            let is_early = match step {
+            // After a restore of the metadata, a server that is still comparing its files with it
+            // may have an unlisted copy of the chunk, or lack a listed one. So the step has to
+            // wait.
+            let must_wait = match step {
                 Step::Copy { to, .. } => metadata.view.is_sweeping(to),
                 Step::Unlist(..) => chunk
                     .copies
@@ -126,7 +132,7 @@ pub fn plan(metadata: &Metadata) -> (Vec<Step>, Census) {
                     .any(|copy| metadata.view.is_sweeping(copy.server)),
             };
             let count = counts.entry((live, step.target())).or_insert(0);
-            if !is_early && *count < STEPS_MAX {
+            if !must_wait && *count < STEPS_MAX {
                 *count += 1;
                 steps[live].push(step);
             }
@@ -145,9 +151,9 @@ fn step(servers: &Servers, id: ChunkId, chunk: &Chunk, live: usize) -> Option<St
     let answers = |server: &ServerId| servers.get(server).is_some_and(Server::answers);
     let wanted = preferred(servers, id, |server| match server.health {
         Health::Up => true,
-        // It can keep its copy, but cannot take a new one.
+        // The server can keep its copy, but cannot take a new one.
         Health::ReadOnly => holds(server.profile.id),
-        // It may be restarting, which is worth waiting for unless one copy is left.
+        // The server may be restarting. Wait for it, unless only one live copy is left.
         Health::Suspect => holds(server.profile.id) && live > 1,
         Health::Down => false,
     });

@@ -1,8 +1,9 @@
-//! The S3 API.
+//! The S3 API: translates S3 requests into reads and writes of chunks and of the metadata.
 //!
 //! The crate `s3s` checks signatures, and reads and writes XML; everything else is here. A request
-//! enters at `gate`, passes through `s3s` and the checks in `access`, and reaches the function that
-//! the table below names for its operation.
+//! enters at `gate`, passes through `s3s` and the checks in `access`, and reaches the handler that
+//! the table below names for its operation. The handlers do their work through the server's
+//! `Agent`.
 
 mod access;
 mod attributes;
@@ -30,9 +31,10 @@ use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use crate::Error;
 use crate::server::Node;
-pub(crate) use gate::{S3Handler, Signed, Stall};
-pub(crate) use hosts::Absences;
+pub(crate) use gate::{S3Handler, Signed, StallTimer};
+pub(crate) use hosts::MissingBuckets;
 
+/// The result of a handler.
 type Reply<T> = S3Result<S3Response<T>>;
 
 /// The server, as the implementer of the traits through which `s3s` calls it.
@@ -90,13 +92,14 @@ operations! {
     uploads::list_parts(ListPartsInput) -> ListPartsOutput;
 }
 
-/// An error with a code that `s3s` does not know.
+/// An error with the status 400, and a code that `s3s` does not know.
 fn bad_request(code: &'static str, message: impl ToString) -> S3Error {
     let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message.to_string());
     error.set_status_code(StatusCode::BAD_REQUEST);
     error
 }
 
+/// The error `NotImplemented`, for a feature of S3 that this server lacks.
 fn unsupported(what: impl std::fmt::Display) -> S3Error {
     s3_error!(NotImplemented, "{what} is not implemented")
 }
@@ -122,16 +125,18 @@ impl From<Error> for S3Error {
     }
 }
 
-/// A time truncated to whole seconds, so that listings, headers and conditions agree.
+/// Converts milliseconds since 1970 for the optional field of a response, and so is always `Some`.
+/// The time is truncated to whole seconds, so that listings, headers and conditions agree.
 fn timestamp(millis: u64) -> Option<Timestamp> {
     Some((UNIX_EPOCH + Duration::from_secs(millis / 1000)).into())
 }
 
+/// Converts an ETag for the optional field of a response, and so is always `Some`.
 fn etag(text: &str) -> Option<ETag> {
     Some(ETag::Strong(text.to_owned()))
 }
 
-/// The name of the object that an input is about.
+/// Builds the `Name` of an object from the `bucket` and `key` of any operation's input.
 macro_rules! name {
     ($input:expr) => {
         $crate::metadata::Name {

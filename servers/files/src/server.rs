@@ -54,12 +54,14 @@ use io::Io;
 use network::Network;
 use options::Options;
 
-/// How often a server refreshes its view, and the leader pings the servers.
+/// The base period of the background tasks: how often a server refreshes its view, and the leader
+/// pings the servers. Other delays are multiples or fractions of it.
 const TICK: Duration = Duration::from_millis(500);
 /// How long a cached view is trusted. A removed access key works for at most this long.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(2);
 /// How long requests may go on after SIGTERM.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most connections of S3 clients.
 const CONNECTIONS_MAX: u64 = 1024;
 /// The file descriptors that are reserved for peers, files and the metrics port.
 const OTHER_DESCRIPTORS: u64 = 512;
@@ -71,16 +73,18 @@ pub(crate) struct Node {
     pub(crate) options: Options,
     /// The certificate of the S3 port, if it uses TLS.
     pub(crate) certificate: Option<ServerCertificate>,
-    pub(crate) absences: crate::s3::Absences,
+    pub(crate) missing_buckets: crate::s3::MissingBuckets,
     pub(crate) counters: Mutex<metrics::Counters>,
     io: Arc<Io>,
+    /// The data directory, which is locked.
     folder: Folder,
     cluster: u64,
     /// When the last successful query for the view began.
     refreshed: Mutex<Option<Instant>>,
-    /// The id of the newest write session, which `split` reads and other servers compare with
-    /// theirs.
+    /// The id of the newest write session in this server's metadata. Servers compare these ids to
+    /// detect metadata that a recovery has superseded; see `split`.
     last_session: Mutex<Option<SessionId>>,
+    /// Rate-limits the warnings of `ok_or_log`.
     complaints: Complaints,
 }
 
@@ -134,6 +138,7 @@ impl Node {
                 while self.io.network.is_arriving(chunk) {
                     sleep(TICK / 5).await;
                 }
+                // The original write names its file after the session in the chunk's id.
                 let late = FileId(chunk, chunk.0);
                 let late = self.io.disk.has(late).await.then_some(late);
 
@@ -158,6 +163,7 @@ impl Node {
                 ))
             }
             Request::Ping => {
+                // `Io` answers with the state of the disk, and the report goes along as data.
                 let report = serde_json::to_vec(&metrics::Report::of(self));
                 let (pong, _) = self.io.answer(request, data).await?;
                 Ok((pong, report.map_err(Error::unavailable)?.into()))
@@ -168,6 +174,7 @@ impl Node {
         }
     }
 
+    /// Answers the requests of other servers, each in a task of its own, until the listener stops.
     async fn serve_peers(self: &Arc<Self>, listener: Listener) -> peer::Stop {
         let node = Arc::clone(self);
         let handler = move |from, number, request, data| {
@@ -204,8 +211,9 @@ fn raft_builder(options: &Options, id: ServerId, address: &str) -> Builder {
     options.peering.secure(builder)
 }
 
-/// Starts the Raft node. Returns `None` on a server that stores only chunks, and if `rescue` has to
-/// start the node later.
+/// Starts the Raft node. Returns `None` on a server that stores only chunks. Also returns `None` if
+/// `rescue` has to start the node later: to finish a restore, or once the other members' addresses
+/// are known.
 fn start_raft(
     options: &Options,
     own: &Profile,
@@ -222,6 +230,7 @@ fn start_raft(
     // Collect the other members by address, and leave out our own: a replacement may have the
     // address of a server that is still being drained.
     let others = servers.iter().filter(|server| server.id != id);
+    // A server without a `peer` address has not announced itself since a recovery.
     let (unknown, others): (Vec<_>, Vec<_>) = others.partition(|server| server.peer.is_empty());
     let mut others: BTreeMap<_, _> = others
         .into_iter()
@@ -236,14 +245,15 @@ fn start_raft(
         return Ok(Some(builder.join(&others, Metadata::default())?));
     }
 
-    // No other member is known. With an empty Raft directory, bootstrapping would silently start
-    // over with empty metadata.
+    // No other member is known. Restart as the only member, but only if the Raft directory has
+    // data. With an empty one, bootstrapping would silently start over with empty metadata.
     let identity = Identity::load(&mut Folder::unlocked(&path));
     let identity = identity.with_context(|| path.display().to_string())?;
     if identity.is_some_and(|identity| identity.cluster.is_some()) {
         let raft = builder.bootstrap(&[(id, address)], Metadata::default())?;
         return Ok(Some(raft));
     }
+    // The directory is empty, so wait for another member, if there can be one.
     ensure!(
         unknown.iter().any(|server| server.raft.is_some()) || options.contact.is_some(),
         "{} was lost, and no other server holds the names; run `files recover` with a backup",
@@ -273,7 +283,8 @@ fn s3_certificate(
     }
 }
 
-/// Opens the directory, the peer port, the Raft node and the disk.
+/// Opens the directory, the port for other servers, the Raft node and the disk. Returns the shared
+/// state, the listener of that port, and the known addresses of the servers.
 async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contacts)> {
     let Directory {
         folder,
@@ -284,7 +295,8 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
 
     // Addresses on the command line override the stored ones.
     if let Some((id, address)) = &options.contact {
-        // A server that has moved may be a copy, which must not dial production's addresses.
+        // A server with a new address may belong to a copy of the cluster, as for a drill. It
+        // must not dial the original's servers.
         if options
             .peer
             .as_ref()
@@ -307,7 +319,8 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     let address = options.peering.listen(&own.peer);
     let mut settings = peer::Settings::new(&own.peer);
     settings.security = options.peering.security(identity.node)?;
-    // The Raft port has read the same files for itself, and notices a change within two seconds.
+    // Reload this port's certificates on SIGHUP. The Raft node has loaded the same files for its
+    // own port, and notices a change by itself within two seconds.
     let reloaded = settings.security.clone();
     server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
     let certificate = s3_certificate(&options, &settings.security)?;
@@ -350,7 +363,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         buffers,
         options,
         certificate,
-        absences: Default::default(),
+        missing_buckets: Default::default(),
         counters: Mutex::default(),
         io,
         folder,
@@ -379,20 +392,21 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
     // the process.
     let _too_large = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
     if options.exit_with_stdin {
+        // The copy returns when the parent process closes the pipe, or dies.
         std::thread::spawn(|| {
             let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
             std::process::exit(1);
         });
     }
 
-    let clients = Port::open(
+    let s3_port = Port::open(
         options.listen,
         "S3 clients (--listen)",
         connections_max()?,
         http::TOO_MANY,
     )
     .await?;
-    let monitors = match options.metrics {
+    let metrics_port = match options.metrics {
         Some(address) => {
             Some(Port::open(address, "metrics (--metrics)", 64, http::TOO_MANY).await?)
         }
@@ -408,7 +422,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
     tracing::info!(
         "server {} answers S3 at {scheme}://{}",
         node.agent.id,
-        clients.address()?
+        s3_port.address()?
     );
 
     let server = http::Server {
@@ -416,7 +430,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         client_timeout: node.options.client_timeout,
         closing: watch::Sender::new(()),
     };
-    if let Some(port) = monitors {
+    if let Some(port) = metrics_port {
         let node = Arc::clone(&node);
         let mut server = server.clone();
         // `--s3-cert` is only for the S3 port, so this one uses the certificate for peers.
@@ -432,7 +446,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
 
     let s3_handler = crate::s3::S3Handler::new(&node);
     let ended = tokio::select! {
-        () = server.clone().serve(clients, move |request| s3_handler.clone().answer(request)) => Ok(()),
+        () = server.clone().serve(s3_port, move |request| s3_handler.clone().answer(request)) => Ok(()),
         () = leader::run(&node) => Ok(()),
         ended = background::run(&node, contacts.clone()) => ended,
         stop = node.serve_peers(listener) => Err(stop.into()),

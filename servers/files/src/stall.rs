@@ -1,5 +1,8 @@
-//! A timeout for calls that carry a chunk. It fires if the link has stalled, but not if it is
-//! merely slow.
+//! A timeout for requests that send a chunk to another server. It fires if the link has stalled,
+//! but not if it is merely slow.
+//!
+//! A fixed timeout would fail healthy requests on a slow link, where a chunk may wait behind many
+//! others. `server::io` uses this one for all requests with more than 64 KiB of data.
 
 use std::mem;
 use std::pin::pin;

@@ -1,8 +1,9 @@
-//! Reads a range of an object from the nearest copies, and skips bad and slow ones.
+//! Reads a range of an object from the nearest copies of its chunks, and skips damaged and slow
+//! copies. S3 reads, S3 copies and the repair all use a [`Reader`].
 //!
 //! Every byte is checked against the checksums in the metadata. A reader does not block repair or
-//! garbage collection: it locates a chunk again if its copies have moved, and fails if they were
-//! purged.
+//! garbage collection. It looks a chunk up again if the copies have moved, and fails if the object
+//! has been deleted for good.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -56,7 +57,8 @@ impl Reader {
         }
     }
 
-    /// The memory that the next step needs; zero at the end.
+    /// Returns the memory that the next step needs, in bytes, or zero at the end. Only whole blocks
+    /// can be verified, so the range is rounded outwards to block boundaries.
     pub fn next_bytes(&self) -> usize {
         let blocks =
             |range: &Range<usize>| range.end.div_ceil(BLOCK_BYTES) - range.start / BLOCK_BYTES;
@@ -65,7 +67,7 @@ impl Reader {
         })
     }
 
-    /// The next verified bytes, or `None` at the end.
+    /// Reads and verifies the next bytes. Returns `None` at the end of the range.
     pub async fn next(&mut self, agent: &Agent) -> Result<Option<Bytes>> {
         let Some((id, range)) = self.rest.front().cloned() else {
             return Ok(None);
@@ -127,7 +129,8 @@ impl Reader {
                 is_silent,
                 zone(server) != zone(agent.id),
             );
-            // The last term spreads the chunks of an object over equally near servers.
+            // The last term is an arbitrary tie-breaker that varies with the chunk's number. It
+            // spreads the chunks of an object over equally near servers.
             (
                 !copy.is_good,
                 self.avoided.contains(&server),
@@ -138,6 +141,7 @@ impl Reader {
 
         let mut calls = FuturesUnordered::new();
         let mut reasons = String::new();
+        // Each turn asks one more copy, if any is left, and then waits for one answer.
         for turn in 0.. {
             let asked = chunk.copies.get(turn).copied();
             if let Some(copy) = asked {
@@ -168,6 +172,7 @@ impl Reader {
                 Some(Some(_)) | None => {}
             }
 
+            // This turn brought no data in time, so later steps ask its server last.
             let avoided = asked
                 .map(|copy| copy.server)
                 .filter(|server| !self.avoided.contains(server));

@@ -1,9 +1,11 @@
-//! A server's write sessions. Each is leased from the metadata, and kept open for as long as a
-//! request uses it.
+//! The server's side of write sessions. A write session is a lease from the metadata, under which a
+//! server stores chunk files and sends changes (see [`crate::metadata`]). It stays open for as long
+//! as a request holds a [`Lease`] on it. It also numbers the changes, so that a retried change is
+//! applied only once.
 //!
-//! No file of an open session is deleted. If the metadata closes a session that is still in use,
-//! because its server was silent, the later changes of that session fail. So no write lists a file
-//! that a sweep may have deleted.
+//! Garbage collection deletes no file of an open session. If the metadata closes a session that is
+//! still in use, because its server was silent, the later changes of that session fail. So the
+//! metadata never records a file that may have been deleted.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, Weak};
@@ -25,11 +27,11 @@ pub(super) struct Sessions {
     /// The session that new requests use.
     current: Option<Lease>,
     /// The sessions to renew. Each stays in use until its last `Lease` is dropped.
-    in_use: Vec<Weak<Open>>,
+    in_use: Vec<Weak<OpenSession>>,
 }
 
 /// An open write session, shared by its leases.
-struct Open {
+struct OpenSession {
     id: SessionId,
     numbers: Mutex<Numbers>,
 }
@@ -43,9 +45,10 @@ struct Numbers {
     in_flight: BTreeSet<u64>,
 }
 
-/// Keeps a write session open, which protects its unlisted files from garbage collection.
+/// Keeps a write session open. That protects the session's files from garbage collection until a
+/// change has recorded them in the metadata.
 #[derive(Clone)]
-pub struct Lease(Arc<Open>);
+pub struct Lease(Arc<OpenSession>);
 
 impl Lease {
     pub fn session(&self) -> SessionId {
@@ -59,7 +62,8 @@ impl Lease {
         ChunkId(self.0.id, numbers.last_chunk)
     }
 
-    /// Wraps a change in a command with the session's next sequence number.
+    /// Wraps a change in a command with the session's next sequence number. Keep the returned guard
+    /// until the last retry has ended.
     fn next_command(&self, change: Change) -> (Command, InFlight<'_>) {
         let mut numbers = lock(&self.0.numbers);
         numbers.last_change += 1;
@@ -78,8 +82,9 @@ impl Lease {
     }
 }
 
-/// Marks a change's number as awaited. Until it is dropped, the metadata remembers the answer.
-struct InFlight<'a>(&'a Open, u64);
+/// A guard that marks a change's number as awaited. The metadata remembers the answer to that
+/// change at least until the guard is dropped.
+struct InFlight<'a>(&'a OpenSession, u64);
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
@@ -88,7 +93,7 @@ impl Drop for InFlight<'_> {
 }
 
 impl Agent {
-    /// A lease on the current write session, which is opened if there is none.
+    /// Returns a lease on the current write session, which is opened if there is none.
     pub async fn lease(&self) -> Result<Lease> {
         let current = || lock(&self.sessions).current.clone();
         if let Some(lease) = current() {
@@ -102,7 +107,7 @@ impl Agent {
         };
 
         let id = take!(Answer::Id, self.execute(Command::Open(self.id)).await?);
-        let lease = Lease(Arc::new(Open {
+        let lease = Lease(Arc::new(OpenSession {
             id,
             numbers: Mutex::default(),
         }));

@@ -1,8 +1,11 @@
-//! The steps of background work that need no disk. The *scrub* reads a server's copies to find
-//! damage, the *sweep* deletes its garbage, and *eviction* drops trash early when its disk is full.
+//! The metadata queries and changes of a server's background tasks, which do the disk I/O
+//! themselves in `server::scrub` and `server::background`. The *scrub* reads a server's copies to
+//! find damage, the *sweep* deletes its garbage, and *eviction* drops deleted objects from the
+//! trash early when its disk is full.
 //!
-//! A pass over a server's copies ends at its [`Horizon`], however fast new chunks are written. A
-//! report of damage only marks a copy: it stays listed, and so on disk, until it is replaced.
+//! A copy is *listed* while the metadata records it. A pass over a server's listed copies ends at a
+//! fixed [`Horizon`], however fast new chunks are written. A report of damage only marks a copy,
+//! which stays listed, and so on disk, until it is replaced.
 
 use std::sync::atomic::Ordering;
 
@@ -13,7 +16,7 @@ use crate::metadata::{Amount, Change, Horizon, Query, QueryResult, TrashUsage};
 use crate::wire::take;
 
 impl Agent {
-    /// The end of a pass that starts now.
+    /// Returns the end of a pass that starts now.
     pub async fn horizon(&self) -> Result<Horizon> {
         Ok(take!(
             QueryResult::Horizon,
@@ -21,7 +24,8 @@ impl Agent {
         ))
     }
 
-    /// The next page of this server's good copies, and the cursor after it. `None` ends the pass.
+    /// Returns the next page of this server's good copies, and the value of `after` for the
+    /// following call. The page may be empty. Returns `None` at the end of the pass.
     pub async fn next_copies(
         &self,
         horizon: &Horizon,
@@ -60,8 +64,8 @@ impl Agent {
         self.change(Change::Damaged(server, files)).await.map(drop)
     }
 
-    /// The oldest eligible entries of the trash that together free `wanted` on this server, or all
-    /// eligible entries if they free less.
+    /// Returns the oldest eligible entries of the trash that together occupy `wanted` space on this
+    /// server, or all eligible entries if they occupy less.
     pub async fn oldest_trash(
         &self,
         mut wanted: Amount,

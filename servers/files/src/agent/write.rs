@@ -1,8 +1,9 @@
-//! Stores one chunk on three servers at once.
+//! Stores one chunk on three servers in parallel. The S3 handlers call [`Agent::store`] for each
+//! chunk of a request's body, and then *list* the copies: record them in the metadata.
 //!
-//! The result has only copies that were acknowledged as synced, and at least two. A copy that
-//! arrives later stays unlisted: a repair uses it, or else a sweep deletes it once its write
-//! session is closed.
+//! The result names only copies that were acknowledged as synced, and at least two. A copy that
+//! arrives later stays unlisted. The repair may use it. Otherwise garbage collection deletes it
+//! once its write session (see [`crate::metadata`]) is closed.
 
 use std::time::Duration;
 
@@ -21,8 +22,11 @@ use crate::{Error, Result};
 const RETRY_TIME: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The next server to ask. One that is not `Up` is asked only if no other is left, since it may
-/// have recovered.
+/// Chooses the next server to store a chunk on. `skipped` has the `asked` servers that have failed
+/// or were slow.
+///
+/// A server that is not `Up` is chosen only if no other is left. Its recorded health may be out of
+/// date, so it is still worth a try.
 fn next_server(
     servers: &Servers,
     id: ChunkId,
@@ -31,10 +35,10 @@ fn next_server(
 ) -> Option<ServerId> {
     let is_candidate =
         |server: &Server| server.health == Health::Up && !skipped.contains(&server.profile.id);
-    let first = preferred(servers, id, is_candidate)
+    let healthy = preferred(servers, id, is_candidate)
         .into_iter()
         .find(|server| !asked.contains(server));
-    first.or_else(|| {
+    healthy.or_else(|| {
         preferred(servers, id, |server| !asked.contains(&server.profile.id))
             .first()
             .copied()
@@ -45,7 +49,7 @@ impl Agent {
     /// Stores `data` as a new chunk with at least two copies, which the caller must then list.
     /// Storing a file is idempotent, so it is retried after a lost connection.
     pub async fn store(&self, lease: &Lease, data: Bytes) -> Result<(ChunkId, Chunk)> {
-        // The cached view may be older than the servers that have just joined.
+        // If the cached view has too few servers, it may predate those that have just joined.
         let staying = self
             .view()
             .servers
@@ -90,9 +94,9 @@ impl Agent {
         }
     }
 
-    /// Adds copies to the chunk, asking each server at most once, and returns the reasons of the
-    /// failures. A server that fails or is slow is replaced by the next. If none is left, two
-    /// copies suffice.
+    /// Stores copies until `chunk` has three, and asks each server at most once. A server that
+    /// fails or is slow is replaced by the next. If none is left, two copies suffice. Returns the
+    /// servers' errors, as text to append to an error message.
     async fn ask_each_once(&self, file: File, data: &Bytes, chunk: &mut Chunk) -> String {
         let view = self.view();
         let FileId(id, session) = file.id;

@@ -1,4 +1,7 @@
-//! `files bench`: a closed loop of signed requests, for any S3 server.
+//! `files bench`: a load generator for any S3 server.
+//!
+//! It sends `--count` requests of one kind, and keeps `--clients` of them in flight. At the end it
+//! prints the throughput and the latency as one line of JSON.
 
 use std::time::Instant;
 
@@ -51,8 +54,9 @@ fn object_size(text: &str) -> Result<u32, String> {
 }
 
 impl Bench {
-    /// The body and SHA-256 of each request, computed before the clock starts. The bodies are
-    /// windows at different offsets into one random buffer, so no two have a block in common.
+    /// Returns the body of each request with its SHA-256, so that hashing is done before the clock
+    /// starts. The bodies are windows at different offsets into one random buffer. That takes
+    /// little memory, and leaves the server no identical blocks to deduplicate.
     fn bodies(&self) -> Result<Vec<(Bytes, String)>> {
         let len = if self.kind == Kind::Put {
             self.bytes as usize
@@ -70,6 +74,7 @@ impl Bench {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let bucket = encode_path(&self.bucket);
         let prefix = encode_path(&self.prefix);
+        // Create the bucket if it is missing.
         if self.kind == Kind::Put
             && client
                 .call(&format!("HEAD /{bucket}"), &[], "")
@@ -81,7 +86,7 @@ impl Bench {
 
         let bodies = self.bodies()?;
         let bar = progress("requests", self.count.into());
-        // Sends one request, and returns its latency and the bytes of both bodies.
+        // Sends one request, and returns its latency and the number of body bytes sent and read.
         let request = async |(number, (body, hash)): (usize, (Bytes, String))| {
             let line = match self.kind {
                 Kind::Put => format!("PUT /{bucket}/{prefix}{number:07}"),
@@ -93,10 +98,10 @@ impl Bench {
             };
             let began = Instant::now();
             let mut len = body.len();
-            let mut body = client
+            let mut response = client
                 .open(&line, &[("x-amz-content-sha256", &hash)], body)
                 .await?;
-            while let Some(frame) = body.frame().await {
+            while let Some(frame) = response.frame().await {
                 len += frame?.data_ref().map_or(0, Bytes::len);
             }
             ensure!(

@@ -1,5 +1,8 @@
 //! `files demo`: stores a folder in a local cluster, kills the leader, empties its disk, damages a
 //! copy elsewhere, and shows that no byte is lost.
+//!
+//! The cluster consists of child processes (see [`crate::local`]), and is operated with the same
+//! commands that an operator would use.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +19,7 @@ use crate::Status;
 use crate::client::encode_path;
 use crate::local::{Cluster, Role, damage};
 
-/// The demo keeps all stored data in memory, to compare it later.
+/// The most data that the demo stores. It keeps all of it in memory, to compare it later.
 const BYTES_MAX: u64 = 256 << 20;
 const FILES_MAX: usize = 10_000;
 
@@ -81,13 +84,13 @@ fn load(root: &Path) -> Result<Vec<File>> {
     Ok(files)
 }
 
-/// Runs `work` on all files, 16 at a time, with a progress bar labelled `what`.
+/// Runs `work` on all files, 16 at a time, with a progress bar that shows `label`.
 async fn for_each(
-    what: &'static str,
+    label: &'static str,
     files: &[File],
     work: impl AsyncFn(&File) -> Result<()>,
 ) -> Result<()> {
-    let bar = progress(what, files.len() as u64);
+    let bar = progress(label, files.len() as u64);
     stream::iter(files)
         .map(|file| work(file))
         .buffer_unordered(16)
@@ -111,7 +114,8 @@ async fn compare(cluster: &Cluster, files: &[File]) -> Result<()> {
     Ok(())
 }
 
-/// Kills the leader and empties its disk, damages a copy elsewhere, and lets a new server join.
+/// Runs steps 3 to 6: kills the leader and empties its disk, damages a copy elsewhere, replaces the
+/// lost server, and waits for the repairs.
 async fn break_and_repair(cluster: &mut Cluster, files: &[File]) -> Result<()> {
     let leader = cluster
         .until(async || cluster.settle().await?.leader.context("no leader"))
@@ -120,11 +124,11 @@ async fn break_and_repair(cluster: &mut Cluster, files: &[File]) -> Result<()> {
     cluster.kill(leader).await?;
     fs::remove_dir_all(&cluster.servers[&leader].directory)?;
 
-    let mut holders = cluster
+    let mut chunk_files = cluster
         .running()
         .filter_map(|server| server.chunk_files().ok()?.pop());
-    let file = holders.next().context("no server has a chunk")?;
-    drop(holders);
+    let file = chunk_files.next().context("no server has a chunk")?;
+    drop(chunk_files);
     say!(
         "4. Flipping a byte in {}.",
         file.strip_prefix(&cluster.root)?.display()
@@ -133,23 +137,25 @@ async fn break_and_repair(cluster: &mut Cluster, files: &[File]) -> Result<()> {
     compare(cluster, files).await?;
 
     say!("5. Server 5 joins, and server {leader} is drained.");
+    // Server N is in zone N % 3, so the new server takes the zone of the lost one.
     cluster.add(5, leader % 3, Role::Metadata).await?;
     cluster
         .until(async || cluster.run(&format!("drain {leader}")).await)
         .await?;
+
     let client = &cluster.running().next().context("no server runs")?.client;
-    let mut shown = u64::MAX;
+    let mut last_printed = u64::MAX;
     let has_bar = !progress("", 0).is_hidden();
-    let left = |status: &Status| {
+    let count_left = |status: &Status| {
         let left = status.chunks.lacking();
         // Without a terminal there is no progress bar, so print a line whenever the count halves.
-        if !has_bar && left <= shown / 2 && left < shown {
+        if !has_bar && left <= last_printed / 2 && left < last_printed {
             eprintln!("   {left} chunks lack a copy.");
-            shown = left;
+            last_printed = left;
         }
         left
     };
-    wait_with_progress(client, "chunks repaired", left).await?;
+    wait_with_progress(client, "chunks repaired", count_left).await?;
     cluster.settle().await?;
 
     say!("6. Every server reads all its copies, and bad ones are replaced.\n");
@@ -167,7 +173,7 @@ impl Demo {
                 cluster.key.exports()
             );
             say!("export AWS_ENDPOINT_URL=http://{}", server.listen);
-            // A signal is the regular end.
+            // Wait for Ctrl-C, which is the normal way to end here, and so no error.
             let _ = unless_interrupted::<()>(std::future::pending()).await;
         }
         Ok(())

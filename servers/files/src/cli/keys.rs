@@ -1,7 +1,8 @@
-//! `files key`: adds, lists and removes access keys.
+//! `files key`: adds, lists and removes S3 access keys, which are stored in the metadata.
 //!
-//! An operator who has lost all keys leaves a new one as a file in a server's directory, and that
-//! server adds it to the metadata.
+//! The command normally sends a request that is signed with an admin key. An operator who has lost
+//! all keys uses `key add --dir` instead. That writes the new key to a file in a server's
+//! directory, and the server adds it to the metadata (see `server::rescue`).
 
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt as _, chown};
@@ -66,7 +67,7 @@ fn pattern(text: &str) -> Result<String, &'static str> {
 }
 
 impl Keys {
-    pub(super) async fn run(self, at: Endpoint) -> Result<()> {
+    pub(super) async fn run(self, endpoint: Endpoint) -> Result<()> {
         match self.action {
             KeyAction::Add {
                 read,
@@ -80,16 +81,17 @@ impl Keys {
                     writes: write,
                 };
                 if let Some(dir) = dir {
-                    return add_at(&dir, rights).await;
+                    return add_via_directory(&dir, rights).await;
                 }
                 let key = Key::random()?;
                 let secret = key.secret.clone();
-                let order = AdminRequest::Key(key.id.clone(), Some(AccessKey { secret, rights }));
-                at.client()?.order::<()>(&order).await?;
+                let request = AdminRequest::Key(key.id.clone(), Some(AccessKey { secret, rights }));
+                endpoint.client()?.order::<()>(&request).await?;
                 say!("{}", key.exports());
             }
             KeyAction::List => {
-                let keys: Vec<(String, Rights)> = at.client()?.order(&AdminRequest::Keys).await?;
+                let keys: Vec<(String, Rights)> =
+                    endpoint.client()?.order(&AdminRequest::Keys).await?;
                 for (id, rights) in keys {
                     if rights.is_admin {
                         say!("{id}  administers");
@@ -98,7 +100,12 @@ impl Keys {
                     }
                 }
             }
-            KeyAction::Remove { id } => at.client()?.order(&AdminRequest::Key(id, None)).await?,
+            KeyAction::Remove { id } => {
+                endpoint
+                    .client()?
+                    .order(&AdminRequest::Key(id, None))
+                    .await?
+            }
         }
         Ok(())
     }
@@ -129,7 +136,7 @@ pub(super) fn leave_key(dir: &Path, rights: Rights) -> Result<(Key, PathBuf)> {
 }
 
 /// `key add --dir`: leaves a key in the directory, and waits for a running server to add it.
-async fn add_at(dir: &Path, rights: Rights) -> Result<()> {
+async fn add_via_directory(dir: &Path, rights: Rights) -> Result<()> {
     let (key, file) = leave_key(dir, rights)?;
     say!("{}", key.exports());
 

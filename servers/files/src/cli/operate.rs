@@ -1,4 +1,9 @@
-//! The commands that operate a running cluster. Each sends signed `AdminRequest`s to one server.
+//! The subcommands that operate a running cluster: `status`, `check`, `ok-to-stop`, `drain`,
+//! `trash`, `undelete`, `purge` and `backup`.
+//!
+//! Each sends signed `AdminRequest`s to one server with `Client::order`, and `server::admin`
+//! answers them. The *trash* keeps deleted and replaced objects for a while. A *scrub* reads all
+//! copies to find damage. The output calls the metadata "the names".
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -21,6 +26,7 @@ use crate::{AdminRequest, Status};
 /// `check` stops waiting for repairs that make no progress for this long.
 const STALL_TIME: Duration = Duration::from_secs(120);
 
+// The arguments of `files status`.
 #[derive(Args)]
 pub(super) struct Show {
     /// Print JSON.
@@ -37,7 +43,8 @@ impl Show {
             show(&status)?;
         }
 
-        // While servers are awaited after a restore, the counts are not final.
+        // After a restore of the metadata, a server that has not reported its files yet may have
+        // the missing copies. Nothing counts as lost until all have reported.
         let has_losses = status.awaited.is_empty() && !status.unreadable.is_empty();
         ensure!(
             !has_losses,
@@ -107,6 +114,7 @@ pub(super) fn show(status: &Status) -> Result<()> {
     Ok(())
 }
 
+/// Prints the size of the trash, and each server's free space and the age of its current scrub.
 fn show_disks(status: &Status) -> Result<()> {
     let trash = HumanBytes(status.trash_bytes);
     let bad = status.bad_copies;
@@ -131,14 +139,14 @@ fn show_disks(status: &Status) -> Result<()> {
     Ok(())
 }
 
-/// Polls the status, with a progress bar labelled `what`, until `left` returns zero. Returns the
-/// last status.
+/// Polls the status until `count_left`, which computes the remaining work from it, returns zero.
+/// Meanwhile it shows a progress bar with `label`. Returns the last status.
 pub(super) async fn wait_with_progress(
     client: &Client,
-    what: &'static str,
-    mut left: impl FnMut(&Status) -> u64,
+    label: &'static str,
+    mut count_left: impl FnMut(&Status) -> u64,
 ) -> Result<Status> {
-    let bar = progress(what, 0);
+    let bar = progress(label, 0);
     loop {
         let began = Instant::now();
         let status = match client.order(&AdminRequest::Status).await {
@@ -146,7 +154,7 @@ pub(super) async fn wait_with_progress(
             // The request may have failed because of an election, so try once more.
             Err(_) => client.order(&AdminRequest::Status).await?,
         };
-        let left = left(&status);
+        let left = count_left(&status);
         if left == 0 {
             return Ok(status);
         }
@@ -160,8 +168,8 @@ pub(super) async fn wait_with_progress(
     }
 }
 
-/// `files check`: orders a scrub, waits for it and for the repairs, and fails if copies are
-/// lacking.
+/// `files check`: starts a scrub on every server, and waits for the scrubs and for the repairs.
+/// Fails if a chunk then has fewer than three good copies.
 pub(super) async fn check(client: &Client) -> Result<()> {
     let before: Status = client.order(&AdminRequest::Status).await?;
     client.order::<()>(&AdminRequest::Scrub).await?;
@@ -173,7 +181,7 @@ pub(super) async fn check(client: &Client) -> Result<()> {
 
     let mut last_left = 0;
     let mut last_change = Instant::now();
-    let left = |status: &Status| {
+    let count_left = |status: &Status| {
         // Wait neither for chunks that are only being moved, nor for those without a good copy.
         let repairable = status.chunks.lacking() - status.chunks.by_copies[0];
         let left = status.chunks.pending.min(repairable);
@@ -181,13 +189,14 @@ pub(super) async fn check(client: &Client) -> Result<()> {
             last_left = left;
             last_change = Instant::now();
         }
+        // Reporting zero ends the wait when the repairs have stalled.
         if last_change.elapsed() < STALL_TIME {
             left
         } else {
             0
         }
     };
-    let status = wait_with_progress(client, "chunks repaired", left).await?;
+    let status = wait_with_progress(client, "chunks repaired", count_left).await?;
 
     show(&status)?;
     say!(
@@ -212,11 +221,11 @@ pub(super) struct OkToStop {
 impl OkToStop {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let server = self.server;
-        let order = AdminRequest::OkToStop {
+        let request = AdminRequest::OkToStop {
             server,
             allows_outage: self.outage.allow_outage,
         };
-        let answer = client.order::<()>(&order).await;
+        let answer = client.order::<()>(&request).await;
         answer.with_context(|| format!("leave server {server} running"))?;
         say!("Server {server} may be stopped.");
         Ok(())
@@ -245,18 +254,19 @@ impl Drain {
         say!("Server {id} is removed once three other servers have each of its chunks.");
         if self.wait {
             // An empty server counts as one copy, so that the wait lasts until it is removed.
-            let left = |status: &Status| {
+            let count_left = |status: &Status| {
                 status
                     .servers
                     .get(&id)
                     .map_or(0, |server| server.copies.max(1))
             };
-            show(&wait_with_progress(client, "copies moved", left).await?)?;
+            show(&wait_with_progress(client, "copies moved", count_left).await?)?;
         }
         Ok(())
     }
 }
 
+/// Parses the name of a bucket.
 fn bucket(text: &str) -> Result<String, &'static str> {
     s3s::path::check_bucket_name(text)
         .then(|| text.to_owned())
@@ -279,11 +289,14 @@ impl Trash {
             bucket: self.bucket.clone(),
             key: prefix.clone(),
         };
+        // Each request names the entry after which its page begins. Entry numbers start at 1, so
+        // the first page includes a key that equals the prefix. An empty page ends the loop.
         let mut next = Some(AdminRequest::Trash(first, 0));
 
         say!("     entry  written                      bytes  key");
-        while let Some(order) = next.take() {
-            for (name, entry, object) in client.order::<Vec<(Name, u64, Summary)>>(&order).await? {
+        while let Some(request) = next.take() {
+            for (name, entry, object) in client.order::<Vec<(Name, u64, Summary)>>(&request).await?
+            {
                 // The trash is sorted by name, so the first mismatch ends the listing.
                 if name.bucket != self.bucket || !name.key.starts_with(&prefix) {
                     return Ok(());
@@ -346,12 +359,12 @@ pub(super) struct Purge {
 
 impl Purge {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
-        let order = match self.bucket.zip(self.key) {
+        let request = match self.bucket.zip(self.key) {
             Some((bucket, key)) => AdminRequest::PurgeKey(Name { bucket, key }),
             None if self.after_restore => AdminRequest::AllowDeletion,
             None => AdminRequest::Purge,
         };
-        client.order(&order).await
+        client.order(&request).await
     }
 }
 
@@ -371,8 +384,8 @@ impl Backup {
             .ok()
             .filter(|file| file.metadata().is_ok_and(|metadata| metadata.len() > 0));
         let is_backup = |mut file: File| {
-            let mut head = [0; 16];
-            file.read_exact(&mut head).is_ok() && head == *b"node-io snapshot"
+            let mut magic = [0; 16];
+            file.read_exact(&mut magic).is_ok() && magic == *b"node-io snapshot"
         };
         ensure!(
             old.is_none_or(is_backup),
@@ -393,6 +406,7 @@ impl Backup {
             file.write_all(&frame?.into_data().unwrap_or_default())
                 .with_context(unwritable)?;
         }
+
         file.as_file().sync_all()?;
         let size = file
             .persist(&self.file)

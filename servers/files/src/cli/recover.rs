@@ -1,5 +1,7 @@
 //! Disaster recovery: `recover` and `restore` replace the metadata of a stopped server, `resume`
-//! lets a server run again that a recovery has stopped, and `lost` lists the objects that are gone.
+//! lets a server start again after a recovery elsewhere has stopped it, and `lost` lists the
+//! objects that are gone. Messages call the metadata "the names". `metadata::recovery` describes
+//! what the cluster does afterwards.
 //!
 //! The invariants:
 //!
@@ -143,8 +145,8 @@ impl Restore {
         listed.remove(&id).with_context(unlisted).map(Some)
     }
 
-    /// Builds the new metadata. With a list of members that is only a trial, and the result has
-    /// what the server needs to bootstrap with the others.
+    /// Builds the new metadata folder. With `--members`, the build only validates the backup, and
+    /// the returned folder has the backup and a `Plan`, from which the members bootstrap together.
     async fn prepare(&self, directory: &Directory, backup: &Path) -> Result<TempDir> {
         let (trial, last_session, recovery) =
             prepare(directory, Some(backup), &self.members).await?;
@@ -234,7 +236,8 @@ fn scratch_folder(directory: &Directory) -> Result<TempDir> {
     Ok(folder.tempdir_in(directory.folder.path())?)
 }
 
-/// Stores the server's own addresses, and the others' as former ones.
+/// Stores the file `servers` with the other servers' addresses marked as former ones, so that a
+/// copy of a cluster does not dial the original.
 fn forget_addresses(directory: &mut Directory) -> Result<()> {
     directory.contacts.note_recovery();
     directory::store(&mut directory.folder, SERVERS, &directory.contacts)
@@ -271,7 +274,7 @@ fn describe(folder: &Path) -> Option<String> {
     Some(format!("{path} (term {term}, index {index})"))
 }
 
-/// Advice with a line for each readable metadata folder that was set aside. Empty if there is none.
+/// Returns advice that lists the readable `names.old-N` folders, or an empty string if none exists.
 fn set_aside_advice(directory: &Directory) -> String {
     let entries = fs::read_dir(directory.folder.path()).into_iter().flatten();
     let is_old = |entry: &fs::DirEntry| {

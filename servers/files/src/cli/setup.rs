@@ -1,4 +1,8 @@
-//! The commands that prepare a directory: `init` and `join`.
+//! `files init` and `files join`, which prepare a server's data directory for `files serve`.
+//!
+//! `init` bootstraps a cluster: it runs a temporary Raft node with a single member, and commits the
+//! first server and an admin key. `join` registers a further server with a running cluster.
+//! Messages call the metadata that Raft replicates "the names".
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -63,8 +67,9 @@ impl FirstServer {
     }
 }
 
-/// The admin key from the environment. Its id must be alphanumeric, because it stands between
-/// delimiters in each signature. Its secret must be long, or it could be guessed from a signature.
+/// Reads the admin key from the environment. Its id must be alphanumeric, because it appears
+/// between delimiters in each `Authorization` header. Its secret must be long, or it could be
+/// guessed from a signature.
 fn chosen_key() -> Result<Key> {
     let key = super::key_from_environment()
         .context("--key-from-env needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")?;
@@ -79,6 +84,7 @@ fn chosen_key() -> Result<Key> {
     Ok(key)
 }
 
+/// Parses the name of a zone.
 fn zone(text: &str) -> Result<String, &'static str> {
     let is_plain =
         (1..=64).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
@@ -89,8 +95,9 @@ fn zone(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// A builder for a Raft node that is the only member, and the address that it announces. It listens
-/// on a random loopback port instead, so that no other server can reach it.
+/// Returns a builder for a temporary Raft node that is the only member, and the server's Raft
+/// address. The node announces that address, but listens on a random loopback port, so that no
+/// other server can reach it.
 pub(super) fn single_member_raft(own: &Profile, path: &Path) -> Result<(Builder, String)> {
     let address = own
         .raft
@@ -101,6 +108,7 @@ pub(super) fn single_member_raft(own: &Profile, path: &Path) -> Result<(Builder,
 }
 
 impl NewServer {
+    /// Builds the description that this server gives to the cluster, with a new incarnation.
     fn profile(&self) -> Result<Profile> {
         ensure!(
             self.raft.as_ref() != Some(&self.peer),
@@ -126,7 +134,8 @@ impl NewServer {
             .with_timeout(TIMEOUT);
         raft.execute(&Command::Join(own.clone())).await??;
 
-        // Adding a key is a change, and every change needs a write session.
+        // Adding a key is a `Change`, and every change is sent in a write session, which numbers
+        // it.
         let session = take!(Answer::Id, raft.execute(&Command::Open(own.id)).await??);
         let rights = Rights {
             is_admin: true,

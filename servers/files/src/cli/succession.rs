@@ -1,7 +1,10 @@
-//! Where a restored or recovered cluster runs, and what that means for the old one.
+//! Decides whether a restored or recovered cluster succeeds the old one, or is a copy of it. `files
+//! recover` and `files restore` share these flags and checks.
 //!
-//! At an address of the old cluster it is a successor, so no old server may be running. At new
-//! addresses it is a copy and leaves the old cluster alone, unless `--replace` names that.
+//! A cluster at an address of the old one is its *successor*, so no old server may be running. A
+//! cluster at new addresses is a *copy*, as for a drill or for staging, and leaves the old one
+//! alone. With `--replace`, a cluster at new addresses is a successor too, and stops the old
+//! servers that hold the metadata ("the names" in messages).
 
 use std::path::Path;
 
@@ -49,9 +52,11 @@ impl Succession {
         Ok(directory)
     }
 
-    /// With `--replace`, makes the new metadata in `folder` stop its predecessor, and returns that
-    /// Raft group. This is done after the temporary Raft node has ended, so that nothing stops
-    /// before the server starts.
+    /// With `--replace`, marks the new metadata in `folder` so that its Raft group stops the old
+    /// group, and returns the old group's id. Returns `None` without that flag.
+    ///
+    /// Call this after the temporary Raft node has shut down, so that the old group is not stopped
+    /// before the new server starts.
     pub(super) fn replace(&self, folder: &Path) -> Result<Option<u64>> {
         if self.replace.is_none() {
             return Ok(None);
@@ -68,10 +73,12 @@ impl Succession {
     }
 }
 
-/// Fails if this server has an address of one of `servers`, and one of them is running: new
-/// metadata would be a second Raft group beside its own. This includes servers that held no
-/// metadata, because they may have been recovered since. The other `members` of a restore may have
-/// started already. If they keep their addresses for Raft, its handshake makes this check.
+/// Fails if this server has an address of one of `servers`, and any of them is running, because the
+/// new metadata would then form a second Raft group beside the running one.
+///
+/// Servers that held no metadata are checked too, because they may have been recovered since. The
+/// other `members` of a restore may have started already, so those that keep their Raft address are
+/// skipped. Raft's own handshake makes this check for them.
 ///
 /// Each server is dialled under the identity of another cluster. That changes nothing at the
 /// server, and its refusal names its cluster. A server that speaks TLS or hangs does not reveal its

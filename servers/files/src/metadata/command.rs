@@ -1,4 +1,5 @@
-//! The commands in the Raft log, and their answers.
+//! The commands in the Raft log, and their answers. `Metadata::apply` executes them, and [`super`]
+//! explains the terms: listed files, write sessions, trash, sweep and scrub.
 //!
 //! Servers of different releases apply the same log, so a released command never changes its
 //! effect. New behaviour is a new last variant, whose `version` keeps it out of the log until every
@@ -37,10 +38,11 @@ pub enum Command {
         settled: u64,
         change: Change,
     },
-    /// Records that the metadata comes from a backup. Session ids continue `gap` above the backup's
-    /// last one or `seen`, whichever is higher.
+    /// Records that the metadata comes from a backup. `seen` is the highest session id among the
+    /// files on disk. New session ids start `gap` above `seen` or the backup's last id, whichever
+    /// is higher. Only earlier releases send this command.
     Restored { seen: SessionId, gap: u64 },
-    /// Like `Restored`, with everything that the first surviving server knows.
+    /// Like `Restored`, and also merges in the servers that the recovering server knows.
     Recovered(Recovery),
 }
 
@@ -58,6 +60,7 @@ impl Command {
 /// The result of writing a body: chunks that were stored in the command's write session.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Written {
+    /// The chunks in order, each with the copies that were acknowledged.
     pub chunks: Vec<(ChunkId, Chunk)>,
     pub etag: String,
     pub checksum: Option<Checksum>,
@@ -76,7 +79,8 @@ pub enum Change {
         condition: Condition,
         offset: Option<u64>,
     },
-    /// Replaces the headers of the object that was written at `index`.
+    /// Replaces an object's headers, for a copy onto itself. Fails unless the object's
+    /// [`Content::index`] is still `index`.
     Touch {
         name: Name,
         index: u64,
@@ -113,10 +117,10 @@ pub enum Change {
         entry: Option<u64>,
         condition: Condition,
     },
-    /// Drops some of the trash, and answers whether more is left.
+    /// Drops a bounded part of the trash for good, and answers whether more is left.
     Purge,
-    /// Applies the timeouts to servers, write sessions, some of the trash and one upload. Answers
-    /// whether more may be left.
+    /// Applies the timeouts to servers, write sessions, a bounded part of the trash and one upload.
+    /// Answers whether more may be left. The leader sends it periodically.
     Expire(Ages),
     /// The sender has stored a copy of this chunk in this write session.
     Copied(ChunkId),
@@ -124,12 +128,13 @@ pub enum Change {
     Swept,
     /// Marks these copies on a server as missing or damaged.
     Damaged(ServerId, Vec<FileId>),
-    /// Unlists a copy, if three good ones remain.
+    /// Removes a server's copy of a chunk from the metadata, if three other good ones remain.
     Unlist(ChunkId, ServerId),
+    /// Records a server's health, as the leader has observed it.
     Health(ServerId, Health),
     /// Starts moving all copies away from a server, which is removed once it has none.
     Drain(ServerId),
-    /// Orders every server to read all its copies at once.
+    /// Orders every server to verify all its copies now, at full speed.
     Scrub,
     /// The sender has finished the scrub that was ordered at this log index.
     Scrubbed(u64),
@@ -137,13 +142,14 @@ pub enum Change {
     AllowDeletion,
     /// Adds, replaces or removes the access key with this id.
     Key(String, Option<AccessKey>),
-    /// Replaces or removes the tags of an object.
+    /// Replaces or removes the tags of an object, which are given as a URL query string.
     Tag(Name, Option<String>),
-    /// Replaces or removes a setting of a bucket.
+    /// Replaces or removes a setting of the named bucket.
     Configure(String, Setting, Option<String>),
-    /// Like `CreateBucket`, with a location. A bucket that exists keeps its own.
+    /// Like `CreateBucket`, with the name of a region as the second field. An existing bucket keeps
+    /// its region.
     CreateBucketIn(String, String),
-    /// Like `Delete`, with more conditions.
+    /// Like `Delete`, with conditions on each object's size and modification time as well.
     DeleteExpected {
         bucket: String,
         keys: Vec<(String, Condition, Expected)>,
@@ -152,14 +158,17 @@ pub enum Change {
     Identify(u64),
     /// After a restore, lists intact files of the sender under their existing file names.
     Adopt(Vec<FileId>),
+    /// Keeps a server that is being drained.
     CancelDrain(ServerId),
     /// Drops some of the trash of one name, and answers whether more is left.
     PurgeKey(Name),
-    /// Drops these entries of the trash, and makes every server begin a new write session.
+    /// Drops these entries of the trash early because a disk is nearly full, and makes every server
+    /// begin a new write session.
     Evict(Vec<u64>),
 }
 
 impl Change {
+    /// The first version of the state machine that can apply this change.
     fn version(&self) -> u8 {
         // A server of version 0 would send the tags to readers, and drop them in some copies.
         if let Self::Put { headers, .. } | Self::Touch { headers, .. } | Self::Begin { headers, .. } =
@@ -204,9 +213,10 @@ impl Change {
 pub struct Completion {
     pub name: Name,
     pub upload: u64,
-    /// A bitmap of the numbers of the chosen parts.
+    /// A bitmap of the chosen parts: part N is bit `N % 8` of byte `N / 8`.
     pub parts: Vec<u8>,
-    /// The log index of the newest part whose ETag the sender has compared.
+    /// The log index of the newest part whose ETag the sender has compared with the client's list.
+    /// A part with a higher index was replaced since, and fails the completion.
     pub seen: u64,
     pub etag: String,
     pub checksum: Option<Checksum>,
@@ -253,14 +263,14 @@ impl Condition {
                 .map_or(Ok(()), |_| Err(Error::NoSuchKey));
         };
 
-        let has = |list: &str| {
+        let has_etag = |list: &str| {
             let mut etags = list.split(',').map(str::trim);
             etags.any(|etag| etag == "*" || etag.trim_matches('"') == found.etag)
         };
         // RFC 9110 §13.1: only If-None-Match compares weakly.
-        let has_weakly = |list: &str| has(&list.replace("W/", ""));
-        if self.matches.as_deref().is_none_or(has)
-            && !self.none_matches.as_deref().is_some_and(has_weakly)
+        let has_etag_weakly = |list: &str| has_etag(&list.replace("W/", ""));
+        if self.matches.as_deref().is_none_or(has_etag)
+            && !self.none_matches.as_deref().is_some_and(has_etag_weakly)
         {
             Ok(())
         } else {
@@ -278,6 +288,7 @@ pub struct Expected {
 }
 
 impl Expected {
+    /// Fails with `PreconditionFailed` unless the object has the expected size and time.
     pub(super) fn check(self, found: &Content) -> Result<()> {
         let holds = |expected: Option<i64>, found| {
             expected.is_none_or(|value| u64::try_from(value) == Ok(found))
@@ -295,6 +306,7 @@ impl Expected {
 pub struct Summary {
     pub size: u64,
     pub etag: String,
+    /// In milliseconds since 1970.
     pub modified: u64,
 }
 
@@ -314,6 +326,7 @@ pub enum Answer {
     Done,
     /// The id of a new write session or upload.
     Id(u64),
+    /// The object or part that was written.
     Stored(Summary),
     /// The result for each key of a delete, in order.
     Deleted(Vec<Result<()>>),

@@ -1,4 +1,8 @@
-//! Commands about servers, and about the copies that they hold.
+//! Applies the commands about servers, and about the copies of chunks that they hold.
+//!
+//! A copy is *listed* while the metadata records it. A server that is *draining* has its copies
+//! moved away, and is then removed. A server *answers* if the leader has recorded it as up or
+//! read-only. [`super`] explains write sessions.
 //!
 //! The invariants:
 //!
@@ -20,6 +24,7 @@ use crate::{Error, Result};
 const SERVERS_MAX: usize = 64;
 
 impl Metadata {
+    /// Returns the record of a server, or refuses an unknown id.
     pub(super) fn server(&mut self, id: ServerId) -> Result<&mut Server> {
         let unknown = || Error::Refused(format!("there is no server {id}; see `files status`"));
         self.view.servers.get_mut(&id).ok_or_else(unknown)
@@ -72,6 +77,7 @@ impl Metadata {
         Ok(())
     }
 
+    /// Keeps a draining server in the cluster. Fails if it has already been removed.
     pub(super) fn cancel_drain(&mut self, id: ServerId) -> Result<()> {
         if self.retired.contains(&id) {
             return refused(format!(
@@ -100,11 +106,11 @@ impl Metadata {
                 .map(|server| &server.profile)
         };
         let others = || staying().filter(|other| has_rejoined(other.id));
-        let is_ours =
+        let is_requested =
             |address: &String| *address == profile.peer || Some(address) == profile.raft.as_ref();
 
         if let Some(other) =
-            others().find(|other| other.raft.iter().chain([&other.peer]).any(is_ours))
+            others().find(|other| other.raft.iter().chain([&other.peer]).any(is_requested))
         {
             return refused(format!(
                 "server {0} has that address; choose another, or run `files drain {0}` first",
@@ -152,12 +158,12 @@ impl Metadata {
             }
             // After a recovery, a running server may have copies that are not listed yet.
             let is_sweeping = server.answers() && self.view.unswept.contains(id);
-            let is_uncounted = is_sweeping && self.unheard.is_some();
-            let is_empty = server.is_draining && server.copies == 0 && !is_uncounted;
-            if is_empty {
+            let may_find_copies = is_sweeping && self.unheard.is_some();
+            let is_drained = server.is_draining && server.copies == 0 && !may_find_copies;
+            if is_drained {
                 self.retired.insert(*id);
             }
-            !is_empty
+            !is_drained
         });
 
         self.sessions.retain(|_, session| {
@@ -180,13 +186,14 @@ impl Metadata {
         session: SessionId,
         mut written: Written,
     ) -> Result<Content> {
+        // Validate all chunks before listing any.
         let mut last = None;
         for (id, chunk) in &mut written.chunks {
             // The ids must ascend, which also rules out a chunk that occurs twice.
             if id.0 != session || last.replace(*id) >= Some(*id) || self.chunks.contains_key(id) {
                 return refused("a chunk has an owner already, or is of another shift");
             }
-            // Count only copies of this session, on servers that still exist, one for each.
+            // Keep only copies of this session on servers that still exist, at most one each.
             chunk.copies.retain(|copy| {
                 copy.session == session && self.view.servers.contains_key(&copy.server)
             });
@@ -215,6 +222,7 @@ impl Metadata {
             modified: self.time,
             index: self.view.index,
         };
+
         for (id, chunk) in written.chunks {
             for copy in &chunk.copies {
                 self.adjust_totals(copy.server, chunk.len, 1);
@@ -224,7 +232,8 @@ impl Metadata {
         Ok(content)
     }
 
-    /// Removes the chunks of `content` from the metadata. Sweeps later delete their files.
+    /// Removes the chunks of `content` from the metadata. Garbage collection later deletes their
+    /// files.
     pub(super) fn unlist_chunks(&mut self, content: &Content) {
         for (id, len) in &content.chunks {
             let copies = self.chunks.get(id).map(|chunk| chunk.copies.clone());

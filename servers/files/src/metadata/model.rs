@@ -1,7 +1,8 @@
-//! The records that the metadata consists of.
+//! The records that the metadata consists of: objects, buckets, chunks, servers and access keys.
+//! [`super`] explains the terms: listed copies, write sessions, trash, sweep and scrub.
 //!
-//! Wall times are milliseconds since 1970. A `Duration` is a reading of the cluster's own clock,
-//! which never jumps.
+//! Wall times are `u64` milliseconds since 1970. A `Duration` is a point in time on the cluster's
+//! monotonic clock, which Raft replicates and which never jumps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,11 +30,11 @@ pub enum Algorithm {
     Sha256,
 }
 
-/// A checksum in base64. A checksum of the checksums of N parts ends with `-N`.
+/// An algorithm and a checksum in base64. A checksum of the checksums of N parts ends with `-N`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Checksum(pub Algorithm, pub String);
 
-/// The bytes of an object or of a part.
+/// Describes the bytes of an object, or of a part of a multipart upload.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Content {
     pub size: u64,
@@ -41,11 +42,13 @@ pub struct Content {
     pub checksum: Option<Checksum>,
     /// The chunks in order, each with its length.
     pub chunks: Vec<(ChunkId, u32)>,
+    /// The wall time of the last modification.
     pub modified: u64,
     /// The log index of the command that wrote it, or last changed its tags.
     pub index: u64,
 }
 
+/// An S3 object. Its bucket maps its key to it.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Object {
     pub content: Content,
@@ -65,9 +68,11 @@ pub struct Name {
 
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Bucket {
+    /// The wall time of its creation.
     pub created: u64,
     pub objects: Map<String, Arc<Object>>,
-    /// For each key, the ids of its uploads and when they began.
+    /// An index for listing multipart uploads. For each key, it maps the id of each unfinished
+    /// upload to the wall time at which the upload began.
     pub uploads: Map<String, Map<u64, u64>>,
     #[serde(default)]
     pub settings: BTreeMap<Setting, String>,
@@ -87,7 +92,9 @@ pub enum Setting {
 /// How the checksum of an object follows from those of its parts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Scope {
+    /// A checksum of the parts' checksums.
     Composite,
+    /// A CRC of all bytes, combined from the CRCs of the parts.
     FullObject,
 }
 
@@ -96,8 +103,10 @@ pub enum Scope {
 pub struct Upload {
     pub name: Name,
     pub headers: Headers,
+    /// The kind of checksum that the client asked for when it began the upload.
     pub checksum: Option<(Algorithm, Scope)>,
     pub began: Duration,
+    /// The uploaded parts, by part number.
     pub parts: Map<u16, Content>,
 }
 
@@ -106,6 +115,7 @@ pub struct Upload {
 pub struct Trashed {
     pub name: Name,
     pub object: Arc<Object>,
+    /// When it was moved to the trash.
     pub since: Duration,
 }
 
@@ -124,6 +134,7 @@ pub struct Replica {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Chunk {
     pub len: u32,
+    /// The CRC of its blocks' CRCs; see [`crate::chunk`].
     pub crc: u32,
     /// At most one on each server.
     pub copies: Vec<Replica>,
@@ -148,15 +159,17 @@ impl Chunk {
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Profile {
     pub id: ServerId,
-    /// A random number that tells its directory from another one with the same id.
+    /// A random number, chosen when its data directory was created. It tells that directory from
+    /// another one with the same server id.
     pub incarnation: u64,
     /// Its failure domain, such as a rack.
     pub zone: String,
-    /// Its address for requests from other servers. It is empty from a recovery until the server
-    /// joins again, and `raft` is not to be dialled until then either.
+    /// Its address for chunks and other requests from servers. A disaster recovery empties it until
+    /// the server joins again. While it is empty, `raft` must not be dialled either.
     pub peer: String,
     /// Its address for Raft, if it holds the metadata.
     pub raft: Option<String>,
+    /// The size of its disk, which is its weight when copies are placed.
     pub disk_gib: u32,
 }
 
@@ -181,7 +194,7 @@ pub struct Server {
     pub since: Duration,
     /// Whether its copies are being moved away, so that it can be removed.
     pub is_draining: bool,
-    /// The log index of the last order to scrub that it has carried out.
+    /// The value of [`View::scrub_ordered`] for which it has last completed a scrub.
     pub scrubbed: u64,
     /// The number of listed copies on it.
     pub copies: u64,
@@ -227,7 +240,9 @@ pub struct WriteSession {
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Rights {
     pub is_admin: bool,
+    /// The buckets that it may read.
     pub reads: Vec<String>,
+    /// The buckets that it may create, read, write and delete.
     pub writes: Vec<String>,
 }
 
@@ -270,13 +285,15 @@ pub struct View {
     /// The log index of the last command.
     pub index: u64,
     pub servers: Servers,
+    /// The access keys, by id.
     pub keys: Map<String, AccessKey>,
     /// The log index of the last purge. When it changes, servers begin new write sessions, so that
     /// the purged files can be deleted soon.
     pub purged: u64,
-    /// The log index of the last order to scrub at once.
+    /// The log index at which an operator last asked all servers for an immediate scrub.
     pub scrub_ordered: u64,
-    /// Set by a restore. No file is deleted until the operator allows it, which clears this.
+    /// Set when the metadata is restored or recovered. No file is deleted until the operator allows
+    /// it, which clears this flag.
     pub is_restored: bool,
     /// The servers that have not compared their files with the restored metadata yet.
     pub unswept: Vec<ServerId>,

@@ -1,9 +1,9 @@
-//! Commands about buckets, objects, uploads and the trash. Each makes all its checks before it
-//! changes anything.
+//! Applies the commands about buckets, objects, multipart uploads and the trash. Each command makes
+//! all its checks before it changes anything.
 //!
-//! Every listed chunk belongs to exactly one object, part or entry of the trash, so chunks need no
-//! reference count. Copying an object writes new chunks. An append, a completion and an undelete
-//! move existing ones.
+//! A chunk is *listed* while the metadata records it. Every listed chunk belongs to exactly one
+//! object, part or entry of the trash, so chunks need no reference count. Copying an object writes
+//! new chunks. An append, a completion and an undelete move existing ones.
 //!
 //! A replaced or deleted object goes to the trash whole, and repair treats its chunks like any
 //! others. Chunks are unlisted only when their part or trash entry is dropped; garbage collection
@@ -20,7 +20,8 @@ use crate::chunk::SessionId;
 use crate::{Error, Result};
 
 const BUCKETS_MAX: usize = 10_000;
-/// One command stops emptying the trash after this many objects and chunks.
+/// One command stops emptying the trash once it has dropped this many objects and chunks together,
+/// so that it does not hold up other commands.
 const EXPIRED_MAX: usize = 4096;
 
 impl Metadata {
@@ -32,6 +33,7 @@ impl Metadata {
         self.buckets.get_mut(bucket).ok_or(Error::NoSuchBucket)
     }
 
+    /// Looks up an object. A missing key gives `None`, and a missing bucket an error.
     pub(super) fn object(&self, name: &Name) -> Result<Option<&Arc<Object>>> {
         Ok(self.bucket(&name.bucket)?.objects.get(&name.key))
     }
@@ -66,6 +68,7 @@ impl Metadata {
         Ok(())
     }
 
+    /// Replaces a setting of a bucket, or removes it if `value` is `None`.
     pub(super) fn configure(
         &mut self,
         bucket: &str,
@@ -91,7 +94,8 @@ impl Metadata {
         Ok(())
     }
 
-    /// Stores an object. Its predecessor must be in the trash, or have passed its chunks on.
+    /// Inserts or replaces an object. To leak no chunks, the caller must have moved the old object
+    /// to the trash, or its chunks into `object`.
     fn store_object(&mut self, name: Name, object: Object) -> Result<Answer> {
         let summary = object.content.summary();
         self.bucket_mut(&name.bucket)?
@@ -143,7 +147,8 @@ impl Metadata {
                 Err(Error::InvalidWriteOffset)
             }
             (Some(_), Some(old)) if old.parts.len() >= PARTS_MAX => Err(Error::TooManyParts),
-            // Many clients send a default content type with every request, so that is no change.
+            // An append may only repeat the object's headers. The exception is a default content
+            // type, which many clients send with every request.
             (Some(_), Some(old))
                 if headers.iter().any(|header| {
                     let (name, value) = header;
@@ -185,6 +190,8 @@ impl Metadata {
         self.store_object(name, object)
     }
 
+    /// Moves each key's object to the trash if its conditions hold, and answers with a result for
+    /// each key.
     pub(super) fn delete(
         &mut self,
         bucket: &str,
@@ -218,6 +225,7 @@ impl Metadata {
         let uploads = &mut self.bucket_mut(&name.bucket)?.uploads;
         let ids = uploads.get(&name.key).cloned().unwrap_or_default();
         uploads.insert_mut(name.key.clone(), ids.insert(id, time));
+
         let upload = Upload {
             name,
             headers,
@@ -267,6 +275,8 @@ impl Metadata {
 
         let upload = self.upload(&name, id)?;
         self.check(&name, &condition)?;
+
+        // `parts` is a bitmap of part numbers.
         let is_chosen = |number: u16| {
             parts
                 .get(usize::from(number / 8))
@@ -308,8 +318,8 @@ impl Metadata {
         self.store_object(name, object)
     }
 
-    /// Removes an upload, and unlists the chunks of its parts except those for which `is_kept`
-    /// holds.
+    /// Removes an upload, and unlists the chunks of its parts. `is_kept` selects by number the
+    /// parts whose chunks stay, because they have moved into an object.
     pub(super) fn end_upload(&mut self, id: u64, is_kept: impl Fn(u16) -> bool) {
         let Some(Upload { name, parts, .. }) = self.uploads.get(&id).cloned() else {
             return;
@@ -388,7 +398,7 @@ impl Metadata {
 
     /// Drops the trash entries of one name, up to `EXPIRED_MAX`, and answers whether more are left.
     pub(super) fn purge_key(&mut self, name: Name) -> Result<Answer> {
-        // The loop changes the index, so it iterates over a cheap clone.
+        // The loop changes `trash_by_name`, so it iterates over a cheap clone.
         let trash = self.trash_by_name.clone();
         let mut work = 0;
         for (_, entry) in trash.range((name.clone(), 0)..=(name, u64::MAX)) {
@@ -400,11 +410,11 @@ impl Metadata {
             self.unlist_chunks(&object.content);
             self.view.purged = self.view.index;
         }
-        match work {
-            0 => {
-                refused("the trash does not have it; delete the object first, or see `files trash`")
-            }
-            _ => Ok(Answer::HasMore(false)),
+
+        if work == 0 {
+            refused("the trash does not have it; delete the object first, or see `files trash`")
+        } else {
+            Ok(Answer::HasMore(false))
         }
     }
 
@@ -425,7 +435,7 @@ impl Metadata {
     }
 }
 
-/// The object with `tail` added as its last part.
+/// Returns the object with `tail` added as its last part.
 fn appended(mut object: Object, tail: Content) -> Object {
     let mut old = object.content;
     if object.parts.is_empty() {
@@ -436,7 +446,8 @@ fn appended(mut object: Object, tail: Content) -> Object {
     old.chunks.extend(tail.chunks);
     let content = Content {
         size: old.size + tail.size,
-        // The hyphen tells clients that this is no MD5 of the bytes.
+        // Half of the tail's MD5 and the log index make the ETag unique without reading the old
+        // bytes. The hyphen tells clients that it is no MD5 of the object.
         etag: format!(
             "{:.16}{:016x}-{}",
             tail.etag,

@@ -1,4 +1,8 @@
-//! Queries of the metadata. Commands wait while a query runs, so each reads at most one page.
+//! Read-only queries of the metadata, for S3 requests and for the servers' background tasks.
+//! `Agent::query` sends a [`Query`], and a member of the Raft group answers it with
+//! [`Metadata::query`]. Commands wait while a query runs, so each query reads at most one page.
+//!
+//! [`super`] explains the terms: listed files, write sessions, trash and sweep.
 
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
@@ -30,15 +34,15 @@ pub enum Query {
     Upload(Name, u64, u16, usize),
     /// A page of the trash, after this name and entry number.
     Trash(Name, u64),
-    /// The good copies on a server, among a page of the chunks after this one.
+    /// The good copies that a server holds, among a page of the chunks after this id.
     Held(ServerId, ChunkId),
-    /// Which of these files on a server are garbage, and which should be listed.
+    /// Which of these files on a server are garbage, and which should be listed as copies.
     Sweep(ServerId, Vec<FileId>),
     /// A setting of a bucket.
     Setting(String, Setting),
     /// The end of a pass over the chunks that starts now.
     Horizon,
-    /// The entries of the trash after this one that have copies on a server.
+    /// A page of the trash entries that occupy space on a server, after this entry number.
     Occupants(ServerId, u64),
 }
 
@@ -61,10 +65,10 @@ pub struct Page<T> {
     pub is_truncated: bool,
 }
 
-/// Chunks by id; those that no longer exist are left out.
+/// Chunks with the locations of their copies. Chunks that no longer exist are left out.
 pub type Located = Vec<(ChunkId, Chunk)>;
 
-/// The unlisted files that a server has to act on.
+/// The result of garbage collection for some files of one server: the files that it has to act on.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Sweep {
     /// Files that can never be listed again, and so can be deleted.
@@ -177,6 +181,7 @@ impl Metadata {
         })
     }
 
+    /// Looks up the copies of the first `LOCATED_MAX` of these chunks.
     fn locate(&self, ids: impl Iterator<Item = ChunkId>) -> Located {
         ids.take(LOCATED_MAX)
             .filter_map(|id| Some((id, self.chunks.get(&id)?.clone())))
@@ -196,25 +201,29 @@ impl Metadata {
                 continue;
             }
 
+            // The file is worth listing if its chunk lacks copies, and this server has no good one.
             let needed = chunk.filter(|chunk| self.view.confirmed_copies(chunk) < COPIES);
             if let Some(chunk) = needed.filter(|_| copy.is_none_or(|copy| !copy.is_good)) {
                 sweep.strays.push(chunk.file(id, session));
             } else if session <= self.last_session && !self.view.is_restored {
                 // The session is known to be closed only if this metadata has given out its id.
+                // Restored metadata may be stale, so it declares nothing garbage.
                 sweep.garbage.push(FileId(id, session));
             }
         }
         sweep
     }
 
+    /// Returns a page of a bucket's uploads, each with its id and start time. If `after` is given,
+    /// the page begins with the uploads of the key `listing.after` whose ids are higher.
     fn list_uploads(&self, listing: &Listing, after: Option<u64>) -> Result<Page<(u64, u64)>> {
         let uploads = &self.bucket(&listing.bucket)?.uploads;
         let marker = listing.after.as_str();
 
         // The previous page may have ended among the uploads of the key `marker`.
-        let is_listed =
+        let is_in_listing =
             marker.starts_with(&listing.prefix) && listing.common_prefix(marker).is_none();
-        let rest = after.filter(|_| is_listed).zip(uploads.get(marker));
+        let rest = after.filter(|_| is_in_listing).zip(uploads.get(marker));
         let rest = rest.map(|(id, ids)| (marker, Some(ids), Excluded(id)));
         let keys = listing
             .walk(uploads)
@@ -222,11 +231,11 @@ impl Metadata {
 
         // A key yields one entry for each upload. A common prefix has no ids, and yields one entry.
         let entries = rest.into_iter().chain(keys).flat_map(|(key, ids, from)| {
-            let each = ids
+            let per_upload = ids
                 .into_iter()
                 .flat_map(move |ids| ids.range((from, Unbounded)));
-            let each = each.map(move |(id, began)| (key, Some((*id, *began))));
-            each.chain(ids.is_none().then_some((key, None)))
+            let per_upload = per_upload.map(move |(id, began)| (key, Some((*id, *began))));
+            per_upload.chain(ids.is_none().then_some((key, None)))
         });
         Ok(listing.page(entries))
     }
@@ -287,7 +296,7 @@ impl Listing {
     }
 }
 
-/// The first string after all that begin with `prefix`.
+/// Returns the smallest string above all strings that begin with `prefix`, if there is one.
 fn beyond(prefix: &str) -> Option<String> {
     let mut text = prefix.trim_end_matches(char::MAX).to_owned();
     let next = (text.pop()?..=char::MAX).nth(1)?;

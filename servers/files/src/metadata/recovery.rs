@@ -1,16 +1,19 @@
-//! Recovery of the metadata from a backup or from one surviving server, either of which may be
-//! stale.
+//! The state machine's part of disaster recovery. `files recover` and `files restore` rebuild the
+//! metadata from a backup or from one surviving server. Either may be stale, so the disks may hold
+//! copies that the metadata does not *list* (record), and lack some that it does.
 //!
 //! A server *has swept* once it has compared all its files with the restored metadata. These
-//! invariants hold from `Restored` or `Recovered` until the operator allows deletion:
+//! invariants hold from the command `Restored` or `Recovered` until the operator allows deletion:
 //!
-//! 1. No file is deleted. Only for that reason may a file of a closed write session be listed
-//!    again.
-//! 2. A listed copy is confirmed only once its server has swept. So a server lists every other copy
-//!    that it finds, unless three are confirmed, and gets no new copy before it has swept.
+//! 1. No file is deleted. That makes it safe to list a file whose write session (see [`super`]) is
+//!    closed, which is otherwise forbidden.
+//! 2. A listed copy counts as *confirmed* only once its server has swept. So a server lists each
+//!    unlisted copy that it finds, unless three are confirmed, and the repair sends it no new copy
+//!    before it has swept.
 //! 3. No object is reported as lost, and deletion is not allowed, while a server is
 //!    [awaited](View::awaited). Only the operator declares a server lost, by draining it.
-//! 4. A running server is not refused because of one that only the old metadata remembers.
+//! 4. A server is not refused because its address, or its place in the cluster, belongs to a server
+//!    that has not joined again since the recovery.
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
@@ -56,7 +59,8 @@ impl View {
         live_copies(&self.servers, chunk) - unconfirmed.count()
     }
 
-    /// Fails while a server may yet bring copies, so that no intact object is reported as lost.
+    /// Fails while a server is silent or has not swept, and so may have copies that are not
+    /// counted. This keeps an intact object from being reported as lost.
     pub fn ensure_all_counted(&self) -> Result<()> {
         let mut servers = self.servers.values();
         match servers.find(|server| !server.answers() && !server.is_draining) {
@@ -68,6 +72,7 @@ impl View {
         }
     }
 
+    /// Fails while a server is awaited.
     fn ensure_swept(&self) -> Result<()> {
         self.awaited().next().map_or(Ok(()), |server| {
             refused(format!(
@@ -80,7 +85,8 @@ impl View {
 }
 
 impl Metadata {
-    /// Closes all write sessions, suspends deletion, and requires a sweep from every server.
+    /// Closes all write sessions, suspends deletion, and requires a sweep from every server. `seen`
+    /// and `gap` are as in [`Recovery`].
     pub(super) fn note_restore(&mut self, seen: SessionId, gap: u64) {
         self.sessions.clear();
         // Files on the disks may be newer than the metadata, so their session ids must not be
@@ -95,6 +101,8 @@ impl Metadata {
         let own = recovery.own;
         let now = self.elapsed;
 
+        // The survivor's profiles replace the saved ones. Drained servers stay removed, except for
+        // the survivor itself.
         self.retired.remove(&own.id);
         let others = recovery
             .others
@@ -126,7 +134,7 @@ impl Metadata {
         self.note_restore(recovery.seen, recovery.gap);
     }
 
-    /// Lists, in place, files that the sender has read from its own disk and found intact.
+    /// Lists files that the sender has found intact on its own disk, under their existing names.
     pub(super) fn adopt(&mut self, sender: ServerId, files: &[FileId]) -> Result<()> {
         if !self.view.is_restored {
             return refused("files may be deleted again, so none is listed in place");
@@ -146,7 +154,8 @@ impl Metadata {
         Ok(())
     }
 
-    /// The objects after `after` with a chunk that has no good copy on a server that answers.
+    /// Returns, in order, the names after `after` of the objects that cannot be read: one of their
+    /// chunks has no good copy on a server that answers.
     pub fn unreadable(&self, after: &Name) -> impl Iterator<Item = Name> {
         let is_gone = |id| {
             let chunk = self.chunks.get(id);

@@ -1,4 +1,9 @@
-//! Metadata queries for background work: the end of a pass, and the space that the trash occupies.
+//! Metadata queries for the servers' background tasks, and the command that evicts trash.
+//!
+//! The scrub and the garbage collector walk over all chunks page by page, and a [`Horizon`] gives
+//! such a pass a fixed end. A server whose disk is nearly full asks how much space each entry of
+//! the trash occupies there ([`TrashUsage`]), and *evicts* the oldest: drops them early. [`super`]
+//! explains write sessions and listed chunks.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -11,10 +16,11 @@ use crate::chunk::{ChunkId, ServerId, SessionId};
 
 /// The end of a pass over the chunks. It includes all chunks that were listed when it was taken.
 ///
-/// Each open write session adds chunks at its own position in the order of ids, so each needs its
-/// own end.
+/// Chunk ids sort by write session first. So each open session inserts its new chunks at its own
+/// position in that order, and needs its own end.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Horizon {
+    /// The newest write session. Chunks of later sessions are beyond the horizon.
     #[serde(rename = "last_shift")]
     last_session: SessionId,
     /// The number of the last listed chunk of each open write session.
@@ -27,8 +33,8 @@ impl Horizon {
         session <= self.last_session && self.open.get(&session).is_none_or(|last| number <= *last)
     }
 
-    /// Moves a cursor that is beyond its session's end past all chunks of that session. Returns
-    /// `None` if the pass is over.
+    /// Returns the cursor after which the pass continues, or `None` if it is over. A cursor beyond
+    /// its session's end is moved past all chunks of that session.
     pub fn skip(&self, cursor: ChunkId) -> Option<ChunkId> {
         let number = if self.includes(cursor) {
             cursor.1
@@ -39,7 +45,7 @@ impl Horizon {
     }
 }
 
-/// Space on one disk.
+/// An amount of space on one disk, in bytes and in files (inodes).
 #[derive(Clone, Copy, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Amount {
     pub bytes: u64,
@@ -61,15 +67,17 @@ impl Amount {
 /// The space that an entry of the trash occupies on one server.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct TrashUsage {
+    /// The entry's number in the trash.
     pub entry: u64,
     pub amount: Amount,
-    /// One of its files belongs to an open write session, and so could not be deleted yet.
+    /// Whether one of its files belongs to an open write session, and so cannot be deleted yet.
     pub is_pinned: bool,
 }
 
 impl Metadata {
+    /// Returns the end of a pass that starts now.
     pub(super) fn horizon(&self) -> Horizon {
-        let last = |session| {
+        let last_chunk_of = |session| {
             let mut chunks = self
                 .chunks
                 .range(ChunkId(session, 0)..=ChunkId(session, u64::MAX));
@@ -77,7 +85,7 @@ impl Metadata {
         };
         Horizon {
             last_session: self.last_session,
-            open: self.sessions.keys().copied().map(last).collect(),
+            open: self.sessions.keys().copied().map(last_chunk_of).collect(),
         }
     }
 
@@ -89,8 +97,8 @@ impl Metadata {
             .sum()
     }
 
-    /// One page of the trash entries with copies on `server`, oldest first, and the cursor for the
-    /// next page.
+    /// Returns one page of the trash entries after `after` that have copies on `server`, oldest
+    /// first, and the cursor for the next page. The cursor is `None` if no entry was left.
     pub(super) fn occupants(&self, server: ServerId, after: u64) -> (Vec<TrashUsage>, Option<u64>) {
         let mut page = Vec::new();
         let mut last = None;

@@ -1,4 +1,5 @@
-//! The order in which the steps of successive plans are started.
+//! Schedules the steps of the repair. The leader (`server::leader`) puts each new plan into the
+//! [`Queue`], and takes steps from it as concurrency slots become free.
 //!
 //! Each target server has its own queue and concurrency slots, so a slow server delays only the
 //! copies to itself. Among the queues with a free slot, the most urgent step goes first. A plan
@@ -9,15 +10,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::Step;
 use crate::chunk::{ChunkId, ServerId};
 
-/// The slots are divided among the targets' queues. A copy of more than a MiB takes several.
+/// The total number of concurrency slots, which is divided evenly among the targets' queues.
 const SLOTS: usize = 128;
+/// The most slots for one target.
 const TARGET_SLOTS_MAX: usize = 32;
+/// The slots that a copy of more than 1 MiB takes. Any other step takes one.
 const LARGE_COPY_SLOTS: usize = 4;
 
 /// The waiting and running steps, by target server. `Unlist` steps share the target `None`.
 #[derive(Default)]
 pub struct Queue {
-    /// The steps that wait, each with its position in the plan.
+    /// The steps that wait, each with its rank in the plan. A lower rank is more urgent.
     queues: BTreeMap<Option<ServerId>, VecDeque<(usize, Step)>>,
     used_slots: BTreeMap<Option<ServerId>, usize>,
     in_flight: BTreeSet<ChunkId>,
@@ -35,7 +38,8 @@ fn slots(step: Step) -> usize {
 }
 
 impl Queue {
-    /// Must be called before the metadata is read for the next plan.
+    /// Starts to track the chunks for which the next plan may be out of date. Call it before
+    /// reading the metadata for that plan.
     pub fn begin_plan(&mut self) {
         self.touched.clone_from(&self.in_flight);
     }
@@ -51,7 +55,8 @@ impl Queue {
         }
     }
 
-    /// Whether a server's queue has started all its steps, so that a new plan may have more for it.
+    /// Whether some target has started all its steps. A plan has a limited number of steps for each
+    /// target, so a new plan may have more.
     pub fn has_drained_queue(&self) -> bool {
         self.queues.values().any(VecDeque::is_empty)
     }

@@ -1,7 +1,10 @@
-//! Authentication and authorization: a request must be signed by a key with rights to its bucket.
+//! Authentication and authorization: a request must be signed by an access key with rights to its
+//! bucket. The crate `s3s` verifies the signature, and calls the traits that are implemented here
+//! before it calls a handler.
 //!
-//! Every `x-amz-` header that has an effect must be signed, as a header or as a query parameter. A
-//! removed key works until the server's view is refreshed, which takes two seconds at most.
+//! Every `x-amz-` header that has an effect must be signed, as a header or as a query parameter.
+//! Keys are looked up in the *view*, the server's cached copy of a part of the metadata. So a
+//! removed key works until the view is refreshed, which takes two seconds at most.
 //!
 //! Administrative requests, `POST /`, are routed here too, and need an admin key.
 
@@ -43,7 +46,8 @@ fn unknown_key() -> S3Error {
     )
 }
 
-/// Marks the request's connection as authenticated, so that new connections do not displace it.
+/// Marks the request's connection as authenticated. At the limit of connections, only
+/// unauthenticated ones are closed to make room.
 fn keep_connection(extensions: &Extensions) {
     if let Some(signed) = extensions.get::<Signed>() {
         signed.0.notify_one();
@@ -138,8 +142,8 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
             }
             parameter("X-Amz-SignedHeaders")
         }
-        // A header of version 4. `s3s` accepts any word as the algorithm, even one that looks like
-        // a field.
+        // An `Authorization` header of version 4. The algorithm is checked here because `s3s`
+        // accepts any word in its place, even one that looks like a `SignedHeaders=` field.
         (Some(header), None, None)
             if header.split_ascii_whitespace().next() == Some("AWS4-HMAC-SHA256") =>
         {
@@ -159,7 +163,8 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
         }
     };
 
-    // Headers that were given as query parameters are signed with the query.
+    // Require every `x-amz-` header to be signed. Those that were given as query parameters are
+    // signed with the query.
     let in_query = query_headers(query);
     let in_query = in_query.iter().map(|(name, _)| name.as_str());
     let signed: BTreeSet<_> = in_query.chain(signed.unwrap_or("").split(';')).collect();
@@ -190,10 +195,12 @@ impl S3Route for Api {
         check_signature(&request.headers, &[])?;
         keep_connection(&request.extensions);
 
-        let order = request.input.store_all_limited(64 << 10).await;
-        let order = order.and_then(|json| Ok(serde_json::from_slice(&json)?));
-        let order = order
+        let body = request.input.store_all_limited(64 << 10).await;
+        let parsed = body.and_then(|json| Ok(serde_json::from_slice(&json)?));
+        let admin_request = parsed
             .map_err(|error| s3_error!(InvalidRequest, "this is no command of files: {error}"))?;
-        Ok(S3Response::new(admin::answer(&self.0, order).await?))
+        Ok(S3Response::new(
+            admin::answer(&self.0, admin_request).await?,
+        ))
     }
 }

@@ -1,7 +1,9 @@
-//! `GetObjectAttributes`, and the ACL operations.
+//! The S3 handlers for `GetObjectAttributes`, and for reading and writing access control lists
+//! (ACLs).
 //!
-//! No ACL is stored. Every bucket and object has the ACL `private`, and a request for one that
-//! grants more is refused.
+//! No ACL is stored, because rights belong to access keys. Every bucket and object reports the ACL
+//! `private`. A request to set that ACL succeeds and changes nothing, and a request to grant more
+//! is refused.
 
 use s3s::dto::{self, ChecksumType};
 use s3s::{S3Request, S3Response, S3Result};
@@ -13,7 +15,7 @@ use super::{Reply, etag, name, timestamp, unsupported};
 use crate::metadata::Object;
 use crate::server::Node;
 
-/// A page of an object's parts: up to `limit` of those whose numbers are above `after`.
+/// Returns a page of an object's parts: up to `limit` of those whose numbers are above `after`.
 fn parts(object: &Object, after: i32, limit: usize) -> dto::GetObjectAttributesParts {
     let mut rest = (1..)
         .zip(&object.parts)
@@ -67,9 +69,9 @@ pub(super) async fn get_object_attributes(
                     Some(parts(&object, input.part_number_marker.unwrap_or(0), limit));
             }
             ("Checksum", Some(checksum)) => {
-                let shown = output.checksum.get_or_insert_default();
-                fill(fields!(shown), Some(checksum));
-                shown.checksum_type = Some(ChecksumType::from_static(checksum.scope().name()));
+                let reported = output.checksum.get_or_insert_default();
+                fill(fields!(reported), Some(checksum));
+                reported.checksum_type = Some(ChecksumType::from_static(checksum.scope().name()));
             }
             // The object has no such attribute, so it is left out.
             ("ObjectParts" | "Checksum", _) => {}
@@ -96,8 +98,8 @@ fn grants() -> Option<Vec<dto::Grant>> {
     }])
 }
 
-/// Refuses an ACL in a request's body unless it equals `private`. An `x-amz-acl` header that grants
-/// more has been refused earlier.
+/// Refuses an ACL in a request's body unless it equals `private`. `support::check` has already
+/// refused an `x-amz-acl` header that grants more.
 fn check_private(policy: Option<&dto::AccessControlPolicy>) -> S3Result {
     if policy.is_none_or(|policy| policy.grants == grants() && policy.owner == owner()) {
         Ok(())
@@ -121,6 +123,7 @@ pub(super) async fn get_object_acl(
     node: &Node,
     request: S3Request<dto::GetObjectAclInput>,
 ) -> Reply<dto::GetObjectAclOutput> {
+    // The lookup only checks that the object exists.
     find(node, name!(request.input)).await?;
     Ok(S3Response::new(dto::GetObjectAclOutput {
         grants: grants(),

@@ -1,13 +1,14 @@
-//! Streams request bodies into chunks, and chunks into response bodies, within the server's fixed
-//! pools of buffer memory.
+//! Streams the bodies of S3 requests into chunks ([`write()`]), and chunks into the bodies of
+//! responses ([`read()`]), within the server's fixed pools of buffer memory (`server::buffers`).
 //!
 //! - A write returns its chunks only after the whole body has arrived and matched its checksums.
-//!   Until they are listed, its lease protects them from garbage collection, however slow it is.
+//!   Until the caller has recorded them in the metadata, the write's [`Lease`] protects them from
+//!   garbage collection, however slow the client is.
 //! - A request waits for a buffer only while the chunk that it is filling has none, so requests
 //!   cannot deadlock.
-//! - A slow client does not keep a buffer for which a fast one waits. The bytes that have arrived
-//!   are stored as a short chunk, and the request goes on with spare buffers, or with those of the
-//!   pool for slow clients.
+//! - A slow client does not keep a buffer for which a fast one waits. Its chunk is *cut*: the bytes
+//!   that have arrived are stored as a short chunk. The request then goes on with spare buffers, or
+//!   with those of the pool for slow clients.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,8 +32,9 @@ use crate::server::buffers::{Pool, with_permit};
 use crate::server::{Node, blocking};
 use crate::{Result, lock};
 
+/// S3's limit for the body of one request.
 const PUT_BYTES_MAX: u64 = 5 << 30;
-/// Writes up to this size have buffers of their own, and do not wait behind large ones.
+/// Writes up to this size use a pool of their own, and do not wait behind large ones.
 pub(super) const SMALL_BYTES: u64 = 256 << 10;
 /// This many bytes of a chunk are received before it takes a buffer from a pool.
 const FIRST_BYTES: usize = 64 << 10;
@@ -41,10 +43,10 @@ const FIRST_BYTES: usize = 64 << 10;
 const PACE_TIME: Duration = Duration::from_millis(250);
 /// A client is also slow if at its pace it would not fill its buffer in this time.
 const FILL_TIME: Duration = Duration::from_secs(2);
-/// How many chunks of a request may be cut short because others wait for their buffers.
+/// After this many cuts, a request uses only the pool for slow clients.
 const CUTS_MAX: u32 = 4;
-/// The same limit in the pool for slow clients. It bounds the number of chunks that one command
-/// lists.
+/// After this many cuts, a request is no longer cut. This bounds the number of chunks that one
+/// metadata command records.
 const SLOW_CUTS_MAX: u32 = 256;
 /// A buffer for slow clients has this size, or an eighth of the bytes so far if that is more.
 const SLOW_BYTES_MIN: usize = 512 << 10;
@@ -54,6 +56,7 @@ const SCARCE_BYTES: usize = 32 << 20;
 
 /// The bytes that are to be written, from a request's body or from another object.
 pub(super) struct Source {
+    /// The incoming bytes, in pieces of any size.
     pieces: BoxStream<'static, S3Result<Bytes>>,
     /// The unused bytes of the last piece.
     rest: Bytes,
@@ -61,14 +64,14 @@ pub(super) struct Source {
     pub(super) len: Option<u64>,
     /// The number of bytes that have been returned as chunks.
     taken: u64,
-    /// How much of a chunk is read without a buffer.
+    /// How many bytes of each chunk are received before it takes a buffer from a pool.
     first_bytes: usize,
     /// The number of chunks that were cut short.
     cuts: u32,
 }
 
 /// Converts an error of a body stream. The error types of `s3s` are private, so this matches on
-/// their text, which a test provokes.
+/// their text. A test fails if that text changes.
 fn body_error(error: StdError) -> S3Error {
     match error.to_string() {
         why if why.contains("Sha256Mismatch") => bad_request(
@@ -80,8 +83,11 @@ fn body_error(error: StdError) -> S3Error {
 }
 
 impl Source {
-    /// The body that a client sends.
-    pub(super) fn sent<T>(body: Option<StreamingBlob>, request: &S3Request<T>) -> S3Result<Self> {
+    /// Reads the body that a client sends.
+    pub(super) fn from_request<T>(
+        body: Option<StreamingBlob>,
+        request: &S3Request<T>,
+    ) -> S3Result<Self> {
         let request_body = RequestBody::of(request)?;
         request_body.stream();
         // `s3s` sets `trailing_headers` exactly if it has verified the head of an `aws-chunked`
@@ -108,9 +114,9 @@ impl Source {
         })
     }
 
-    /// The bytes of an existing object. They are read only while the writer holds a buffer, so they
-    /// need none from the pool for reads.
-    pub(super) fn copied(node: &Arc<Node>, reader: Reader, len: u64) -> Self {
+    /// Reads `len` bytes of an existing object, for a copy. They are read only while the writer
+    /// holds a buffer, so they need none from the pool for reads.
+    pub(super) fn from_object(node: &Arc<Node>, reader: Reader, len: u64) -> Self {
         let pieces = stream::try_unfold((Arc::clone(node), reader), |(node, mut reader)| async {
             Ok(reader
                 .next(&node.agent)
@@ -170,18 +176,21 @@ impl Source {
                 ..=SMALL_BYTES => &node.buffers.small_writes,
                 _ => &node.buffers.large_writes,
             };
+
+            // A slow client may use that pool only while it has plenty of room. Otherwise it gets a
+            // smaller buffer from the pool for slow clients.
             let is_fast = self.cuts == 0 && began.elapsed() < PACE_TIME;
-            let is_spare = self.cuts < CUTS_MAX && pool.free_bytes() >= 3 * full_len;
+            let has_spare = self.cuts < CUTS_MAX && pool.free_bytes() >= 3 * full_len;
             let slow_len = SLOW_BYTES_MIN.max((self.taken / 8) as usize);
-            let (pool, room) = if is_fast || is_spare {
+            let (pool, room) = if is_fast || has_spare {
                 (pool, full_len)
             } else {
                 (&node.buffers.slow_writes, full_len.min(slow_len))
             };
 
             let reserved = permit.insert(pool.take(room).await);
-            let shared = (self.cuts < SLOW_CUTS_MAX).then_some(pool);
-            is_open = self.fill(&mut data, room, shared).await?;
+            let yield_to = (self.cuts < SLOW_CUTS_MAX).then_some(pool);
+            is_open = self.fill(&mut data, room, yield_to).await?;
 
             // Give the unused part of the buffer back to the pool.
             data.shrink_to_fit();
@@ -211,13 +220,13 @@ impl Source {
         Ok(has_more)
     }
 
-    /// Fills `data` up to `room`, but stops early if the client is slow and other requests wait for
-    /// the `shared` pool. Returns `false` if the body has ended.
+    /// Fills `data` up to `room` bytes. If the client is slow and other requests wait for the pool
+    /// `yield_to`, it cuts the chunk instead. Returns `false` if the body has ended.
     async fn fill(
         &mut self,
         data: &mut Vec<u8>,
         room: usize,
-        shared: Option<&Pool>,
+        yield_to: Option<&Pool>,
     ) -> S3Result<bool> {
         data.reserve_exact(room - data.len());
         let began = Instant::now();
@@ -231,9 +240,9 @@ impl Source {
             }
 
             let time = began.elapsed();
-            let share = data.len() as f64 / room as f64;
-            let is_slow = time >= PACE_TIME && time > FILL_TIME.mul_f64(share);
-            if is_slow && !data.is_empty() && shared.is_some_and(|pool| pool.free_bytes() == 0) {
+            let filled = data.len() as f64 / room as f64;
+            let is_slow = time >= PACE_TIME && time > FILL_TIME.mul_f64(filled);
+            if is_slow && !data.is_empty() && yield_to.is_some_and(|pool| pool.free_bytes() == 0) {
                 self.cuts += 1;
                 break;
             }
@@ -242,8 +251,9 @@ impl Source {
     }
 }
 
-/// Stores all chunks of `source`, and compares the claimed checksums. While one chunk is hashed and
-/// stored, the next is received. The caller must list the chunks under the returned lease.
+/// Stores all chunks of `source`, and verifies the checksums that the client has claimed. While one
+/// chunk is hashed and stored, the next is received. The caller must commit a change that records
+/// the chunks, with the returned lease.
 pub(super) async fn write(
     node: &Node,
     mut source: Source,
@@ -264,12 +274,12 @@ pub(super) async fn write(
                 blocking(move || hashes.with(&data)).await
             }
         };
-        let both = async {
+        let hash_and_store = async {
             let (hashes, stored) = join(hash, store).await;
             chunks.push(stored?);
             Ok(hashes)
         };
-        (hashes, next) = try_join(both, source.next_chunk(node)).await?;
+        (hashes, next) = try_join(hash_and_store, source.next_chunk(node)).await?;
     }
 
     let found = hashes.finish();
@@ -291,7 +301,7 @@ pub(super) async fn write(
     Ok((lease, written))
 }
 
-/// Reads the next step of `reader`, and charges its bytes to the pool for reads.
+/// Reads the next bytes of `reader`, which count against the pool for reads until they are dropped.
 async fn next_segment(node: &Node, reader: &mut Reader) -> Result<Bytes> {
     let pool = &node.buffers.reads;
     reader.step_bytes = if pool.free_bytes() < SCARCE_BYTES {

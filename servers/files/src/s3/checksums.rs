@@ -1,7 +1,9 @@
-//! `Content-MD5` and the five `x-amz-checksum-*`, which `s3s` passes on without comparing them.
+//! Computes and verifies `Content-MD5` and the five `x-amz-checksum-*` headers, which the crate
+//! `s3s` passes on unchecked. [`Claims`] are the checksums that a request states, and [`Hashes`]
+//! computes the actual ones.
 //!
-//! Every checksum that a request states is compared before its write is published. A trailer that
-//! was announced and is missing counts as wrong.
+//! Every claim is verified before the write becomes visible. A checksum may also follow the body,
+//! as a trailer. A trailer that was announced and is missing counts as wrong.
 
 use base64_simd::STANDARD as BASE64;
 use crc_fast::CrcAlgorithm;
@@ -24,7 +26,7 @@ const ALL: [Algorithm; 5] = [
     Algorithm::Sha256,
 ];
 
-/// The five fields that many types of `s3s` have, by algorithm.
+/// Borrows the five `checksum_*` fields that many types of `s3s` have, each with its algorithm.
 macro_rules! fields {
     ($value:expr) => {{
         use $crate::metadata::Algorithm::*;
@@ -39,6 +41,7 @@ macro_rules! fields {
 }
 pub(super) use fields;
 
+/// The result of `fields!`.
 type Fields<'a> = [(Algorithm, &'a mut Option<String>); 5];
 
 /// Sets the field of the checksum's algorithm, and clears the others.
@@ -94,7 +97,8 @@ impl Scope {
 }
 
 impl Checksum {
-    /// The scope, as the suffix `-N` of a composite checksum shows it.
+    /// Returns whether this is a composite or a full-object checksum. A composite one ends with
+    /// `-N`, and base64 has no hyphen.
     pub(super) fn scope(&self) -> Scope {
         if self.1.contains('-') {
             Scope::Composite
@@ -104,7 +108,7 @@ impl Checksum {
     }
 
     /// Adds this checksum and its type to the headers of a response.
-    pub(super) fn show(&self, headers: &mut HeaderMap, scope: Scope) -> S3Result {
+    pub(super) fn add_to(&self, headers: &mut HeaderMap, scope: Scope) -> S3Result {
         set(headers, &self.0.header(), &self.1)?;
         set(headers, "x-amz-checksum-type", scope.name())
     }
@@ -124,7 +128,7 @@ pub(super) fn by_header(header: &str) -> Option<Algorithm> {
     )
 }
 
-/// The XML of a request, after comparing its checksums.
+/// Takes the XML body of a request, and fails unless it has the checksums that the request claims.
 pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
     let claims = Claims::of(request)?;
     let document = RequestBody::document(request)?;
@@ -134,6 +138,7 @@ pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
 
 /// The checksums that a request states for its body.
 pub(super) struct Claims {
+    /// The algorithm to compute besides MD5.
     pub(super) algorithm: Option<Algorithm>,
     /// `Content-MD5`, converted to hex like an ETag.
     md5: Option<String>,
@@ -205,7 +210,8 @@ impl Claims {
         })
     }
 
-    /// No claims, for bytes that are copied from another object. `algorithm` is still computed.
+    /// No claims, for bytes that are copied from another object. A checksum with `algorithm` is
+    /// still computed.
     pub(super) fn none(algorithm: Option<Algorithm>) -> Self {
         Self {
             algorithm,
@@ -223,9 +229,12 @@ impl Claims {
                 "the body does not have this Content-MD5"
             ));
         }
+
         let Some(Checksum(algorithm, found)) = checksum else {
             return Ok(());
         };
+
+        // The checksum may be claimed in a header, in a trailer, in both, or not at all.
         let trailer = self
             .trailers
             .as_ref()
@@ -268,14 +277,15 @@ impl Hashes {
         })
     }
 
-    /// Adds `bytes`. It takes and returns the box, so that it can run on another thread.
+    /// Hashes `bytes`. It takes and returns the box, so that the state can move to a blocking
+    /// thread and back.
     pub(super) fn with(mut self: Box<Self>, bytes: &[u8]) -> Box<Self> {
         self.md5.update(bytes);
         self.others.update(bytes);
         self
     }
 
-    /// The ETag and the checksum.
+    /// Returns the ETag, which is the MD5 in hex, and the other checksum if one was computed.
     pub(super) fn finish(self) -> (String, Option<Checksum>) {
         let mut others = self.others.finalize();
         let checksum = stated(fields!(others)).next();
@@ -293,15 +303,9 @@ pub(super) fn etag_of_parts(etags: &[&str]) -> String {
 /// this kind.
 pub(super) fn of_parts(parts: &[&Content], algorithm: Algorithm, scope: Scope) -> Option<Checksum> {
     let digest = |part: &&Content| {
-        BASE64
-            .decode_to_vec(
-                &part
-                    .checksum
-                    .as_ref()
-                    .filter(|checksum| checksum.0 == algorithm)?
-                    .1,
-            )
-            .ok()
+        let checksum = part.checksum.as_ref();
+        let Checksum(_, value) = checksum.filter(|checksum| checksum.0 == algorithm)?;
+        BASE64.decode_to_vec(value).ok()
     };
     let digests: Vec<Vec<u8>> = parts.iter().map(digest).collect::<Option<_>>()?;
 
@@ -317,6 +321,7 @@ pub(super) fn of_parts(parts: &[&Content], algorithm: Algorithm, scope: Scope) -
             let kind = algorithm.crc()?;
             let mut whole = 0;
             for (digest, part) in digests.iter().zip(parts) {
+                // The digest is a big-endian number of 4 or 8 bytes.
                 let crc = digest
                     .iter()
                     .fold(0, |crc, byte| crc << 8 | u64::from(*byte));

@@ -1,11 +1,14 @@
-//! Decodes an `aws-chunked` body in constant memory, whatever the size of its chunks.
+//! Decodes an `aws-chunked` request body in constant memory, for `bodies::Source`. In this encoding
+//! of S3, the body is a series of *chunks*, each with its size and perhaps a signature, followed by
+//! trailing headers. They have nothing to do with the chunks that this store keeps.
 //!
-//! `s3s` collects each chunk before it yields a byte, and the Go SDK sends a whole object as one.
-//! So `s3s` checks only the head of such a request, and the body is read here.
+//! The crate `s3s` collects each chunk before it yields a byte, and the Go SDK sends a whole object
+//! as one chunk. So `s3s` checks only the head of such a request, and the body is read here.
 //!
-//! The bytes of a signed chunk come out before its signature is checked. The stream ends without an
-//! error only if every byte was signed, and a write publishes nothing before that end. A body that
-//! lacks its last chunks does not have the length that the head has signed.
+//! The bytes of a signed chunk are yielded before its signature is checked. That is safe because
+//! the stream ends without an error only if every byte was signed, and a write publishes nothing
+//! before that end. The caller detects a body that lacks its last chunks, by comparing its length
+//! with the signed `x-amz-decoded-content-length`.
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -19,7 +22,8 @@ use super::rewrite::{field, signature};
 use crate::client::{Key, hex, sha256};
 
 const LINE_BYTES_MAX: usize = 1024;
-/// Clients send a checksum, a signature, and up to two empty lines.
+/// The most lines after the last chunk. Clients send a checksum, a signature, and up to two empty
+/// lines.
 const TRAILER_LINES_MAX: usize = 16;
 
 fn malformed() -> S3Error {
@@ -28,14 +32,18 @@ fn malformed() -> S3Error {
 
 /// Verifies the chain of a body's signatures. Each covers the one before it, and the first covers
 /// the signature of the request's head.
-struct Chain {
+struct SignatureChain {
     key: Key,
+    /// The request's `x-amz-date`.
     time: String,
+    /// The credential scope, such as `20260131/us-east-1/s3/aws4_request`.
     scope: String,
+    /// The last signature of the chain so far.
     previous: String,
 }
 
-impl Chain {
+impl SignatureChain {
+    /// Starts the chain at the signature in `authorization`. Returns `None` if a field is missing.
     fn new<T>(request: &S3Request<T>, authorization: &str) -> Option<Self> {
         let (id, scope) = field(authorization, "Credential=")?.split_once('/')?;
         let secret = request.credentials.as_ref()?.secret_key.expose();
@@ -77,19 +85,22 @@ struct Decoder {
     /// The number of data bytes that remain of the current chunk.
     left: u64,
     /// `None` if the chunks are unsigned.
-    chain: Option<Chain>,
+    chain: Option<SignatureChain>,
     /// The hash of a signed chunk so far, and the signature that it states.
     pending: Option<(Context, String)>,
 }
 
-/// The data of a request whose head `s3s` has verified. At its end `request_body` has the trailers.
+/// Returns the decoded data of a request whose head `s3s` has verified. When the stream has ended,
+/// `request_body` has the trailers.
 pub(super) fn decode<T>(
     request: &S3Request<T>,
     request_body: RequestBody,
 ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
     let chain = match text(&request.headers, "x-amz-content-sha256") {
         Some("STREAMING-UNSIGNED-PAYLOAD-TRAILER") => None,
-        _ => Some(Chain::new(request, &request_body.authorization()).ok_or_else(malformed)?),
+        _ => Some(
+            SignatureChain::new(request, &request_body.authorization()).ok_or_else(malformed)?,
+        ),
     };
     let decoder = Decoder {
         request_body,
@@ -116,8 +127,8 @@ impl Decoder {
         Ok(true)
     }
 
-    /// Reads a line and strips its end, which some clients write as a bare line feed in the
-    /// trailers. At the end of the body, the line is empty.
+    /// Reads a line, and strips its CRLF, or the bare LF that some clients write in the trailers.
+    /// At the end of the body, the line is empty.
     async fn line(&mut self) -> S3Result<String> {
         let mut line = Vec::new();
         while !line.ends_with(b"\n") && self.has_more().await? {
@@ -177,6 +188,7 @@ impl Decoder {
         let Some((chain, (hash, stated))) = self.chain.as_mut().zip(self.pending.take()) else {
             return Ok(());
         };
+        // The string to sign has the hash of an empty text, and then the hash of the chunk's data.
         let hashes = format!("{}\n{}", sha256(b""), hex(hash.finish().as_ref()));
         chain.check("PAYLOAD", &hashes, &stated)
     }
@@ -200,6 +212,7 @@ impl Decoder {
             return Err(malformed());
         }
 
+        // The signature covers the trailers as `name:value` lines, sorted by name.
         if let Some(chain) = self.chain.as_mut().filter(|_| !trailers.is_empty()) {
             let mut names: Vec<_> = trailers.keys().map(|name| name.as_str()).collect();
             names.sort_unstable();

@@ -1,4 +1,5 @@
-//! Cross-origin requests from browsers: a bucket's rules, preflights, and the headers of responses.
+//! Cross-origin requests from browsers (CORS): the S3 handlers for a bucket's rules, and the two
+//! functions that `gate` calls to apply them, [`preflight`] and [`expose`].
 //!
 //! A rule grants no right. It only lets a page send a request and read the response, and that
 //! request still needs a signature. A preflight has no signature, so its answer must not show
@@ -18,8 +19,8 @@ use crate::Error;
 use crate::metadata::Setting;
 use crate::server::Node;
 
-/// Bounds the work of a preflight, which needs no signature, and each of whose headers is compared
-/// with each pattern.
+/// The most headers that a preflight may ask for. Each is compared with each pattern, and a
+/// preflight needs no signature, so its work must be bounded.
 const REQUESTED_HEADERS_MAX: usize = 100;
 const RULES_MAX: usize = 100;
 const DOCUMENT_BYTES_MAX: usize = 64 << 10;
@@ -45,6 +46,8 @@ fn check(rule: &CORSRule) -> S3Result {
     Err(s3_error!(InvalidRequest, "{fault}"))
 }
 
+/// Parses the XML of a bucket's rules. `s3s` has already parsed it once, so a failure is an
+/// internal error.
 fn parse(document: &str) -> S3Result<Vec<CORSRule>> {
     let parsed = dto::CORSConfiguration::deserialize(&mut Deserializer::new(document.as_bytes()));
     Ok(parsed
@@ -107,8 +110,8 @@ pub(super) struct CrossOrigin {
 }
 
 impl CrossOrigin {
-    /// `None` if the request has no origin, or is a preflight without a method or with too many
-    /// headers.
+    /// Extracts the cross-origin part of a request. Returns `None` if the request has no origin, or
+    /// is a preflight without a method or with too many headers.
     pub(super) fn of<T>(request: &Request<T>, bucket: &str) -> Option<Self> {
         let header = |name| text(request.headers(), name);
         let (method, headers) = match *request.method() {
@@ -144,7 +147,8 @@ impl CrossOrigin {
             && self.headers.iter().all(is_allowed)
     }
 
-    /// The headers that the first matching rule gives to the response. Fails if no rule matches.
+    /// Returns the `access-control-*` response headers of the first matching rule. Fails with 403
+    /// if no rule matches.
     async fn grant(&self, node: &Node) -> S3Result<HeaderMap> {
         let rules = match setting(node, &self.bucket, Setting::Cors).await {
             // A missing bucket must look like one without rules.
@@ -197,14 +201,15 @@ pub(super) async fn preflight(
     Ok(response)
 }
 
-/// Lets the page read a response, which may be an error, if a rule allows that.
+/// Adds the headers that let a web page read a response, if a rule allows that. The response may be
+/// an error.
 pub(super) async fn expose(
     node: &Node,
     cross_origin: Option<CrossOrigin>,
     headers: &mut HeaderMap,
 ) {
-    // This is needed even without an origin, or a cache would give that response to a page (Fetch,
-    // "CORS protocol and HTTP caches").
+    // `Vary` is needed even without an origin. Otherwise a cache could serve this response, which
+    // lacks the CORS headers, to a web page (Fetch standard, "CORS protocol and HTTP caches").
     headers.insert(VARY, HeaderValue::from_static("Origin"));
     if let Some(cross_origin) = cross_origin {
         headers.extend(cross_origin.grant(node).await.unwrap_or_default());

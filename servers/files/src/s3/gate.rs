@@ -1,5 +1,6 @@
-//! The HTTP entry point of the S3 API. It prepares each request for `s3s`, and corrects the
-//! responses.
+//! The entry point of the S3 API. `server::http` passes each request to [`S3Handler::answer`],
+//! which prepares it for the crate `s3s`, lets `s3s` authenticate and route it, and corrects the
+//! response where `s3s` differs from S3.
 //!
 //! Only a CORS preflight is answered without `s3s` and its check of the signature. A connection is
 //! reused only if the client and the server agree on where the next request and its response begin.
@@ -27,18 +28,18 @@ use crate::lock;
 use crate::server::Node;
 use crate::server::buffers::with_permit;
 
-/// Notified when a connection has sent a valid signature, after which new connections no longer
-/// displace it.
+/// A request extension that is notified when the request has a valid signature. Its connection then
+/// counts as authenticated, and is no longer closed to make room for new ones.
 #[derive(Clone, Default)]
 pub(crate) struct Signed(pub(crate) Arc<Notify>);
 
 /// A timer that runs while a socket makes no progress.
-pub(crate) struct Stall {
+pub(crate) struct StallTimer {
     timeout: Duration,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
-impl Stall {
+impl StallTimer {
     pub(crate) fn new(timeout: Duration) -> Self {
         Self {
             timeout,
@@ -95,7 +96,7 @@ impl S3Handler {
         let uri = head.uri.clone();
         let request = Request::from_parts(head, Body::http_body(request_body.clone()));
         // hyper sends no `100 Continue` for an empty body, and botocore then misreads its next
-        // response.
+        // response. So such a connection is closed below.
         let lacks_continue = request_body.has_ended() && request.headers().contains_key(EXPECT);
 
         let path = hosts::path(&self.node, request.headers(), &uri);
@@ -117,9 +118,12 @@ impl S3Handler {
             });
 
         cors::expose(&self.node, cross_origin, response.headers_mut()).await;
+
+        // The handlers set `Content-Range` as a plain header, so `s3s` has left the status at 200.
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
+
         // An unread rest of the body must not be taken for the next request.
         if lacks_continue || !request_body.has_ended() {
             response
@@ -170,7 +174,8 @@ impl S3Handler {
         request_body.take_failure()?;
         let mut response = response.map_err(|error| s3_error!(InternalError, "{error:?}"))?;
 
-        // This skips stored XML objects: the body of an object is a stream, and has no `bytes`.
+        // Correct the XML that `s3s` has generated. A stored object of this content type is left
+        // alone, because its body is a stream, for which `bytes` returns `None`.
         if text(response.headers(), "content-type") == Some("application/xml")
             && let Some(xml) = response.body().bytes().filter(|xml| !xml.is_empty())
         {
@@ -192,8 +197,8 @@ impl S3Handler {
     }
 }
 
-/// Gives a response the id by which its request is found in the log: in a header, and in the XML of
-/// an error.
+/// Adds a random request id to a response's headers, and to its XML if it is an error. Returns the
+/// id, for the log.
 fn add_request_id(response: &mut Response<Body>) -> u64 {
     let id = node_io::random().unwrap_or(0);
     response.headers_mut().insert("x-amz-request-id", id.into());

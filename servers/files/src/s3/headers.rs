@@ -1,4 +1,5 @@
-//! The HTTP headers that are stored with an object, and those that state conditions.
+//! HTTP header helpers for the S3 handlers: which headers of a write are stored with the object,
+//! which headers a read returns, and how conditions such as `If-Match` are evaluated.
 //!
 //! An object keeps only its user metadata, content headers and tags. A value from a client reaches
 //! a response only through `set`, which validates it, so it cannot inject a header.
@@ -12,7 +13,8 @@ use s3s::{S3Result, s3_error};
 use super::tags;
 use crate::metadata::{Condition, Content, Headers, TAGS};
 
-/// The prefix that `rewrite` adds to the name of a header that `s3s` would refuse to parse.
+/// The prefix that the module `rewrite` adds to the name of a header, to hide it from `s3s`, which
+/// would refuse to parse its value.
 pub(super) const HIDDEN: &str = "x-files-hidden-";
 /// The standard headers that are stored with an object.
 pub(super) const CONTENT: [&str; 6] = [
@@ -74,9 +76,9 @@ pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> S3Result 
     Ok(())
 }
 
-/// Those of a request's headers that are stored with its object.
-pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
-    let mut kept = Headers::new();
+/// Selects the headers of a request that are stored with its object. Fails if they are too large.
+pub(super) fn to_store(headers: &HeaderMap) -> S3Result<Headers> {
+    let mut stored = Headers::new();
     let mut user_bytes = 0;
     let mut content_bytes = 0;
     for name in headers.keys().map(HeaderName::as_str) {
@@ -89,7 +91,7 @@ pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
         }
 
         if name != "content-encoding" {
-            kept.push((name.to_owned(), value.to_owned()));
+            stored.push((name.to_owned(), value.to_owned()));
             continue;
         }
         // `aws-chunked` describes the request, and not the object.
@@ -98,13 +100,13 @@ pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
             .filter(|coding| coding.trim() != "aws-chunked")
             .collect();
         if !codings.is_empty() {
-            kept.push((name.to_owned(), codings.join(",").trim().to_owned()));
+            stored.push((name.to_owned(), codings.join(",").trim().to_owned()));
         }
     }
-    kept.extend(tags::sent(headers)?);
+    stored.extend(tags::from_headers(headers)?);
 
     if user_bytes.max(content_bytes) <= METADATA_BYTES_MAX {
-        Ok(kept)
+        Ok(stored)
     } else {
         Err(s3_error!(
             MetadataTooLarge,
@@ -113,12 +115,13 @@ pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
     }
 }
 
+/// Formats milliseconds since 1970 as an HTTP date.
 pub(super) fn http_date(millis: u64) -> String {
     httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(millis))
 }
 
-/// The headers of the response to a read.
-pub(super) fn of_object(content: &Content, kept: &Headers, uri: &Uri) -> S3Result<HeaderMap> {
+/// Builds the response headers for a read of an object, from its content and its `stored` headers.
+pub(super) fn of_object(content: &Content, stored: &Headers, uri: &Uri) -> S3Result<HeaderMap> {
     let mut headers = HeaderMap::new();
     set(&mut headers, "accept-ranges", "bytes")?;
     set(&mut headers, "content-type", "binary/octet-stream")?;
@@ -126,7 +129,7 @@ pub(super) fn of_object(content: &Content, kept: &Headers, uri: &Uri) -> S3Resul
     set(&mut headers, "last-modified", &http_date(content.modified))?;
 
     // The stored headers replace the defaults. Of the tags, only their number is shown.
-    for (name, value) in kept {
+    for (name, value) in stored {
         match name.as_str() {
             TAGS => set(
                 &mut headers,
@@ -159,13 +162,15 @@ pub(super) fn condition(headers: &HeaderMap, prefix: &str) -> Condition {
     }
 }
 
-/// Evaluates the conditions of a read in the order of RFC 9110 §13.2.2. Returns `false` for "not
-/// modified", and an error for a failed precondition.
+/// Evaluates the conditions of a read in the order of RFC 9110 §13.2.2. Returns `true` if the read
+/// goes ahead, `false` for "not modified", and an error for a failed precondition. `prefix` is as
+/// in `condition`.
 pub(super) fn check_read_conditions(
     headers: &HeaderMap,
     prefix: &str,
     content: &Content,
 ) -> S3Result<bool> {
+    // Whether the object is newer than the date in this header. `None` if there is no valid date.
     let is_modified = |name| {
         // This reads all three date formats of HTTP. Any other date is ignored (§13.1.3).
         let since = httpdate::parse_http_date(text_or_hidden(headers, &format!("{prefix}{name}"))?);

@@ -1,9 +1,10 @@
-//! Decides whether a request names its bucket in the host name or in the path.
+//! Decides whether an S3 request names its bucket in the host name (`BUCKET.DOMAIN/KEY`, the
+//! virtual-hosted style) or in the path (`DOMAIN/BUCKET/KEY`, the path style).
 //!
-//! If the host name is below a `--domain`, the bucket is in the host name. Otherwise it is in the
-//! path. The two styles look the same, so a client that puts the bucket in any other host name
-//! sends a valid request for the wrong bucket. To prevent that, a request is refused if it could
-//! mean either of two buckets, which is when all of these hold:
+//! If the host name is below a `--domain` of the server, the bucket is in the host name. Otherwise
+//! it is in the path. So if a client uses the virtual-hosted style with a domain that the server
+//! does not know, the start of its key would be taken for the bucket. To prevent that, [`check`]
+//! refuses a request that could mean either of two buckets, which is when all of these hold:
 //!
 //! - Its host name begins with a bucket that exists, and that its access key may read.
 //! - Its path does not begin with that bucket.
@@ -93,14 +94,15 @@ pub(super) fn path(node: &Node, headers: &HeaderMap, uri: &Uri) -> S3Result<S3Pa
 
 /// A cache of host name prefixes that are not buckets, each with the time of its last lookup.
 #[derive(Default)]
-pub(crate) struct Absences(Mutex<BTreeMap<String, Instant>>);
+pub(crate) struct MissingBuckets(Mutex<BTreeMap<String, Instant>>);
 
-/// Whether the operator has given this name to a server, so that it is not `BUCKET.ENDPOINT`.
+/// Whether `host` is known to be the name of a server, from the certificate or from the servers'
+/// addresses. It then does not begin with a bucket.
 fn is_own_name(node: &Node, host: &str) -> bool {
     let parent = host.split_once('.').map_or("", |(_, parent)| parent);
 
-    // A certificate that is meant for buckets in host names also covers the parent domain, or has a
-    // wildcard. Any other label, here `0`, tests for the wildcard.
+    // A certificate for the virtual-hosted style also covers the parent domain, or has a wildcard
+    // below it. The arbitrary label `0` tests for that wildcard.
     let is_certified = node.certificate.as_ref().is_some_and(|certificate| {
         certificate.has_name(host)
             && !certificate.has_name(parent)
@@ -126,7 +128,8 @@ fn is_path_style(request: &S3AccessContext<'_>) -> bool {
     parameters(request.uri()).iter().any(implies_path_style)
 }
 
-/// Refuses a request that may mean the bucket with which its host name begins.
+/// Refuses a request in path style whose host name begins with another existing bucket, because the
+/// client may have meant that bucket.
 pub(super) async fn check(node: &Node, request: &S3AccessContext<'_>, rights: &Rights) -> S3Result {
     let host = text(request.headers(), "host").unwrap_or_default();
     let Host::Unknown(host) = classify(node, host) else {
@@ -137,8 +140,10 @@ pub(super) async fn check(node: &Node, request: &S3AccessContext<'_>, rights: &R
     }
 
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    // The bucket `files` at files.example.com stays usable, because both readings of the request
-    // stay within that bucket. The exception is a request to delete the bucket itself.
+
+    // If the host name and the path begin with the same bucket, as in
+    // `files.example.com/files/KEY`, both readings stay within that bucket, so the request is
+    // allowed. The exception is `DeleteBucket`, which may have been meant for an object.
     let in_path = request
         .s3_path()
         .get_bucket_name()
@@ -153,16 +158,20 @@ pub(super) async fn check(node: &Node, request: &S3AccessContext<'_>, rights: &R
         let host = &host;
         async move {
             // Only reads trust the cache, because a write to the wrong bucket would do harm.
-            if is_read && lock(&node.absences.0).get(bucket).is_some_and(is_fresh) {
+            if is_read
+                && lock(&node.missing_buckets.0)
+                    .get(bucket)
+                    .is_some_and(is_fresh)
+            {
                 return Ok(());
             }
 
             let began = Instant::now();
             match lists::check_bucket(node, bucket).await {
                 Err(error) if *error.code() == S3ErrorCode::NoSuchBucket => {
-                    let mut absences = lock(&node.absences.0);
-                    absences.retain(|_, at| is_fresh(at));
-                    absences.insert(bucket.to_owned(), began);
+                    let mut missing = lock(&node.missing_buckets.0);
+                    missing.retain(|_, at| is_fresh(at));
+                    missing.insert(bucket.to_owned(), began);
                     Ok(())
                 }
                 Err(error) => Err(error),

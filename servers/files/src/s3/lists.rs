@@ -1,4 +1,7 @@
-//! Operations on buckets, and the listing of buckets, objects and multipart uploads.
+//! The S3 handlers for buckets, and for listing buckets, objects and multipart uploads. The
+//! metadata does the paging and the grouping by delimiter (`metadata::query`), and this module
+//! translates to and from the types of the crate `s3s`. Most of their fields are optional, which is
+//! why many helpers here always return `Some`.
 //!
 //! Each page of a listing is one linearizable query. Successive pages are separate queries, so
 //! together they are not a snapshot.
@@ -7,7 +10,7 @@ use base64_simd::URL_SAFE_NO_PAD as TOKEN;
 use s3s::dto::{self, CommonPrefix, EncodingType};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
-use super::uploads::{parse_id, show_id};
+use super::uploads::{format_id, parse_id};
 use super::{Reply, access, etag, timestamp, unsupported};
 use crate::Error;
 use crate::client::encode_path;
@@ -23,6 +26,7 @@ pub(super) fn owner() -> Option<dto::Owner> {
     })
 }
 
+/// Queries one page of a bucket's objects.
 async fn objects(node: &Node, listing: Listing) -> S3Result<Page<Summary>> {
     Ok(take!(
         QueryResult::Objects,
@@ -40,6 +44,7 @@ pub(super) async fn check_bucket(node: &Node, bucket: &str) -> Reply<()> {
     Ok(S3Response::new(()))
 }
 
+/// Reads a setting of a bucket. Returns `None` if it is not set.
 pub(super) async fn setting(
     node: &Node,
     bucket: &str,
@@ -61,15 +66,17 @@ pub(super) async fn configure<T: Default>(
     Ok(S3Response::new(T::default()))
 }
 
-/// The location to store for a new bucket. Clients sign their requests with it, so only a valid
-/// region name is stored. S3 shows us-east-1 as no location.
+/// Returns the region to store for a new bucket, if any. Clients read it back and sign their
+/// requests with it, so an invalid name is not stored. Neither is us-east-1, which S3 reports as no
+/// location.
 fn region(constraint: dto::BucketLocationConstraint) -> Option<String> {
     let name = constraint.as_str();
     let is_region = name.len() < 64 && name.parse::<s3s::region::Region>().is_ok();
     (is_region && name != "us-east-1").then(|| name.to_owned())
 }
 
-/// As in the region us-east-1, creating a bucket again succeeds. Every region means this cluster.
+/// Creates a bucket. Creating it again succeeds, as in S3's region us-east-1. The region is only
+/// stored, and has no effect on where the data is.
 pub(super) async fn create_bucket(
     node: &Node,
     request: S3Request<dto::CreateBucketInput>,
@@ -87,9 +94,9 @@ pub(super) async fn create_bucket(
     }
 
     let location = Some(format!("/{}", input.bucket));
-    let plain = Change::CreateBucket(input.bucket.clone());
+    let without_region = Change::CreateBucket(input.bucket.clone());
     match configuration.location_constraint.and_then(region) {
-        None => node.agent.change(plain).await?,
+        None => node.agent.change(without_region).await?,
         Some(region) => match node
             .agent
             .change(Change::CreateBucketIn(input.bucket, region))
@@ -97,7 +104,7 @@ pub(super) async fn create_bucket(
         {
             // During a rolling upgrade the newer command is refused. Drop the location then, as the
             // older servers do.
-            Err(Error::Refused(_)) => node.agent.change(plain).await?,
+            Err(Error::Refused(_)) => node.agent.change(without_region).await?,
             answer => answer?,
         },
     };
@@ -166,12 +173,12 @@ pub(super) async fn list_buckets(
     // The buckets are sorted by name, so the last name of this page serves as the token.
     let continuation_token = (buckets.len() > limit).then(|| buckets[limit - 1].0.clone());
 
-    let show = |(name, created)| dto::Bucket {
+    let to_dto = |(name, created)| dto::Bucket {
         name: Some(name),
         creation_date: timestamp(created),
         bucket_region: None,
     };
-    let buckets = Some(buckets.into_iter().take(limit).map(show).collect());
+    let buckets = Some(buckets.into_iter().take(limit).map(to_dto).collect());
     Ok(S3Response::new(dto::ListBucketsOutput {
         buckets,
         continuation_token,
@@ -188,7 +195,8 @@ pub(super) fn limit(asked: Option<i32>) -> S3Result<usize> {
         .min(PAGE_MAX))
 }
 
-/// Extracts the `Listing` and the `Encoding` from the input of any list operation.
+/// Extracts the `Listing` and the `Encoding` from the input of any list operation. The fields for
+/// the start of the page and for its size differ by operation, so they are passed in.
 macro_rules! listing {
     ($input:ident, $after:expr, $limit:expr) => {{
         let listing = Listing {
@@ -218,37 +226,37 @@ impl Encoding {
         }
     }
 
-    fn show(self, text: &str) -> Option<String> {
+    fn encode(self, text: &str) -> Option<String> {
         Some(match self {
             Self::Plain => text.to_owned(),
             Self::Url => encode_path(text),
         })
     }
 
-    /// Like `show`, but omits an empty text.
+    /// Like `encode`, but omits an empty text.
     fn unless_empty(self, text: &str) -> Option<String> {
-        self.show(text).filter(|shown| !shown.is_empty())
+        self.encode(text).filter(|encoded| !encoded.is_empty())
     }
 
     /// The common prefixes of a page, which are its entries without a value.
     fn prefixes<T>(self, page: &Page<T>) -> Option<Vec<CommonPrefix>> {
         let prefixes = page.entries.iter().filter(|(_, value)| value.is_none());
         let prefixes = prefixes.map(|(prefix, _)| CommonPrefix {
-            prefix: self.show(prefix),
+            prefix: self.encode(prefix),
         });
         Some(prefixes.collect())
     }
 
-    /// Converts the entries that have a value. `show` gets the encoded key and the value.
-    fn entries<T, Shown>(
+    /// Converts the entries that have a value. `convert` gets the encoded key and the value.
+    fn entries<T, Entry>(
         self,
         page: &Page<T>,
-        show: impl Fn(Option<String>, &T) -> Shown,
-    ) -> Option<Vec<Shown>> {
+        convert: impl Fn(Option<String>, &T) -> Entry,
+    ) -> Option<Vec<Entry>> {
         Some(
             page.entries
                 .iter()
-                .filter_map(|(key, value)| Some(show(self.show(key), value.as_ref()?)))
+                .filter_map(|(key, value)| Some(convert(self.encode(key), value.as_ref()?)))
                 .collect(),
         )
     }
@@ -267,7 +275,7 @@ impl Encoding {
 }
 
 /// The entry after which the next page begins, or `None` on the last page.
-fn last<T>(page: &Page<T>) -> Option<&(String, Option<T>)> {
+fn next_marker<T>(page: &Page<T>) -> Option<&(String, Option<T>)> {
     page.entries.last().filter(|_| page.is_truncated)
 }
 
@@ -280,13 +288,13 @@ pub(super) async fn list_objects(
     let page = objects(node, listing.clone()).await?;
     Ok(S3Response::new(dto::ListObjectsOutput {
         name: Some(input.bucket),
-        prefix: encoding.show(&listing.prefix),
+        prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
-        marker: encoding.show(&listing.after),
+        marker: encoding.encode(&listing.after),
         max_keys: Some(listing.limit as i32),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.is_truncated),
-        next_marker: last(&page).and_then(|(key, _)| encoding.show(key)),
+        next_marker: next_marker(&page).and_then(|(key, _)| encoding.encode(key)),
         common_prefixes: encoding.prefixes(&page),
         contents: encoding.objects(&page, owner()),
         ..Default::default()
@@ -317,22 +325,22 @@ pub(super) async fn list_objects_v2(
     let page = objects(node, listing.clone()).await?;
     Ok(S3Response::new(dto::ListObjectsV2Output {
         name: Some(input.bucket),
-        prefix: encoding.show(&listing.prefix),
+        prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
-        start_after: input.start_after.and_then(|key| encoding.show(&key)),
+        start_after: input.start_after.and_then(|key| encoding.encode(&key)),
         continuation_token: input.continuation_token,
         max_keys: Some(listing.limit as i32),
         key_count: Some(page.entries.len() as i32),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.is_truncated),
-        next_continuation_token: last(&page).map(|(key, _)| TOKEN.encode_to_string(key)),
+        next_continuation_token: next_marker(&page).map(|(key, _)| TOKEN.encode_to_string(key)),
         common_prefixes: encoding.prefixes(&page),
         contents: encoding.objects(&page, owner().filter(|_| input.fetch_owner == Some(true))),
         ..Default::default()
     }))
 }
 
-/// There is no versioning, so each object is listed once, with the version `null`.
+/// Lists each object once, with the version `null`, because there is no versioning.
 pub(super) async fn list_object_versions(
     node: &Node,
     request: S3Request<dto::ListObjectVersionsInput>,
@@ -342,15 +350,15 @@ pub(super) async fn list_object_versions(
     let page = objects(node, listing.clone()).await?;
     Ok(S3Response::new(dto::ListObjectVersionsOutput {
         name: Some(input.bucket),
-        prefix: encoding.show(&listing.prefix),
+        prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
-        key_marker: encoding.show(&listing.after),
+        key_marker: encoding.encode(&listing.after),
         version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
         max_keys: Some(listing.limit as i32),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.is_truncated),
-        next_key_marker: last(&page).and_then(|(key, _)| encoding.show(key)),
-        next_version_id_marker: last(&page).map(|_| "null".into()),
+        next_key_marker: next_marker(&page).and_then(|(key, _)| encoding.encode(key)),
+        next_version_id_marker: next_marker(&page).map(|_| "null".into()),
         common_prefixes: encoding.prefixes(&page),
         versions: encoding.entries(&page, |key, summary| dto::ObjectVersion {
             key,
@@ -386,19 +394,20 @@ pub(super) async fn list_multipart_uploads(
     let page = take!(QueryResult::Uploads, node.agent.query(query).await?);
     Ok(S3Response::new(dto::ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
-        prefix: encoding.show(&listing.prefix),
+        prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
-        key_marker: encoding.show(&listing.after),
+        key_marker: encoding.encode(&listing.after),
         upload_id_marker: input.upload_id_marker,
         max_uploads: Some(listing.limit as i32),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.is_truncated),
-        next_key_marker: last(&page).and_then(|(key, _)| encoding.show(key)),
-        next_upload_id_marker: last(&page).and_then(|entry| Some(show_id(entry.1?.0))),
+        next_key_marker: next_marker(&page).and_then(|(key, _)| encoding.encode(key)),
+        next_upload_id_marker: next_marker(&page)
+            .and_then(|(_, upload)| upload.map(|(id, _)| format_id(id))),
         common_prefixes: encoding.prefixes(&page),
         uploads: encoding.entries(&page, |key, (id, began)| dto::MultipartUpload {
             key,
-            upload_id: Some(show_id(*id)),
+            upload_id: Some(format_id(*id)),
             initiated: timestamp(*began),
             owner: owner(),
             storage_class: Some(dto::StorageClass::from_static("STANDARD")),

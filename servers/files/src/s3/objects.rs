@@ -1,8 +1,8 @@
-//! Operations on objects: put, append, get, head, copy and delete.
+//! The S3 handlers for objects: put, append, get, head, copy and delete.
 //!
-//! A write first stores its chunks. Then a single command checks the request's conditions and
-//! publishes the chunks. Until then the write holds a lease on its write session, so garbage
-//! collection spares the chunks. Readers do not see them, and repair ignores them.
+//! A write first stores its chunks. Then a single metadata command checks the request's conditions
+//! and publishes the chunks. Until then readers do not see the chunks, and the write's lease keeps
+//! garbage collection from deleting them (see [`crate::metadata`]).
 //!
 //! A read or a copy uses the chunks of the one version that it found. If that version is purged
 //! from the trash meanwhile, the request fails. It never mixes versions.
@@ -28,6 +28,7 @@ use crate::wire::take;
 
 /// The most keys that one `DeleteObjects` request may name.
 const DELETED_MAX: usize = 1000;
+/// The most keys in one metadata command. A larger request is split.
 const DELETED_PER_COMMAND: usize = 100;
 
 /// Looks up an object, and the locations of its first chunks.
@@ -43,10 +44,10 @@ pub(super) async fn put_object(
     node: &Node,
     mut request: S3Request<dto::PutObjectInput>,
 ) -> Reply<dto::PutObjectOutput> {
-    let source = Source::sent(request.input.body.take(), &request)?;
+    let source = Source::from_request(request.input.body.take(), &request)?;
     let name = name!(request.input);
     let claims = Claims::of(&request)?;
-    let headers = headers::kept(&request.headers)?;
+    let headers = headers::to_store(&request.headers)?;
     let condition = condition(&request.headers, "");
     let offset = request
         .input
@@ -81,8 +82,8 @@ pub(super) async fn put_object(
     Ok(S3Response::new(output))
 }
 
-/// The byte range and the checksum of a part, numbered from 1. An object from a single put is its
-/// own first part.
+/// Returns the byte range and the checksum of a part, or `None` if it does not exist. Parts are
+/// numbered from 1. An object from a single put is its own first part.
 fn part_of(object: &Object, number: i32) -> Option<(std::ops::Range<u64>, Option<&Checksum>)> {
     if object.parts.is_empty() && number == 1 {
         return Some((0..object.content.size, object.content.checksum.as_ref()));
@@ -146,14 +147,14 @@ async fn open<T>(
         set(&mut headers, "x-amz-mp-parts-count", &count)?;
     }
 
-    let is_asked = request.headers.contains_key("x-amz-checksum-mode");
-    if let Some(checksum) = checksum.filter(|_| is_asked) {
+    let wants_checksum = request.headers.contains_key("x-amz-checksum-mode");
+    if let Some(checksum) = checksum.filter(|_| wants_checksum) {
         // The type describes the whole object's checksum, even if the value is that of a part.
         let scope = content
             .checksum
             .as_ref()
             .map_or(Scope::Composite, Checksum::scope);
-        checksum.show(&mut headers, scope)?;
+        checksum.add_to(&mut headers, scope)?;
     }
     Ok((headers, move || {
         Reader::new(&object.content.chunks, bytes, located)
@@ -183,7 +184,9 @@ pub(super) async fn head_object(
     Ok(S3Response::with_headers(Default::default(), headers))
 }
 
-/// Looks up the source of a copy, and checks the `x-amz-copy-source-if-*` conditions.
+/// Looks up the source of a copy, and checks the key's right to read it and the
+/// `x-amz-copy-source-if-*` conditions. Returns its name, the object, and the locations of its
+/// first chunks.
 pub(super) async fn find_copy_source<T>(
     node: &Node,
     request: &S3Request<T>,
@@ -218,6 +221,7 @@ pub(super) async fn find_copy_source<T>(
     }
 }
 
+/// Copies an object, or replaces its headers if it is copied onto itself.
 pub(super) async fn copy_object(
     node: &Arc<Node>,
     request: S3Request<dto::CopyObjectInput>,
@@ -228,16 +232,17 @@ pub(super) async fn copy_object(
     let content = &object.content;
     let mut condition = condition(&request.headers, "");
 
-    // Tags are stored among the headers, but each of the two has its own directive.
-    let replaces = text(&request.headers, "x-amz-metadata-directive") == Some("REPLACE");
-    let mut headers = if replaces {
-        headers::kept(&request.headers)?
+    // Tags are stored among the headers, but S3 has one directive for the tags and one for the
+    // rest.
+    let replaces_headers = text(&request.headers, "x-amz-metadata-directive") == Some("REPLACE");
+    let mut headers = if replaces_headers {
+        headers::to_store(&request.headers)?
     } else {
         object.headers.clone()
     };
     headers.retain(|(header, _)| header != TAGS);
     headers.extend(match text(&request.headers, "x-amz-tagging-directive") {
-        Some("REPLACE") => tags::sent(&request.headers)?,
+        Some("REPLACE") => tags::from_headers(&request.headers)?,
         _ => tags::stored(&object.headers).cloned(),
     });
 
@@ -252,7 +257,7 @@ pub(super) async fn copy_object(
     // A copy onto itself that asks for no new checksum changes only the headers. Any other copy
     // writes the bytes again, because a chunk belongs to exactly one object.
     let answer = if from == name && algorithm.is_none() {
-        if !replaces {
+        if !replaces_headers {
             return Err(s3_error!(
                 InvalidRequest,
                 "a copy onto itself must replace the metadata"
@@ -268,7 +273,7 @@ pub(super) async fn copy_object(
     } else {
         lists::check_bucket(node, &name.bucket).await?;
         let reader = Reader::new(&content.chunks, 0..content.size, located);
-        let source = Source::copied(node, reader, content.size);
+        let source = Source::from_object(node, reader, content.size);
         let claims =
             Claims::none(algorithm.or(content.checksum.as_ref().map(|checksum| checksum.0)));
         let (lease, written) = bodies::write(node, source, &claims).await?;
@@ -343,6 +348,7 @@ pub(super) async fn delete_objects(
     node: &Node,
     request: S3Request<dto::DeleteObjectsInput>,
 ) -> Reply<dto::DeleteObjectsOutput> {
+    // Verify the checksum of the XML, and all keys, before deleting anything.
     checksums::document(&request)?;
     let dto::Delete { objects, quiet } = request.input.delete;
     if !(1..=DELETED_MAX).contains(&objects.len())
@@ -379,7 +385,7 @@ pub(super) async fn delete_objects(
         let results = delete(node, request.input.bucket.clone(), keys).await?;
 
         for (object, result) in batch.iter().zip(results) {
-            let key = super::uploads::in_xml(object.key.clone());
+            let key = super::uploads::key_for_xml(object.key.clone());
             let version_id = object.version_id.clone();
             match result.map_err(S3Error::from) {
                 Ok(()) if quiet == Some(true) => {}

@@ -1,8 +1,10 @@
-//! The incoming body of a request, read either by `s3s` or by the decoder of `aws-chunked`.
+//! The incoming body of an S3 request, with a timeout for a stalled client and a limit on memory.
+//! `gate` wraps each body in a [`RequestBody`], which is then read either by the crate `s3s` or by
+//! the decoder in `chunked`.
 //!
-//! A write of an object streams its body through buffers of its own. Any other body is an XML
-//! document, which `s3s` holds in memory as a whole. A document is therefore limited to
-//! `XML_BYTES_MAX`, and its bytes beyond `FREE_BYTES` need a permit from the buffer pool.
+//! A write of an object streams its body through buffers of its own. Any other body is a
+//! *document*, normally XML, which `s3s` holds in memory as a whole. A document is therefore
+//! limited to `XML_BYTES_MAX`, and its bytes beyond `FREE_BYTES` need a permit from a buffer pool.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -16,7 +18,7 @@ use hyper::http::request::Parts;
 use s3s::{S3Error, S3Request, S3Result, StdError, s3_error};
 
 use super::headers::text;
-use super::{Stall, unsupported};
+use super::{StallTimer, unsupported};
 use crate::lock;
 use crate::server::Node;
 use crate::server::buffers::{Permit, Pool};
@@ -32,17 +34,19 @@ pub(super) struct RequestBody(Arc<Mutex<State>>);
 
 struct State {
     body: Incoming,
-    stall: Stall,
+    stall: StallTimer,
     has_ended: bool,
-    /// The header as the client sent it, before any rewriting. The signatures of an `aws-chunked`
-    /// body are chained to its signature.
+    /// The `Authorization` header as the client sent it, before `rewrite` may have replaced it. The
+    /// signatures of an `aws-chunked` body are chained to the original signature.
     authorization: String,
+    /// The headers that follow an `aws-chunked` body. Empty until the body has been decoded.
     trailers: HeaderMap,
     /// The pieces that `s3s` holds, kept to verify their checksum. `None` once a write streams the
     /// body.
     document: Option<Vec<Bytes>>,
     document_bytes: usize,
     pool: Pool,
+    /// The share of `pool` that the document occupies.
     permit: Option<Permit>,
     /// Why reading the body failed. It is kept here because `s3s` would report an internal error.
     failure: Option<S3Error>,
@@ -54,7 +58,7 @@ impl RequestBody {
         Self(Arc::new(Mutex::new(State {
             has_ended: body.is_end_stream(),
             body,
-            stall: Stall::new(node.options.client_timeout),
+            stall: StallTimer::new(node.options.client_timeout),
             authorization: authorization.to_owned(),
             trailers: HeaderMap::new(),
             document: Some(Vec::new()),
@@ -65,6 +69,7 @@ impl RequestBody {
         })))
     }
 
+    /// Returns the handle that `gate` has put into the request's extensions.
     pub(super) fn of<T>(request: &S3Request<T>) -> S3Result<Self> {
         let request_body = request.extensions.get().cloned();
         request_body.ok_or_else(|| s3_error!(InternalError))
@@ -82,8 +87,8 @@ impl RequestBody {
         }
     }
 
-    /// Lifts the size limit of documents. The caller must account for every piece that it keeps in
-    /// a buffer of its own.
+    /// Declares that the body is an object's data, which lifts the limits for documents. The caller
+    /// must count every piece that it keeps against a buffer pool itself.
     pub(super) fn stream(&self) {
         lock(&self.0).document = None;
     }
@@ -112,12 +117,14 @@ impl RequestBody {
         lock(&self.0).has_ended
     }
 
+    /// Returns the error with which reading the body has failed, if any.
     pub(super) fn take_failure(&self) -> S3Result {
         lock(&self.0).failure.take().map_or(Ok(()), Err)
     }
 }
 
 impl State {
+    /// Polls for the next bytes, or `None` at the end. Fails if the client stalls or disconnects.
     fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<S3Result<Option<Bytes>>> {
         let polled = Pin::new(&mut self.body).poll_frame(context);
         let frame = ready!(self.stall.watch(context, polled))

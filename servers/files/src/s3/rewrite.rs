@@ -1,4 +1,9 @@
-//! Rewrites the head of a request where `s3s` would refuse or overlook something that S3 accepts.
+//! Rewrites the head of a request where the crate `s3s` would refuse or overlook something that S3
+//! accepts. `gate` calls [`head`] before it passes a request to `s3s`.
+//!
+//! There are three rewrites. `x-amz-*` query parameters become headers. A header that `s3s` cannot
+//! parse is *hidden*: renamed with a prefix. And a request for a region that `s3s` refuses is
+//! signed again for the default region.
 //!
 //! A rewrite never makes an invalid signature valid, and never lets a signature allow more than the
 //! client signed. `s3s` still checks every request afterwards:
@@ -23,11 +28,13 @@ use super::Api;
 use super::headers::{CONTENT, HIDDEN, parameters, set, text};
 use crate::client::{Key, REGION, sha256};
 
-/// The `x-amz-*` parameters that count as headers, with their names in lower case. They are signed
-/// in either case: signature version 4 covers the whole query, and version 2 every such header.
+/// Returns the `x-amz-*` query parameters that count as headers, with their names in lower case.
+/// They are always signed: signature version 4 covers the whole query, and version 2 every
+/// `x-amz-*` header.
 pub(super) fn query_headers(query: &[(String, String)]) -> Vec<(String, &str)> {
     let has = |name: &str, value: &str| query.iter().any(|pair| pair.0 == name && pair.1 == value);
-    // The JavaScript SDK presigns the checksum of an empty body, whatever will be sent.
+    // The JavaScript SDK puts the CRC of an empty body into a presigned URL, whatever will be
+    // uploaded with it. That checksum is ignored.
     let is_placeholder =
         has("x-amz-sdk-checksum-algorithm", "CRC32") && has("x-amz-checksum-crc32", "AAAAAA==");
 
@@ -59,7 +66,7 @@ pub(super) fn signature(authorization: &str) -> Option<&str> {
 
 /// Whether `s3s` would answer this header with 400, although HTTP says to ignore it or S3 stores it
 /// unchanged.
-fn is_unreadable(name: &str, value: &HeaderValue, is_read: bool) -> bool {
+fn is_unparsable(name: &str, value: &HeaderValue, is_read: bool) -> bool {
     let text = value.to_str().ok();
     let is_no_date =
         || text.is_none_or(|text| Timestamp::parse(TimestampFormat::HttpDate, text).is_err());
@@ -67,6 +74,7 @@ fn is_unreadable(name: &str, value: &HeaderValue, is_read: bool) -> bool {
         "range" => text.is_none_or(|text| Range::parse(text).is_err()),
         "if-modified-since" | "if-unmodified-since" => is_read && is_no_date(),
         "expires" => is_no_date(),
+        // A content header in UTF-8 that is not plain ASCII.
         _ => CONTENT.contains(&name) && text.is_none() && str::from_utf8(value.as_bytes()).is_ok(),
     }
 }
@@ -103,35 +111,39 @@ pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result {
 
     let authorization = text(headers, "authorization").unwrap_or_default();
     let authorization = authorization.to_owned();
+    // The names of the signed headers, separated by `;`.
     let signed = match query.iter().find(|(name, _)| name == "X-Amz-SignedHeaders") {
-        // Version 2 signs this header even if it is absent, and does not sign that parameter.
+        // A presigned URL of version 2 always signs `Content-Type`, and has no signed list of
+        // headers, so `X-Amz-SignedHeaders` must not be trusted.
         _ if query.iter().any(|(name, _)| name == "Signature") => "content-type",
         Some((_, names)) => names,
         None => field(&authorization, "SignedHeaders=").unwrap_or_default(),
     };
-    let unreadable = headers
+    let unparsable = headers
         .keys()
-        .filter(|name| is_unreadable(name.as_str(), &headers[*name], head.method.is_safe()))
+        .filter(|name| is_unparsable(name.as_str(), &headers[*name], head.method.is_safe()))
         .map(|name| name.as_str().to_owned());
-    let (signed_unreadable, unsigned_unreadable): (Vec<_>, Vec<_>) =
-        unreadable.partition(|name| signed.split(';').any(|signed_name| signed_name == name));
+    let (signed_unparsable, unsigned_unparsable): (Vec<_>, Vec<_>) =
+        unparsable.partition(|name| signed.split(';').any(|signed_name| signed_name == name));
 
     // Unsigned headers can simply be hidden. Hiding a signed one breaks the signature, so that
     // happens only if the request can be signed again.
-    hide(headers, &unsigned_unreadable)?;
-    if let Some(authorization) = sign_again(api, head, &authorization, &signed_unreadable).await {
+    hide(headers, &unsigned_unparsable)?;
+    if let Some(authorization) = sign_again(api, head, &authorization, &signed_unparsable).await {
         set(&mut head.headers, "authorization", &authorization)?;
-        hide(&mut head.headers, &signed_unreadable)?;
+        hide(&mut head.headers, &signed_unparsable)?;
     }
     Ok(())
 }
 
-/// Signs a request again, without the `hidden` headers and for our own region. Returns the new
+/// Signs a request again, without the `hidden` headers and for the default region. Returns the new
 /// `Authorization` header.
 ///
-/// Returns `None` if the `stated` header is not a valid signature, or if there is no need: nothing
-/// is hidden, and `s3s` accepts the region. It refuses names such as `US`.
+/// Returns `None` if the client's header, `stated`, has no valid signature. It also returns `None`
+/// if there is no need: nothing is hidden, and `s3s` accepts the region. `s3s` refuses region names
+/// such as `US`.
 async fn sign_again(api: &Api, head: &Parts, stated: &str, hidden: &[String]) -> Option<String> {
+    // The credential is `KEY_ID/DATE/REGION/s3/aws4_request`.
     let mut scope = field(stated, "Credential=")?.split('/');
     let id = scope.next()?;
     let region = scope.nth(1)?;
@@ -155,8 +167,10 @@ async fn sign_again(api: &Api, head: &Parts, stated: &str, hidden: &[String]) ->
         }
     }
 
+    // Verify the client's signature first, or any request would get a valid one.
     let line = format!("{} {}", head.method, head.uri.path_and_query()?);
     let expected = key.authorization(&line, &headers, region).ok()?;
+
     // Compare hashes, so that the timing reveals nothing about the expected signature.
     let hash = |header| signature(header).map(|hex| sha256(hex.as_bytes()));
     if hash(stated)? != hash(&expected)? {

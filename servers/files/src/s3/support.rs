@@ -1,4 +1,5 @@
-//! Refuses the headers and query parameters that ask for unsupported features.
+//! Refuses the headers and query parameters that ask for S3 features which this server lacks.
+//! `access` calls [`check`] for every authenticated S3 request, before its handler runs.
 //!
 //! A request must never succeed without a guarantee, condition or effect that it has asked for.
 //! Unknown headers that ask for none are ignored, because SDKs add new ones by default. An unknown
@@ -20,7 +21,7 @@ const PARAMETERS: &str = "acl attributes \
     signature start-after tagging upload-id-marker uploadid uploads version-id-marker versioning \
     versions x-id";
 
-/// With one of these, a request is not about the plain object or bucket.
+/// The parameters that select something other than the plain object or bucket, such as its tags.
 const SUBRESOURCES: [&str; 11] = [
     "acl",
     "attributes",
@@ -37,7 +38,7 @@ const SUBRESOURCES: [&str; 11] = [
 
 /// An `x-amz-` header that contains one of these words asks for an unsupported feature, unless
 /// `is_supported` lists it. Matching by word also catches headers that S3 adds in future.
-const DEMANDS: &str = "acl checksum copy encryption grant if lock offset owner redirect rename \
+const FEATURES: &str = "acl checksum copy encryption grant if lock offset owner redirect rename \
     retention version";
 
 /// Fails with `NotImplemented` if `operation` does not support one of the parameters or headers.
@@ -80,6 +81,7 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, Stri
     }
 }
 
+/// Returns whether `operation` honours this header, or can safely ignore it.
 fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
     let is_read = matches!(operation, "GetObject" | "HeadObject");
     let Some(name) = header.strip_prefix("x-amz-") else {
@@ -96,6 +98,7 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
             _ => true,
         };
     };
+
     match name {
         // All buckets and objects have the same owner, so these grant nothing.
         "acl" => matches!(
@@ -119,7 +122,7 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
         | "copy-source-if-modified-since"
         | "copy-source-if-unmodified-since" => operation.contains("Copy"),
         "checksum-algorithm" | "checksum-mode" | "checksum-type" | "sdk-checksum-algorithm" => true,
-        // These contain words of `DEMANDS`, but ask for nothing: there is no lock to bypass.
+        // These contain words of `FEATURES`, but are harmless: there is no object lock to bypass.
         "api-version" | "bypass-governance-retention" => true,
         // Copies and the start of an upload send no data to compare a checksum with.
         _ if checksums::by_header(header).is_some() => {
@@ -128,6 +131,6 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
         _ if name.starts_with("meta-") => true,
         _ => !name
             .split('-')
-            .any(|word| DEMANDS.split(' ').any(|demand| demand == word)),
+            .any(|word| FEATURES.split(' ').any(|feature| feature == word)),
     }
 }

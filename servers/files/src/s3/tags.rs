@@ -1,4 +1,5 @@
-//! The tags of objects and buckets, stored as a query string with sorted keys.
+//! The S3 handlers for the tags of objects and buckets. Tags are stored as a URL query string with
+//! sorted keys, such as `owner=ann&stage=test`.
 //!
 //! An object keeps its tags among its headers, under [`TAGS`]. So they are published by the same
 //! command as its bytes, and follow it through uploads, the trash and backups.
@@ -55,6 +56,7 @@ fn encode(tags: Vec<(String, String)>, count_max: usize) -> S3Result<Option<Stri
     Ok((!tags.is_empty()).then(|| Vec::from_iter(sorted.into_values()).join("&")))
 }
 
+/// Validates the tags in a request's XML, and encodes them for storage.
 fn from_xml(tagging: &dto::Tagging, count_max: usize) -> S3Result<Option<String>> {
     let tags = tagging.tag_set.iter();
     let tags: Option<_> = tags
@@ -64,6 +66,7 @@ fn from_xml(tagging: &dto::Tagging, count_max: usize) -> S3Result<Option<String>
     encode(tags, count_max)
 }
 
+/// Decodes stored tags for a response.
 fn to_xml(stored: &str) -> dto::TagSet {
     let tag = |(key, value)| dto::Tag {
         key: Some(key),
@@ -73,7 +76,7 @@ fn to_xml(stored: &str) -> dto::TagSet {
 }
 
 /// The tags that a request sends in `x-amz-tagging`, as an entry for an object's stored headers.
-pub(super) fn sent(headers: &HeaderMap) -> S3Result<Option<(String, String)>> {
+pub(super) fn from_headers(headers: &HeaderMap) -> S3Result<Option<(String, String)>> {
     let tags = pairs(text(headers, TAGS).unwrap_or_default());
     Ok(encode(tags, OBJECT_TAGS_MAX)?.map(|encoded| (TAGS.to_owned(), encoded)))
 }
@@ -98,6 +101,7 @@ pub(super) async fn put_object_tagging(
     node: &Node,
     request: S3Request<dto::PutObjectTaggingInput>,
 ) -> Reply<dto::PutObjectTaggingOutput> {
+    // Verify the checksum of the XML.
     checksums::document(&request)?;
     let tags = from_xml(&request.input.tagging, OBJECT_TAGS_MAX)?;
     let change = Change::Tag(name!(request.input), tags);
@@ -128,6 +132,7 @@ pub(super) async fn put_bucket_tagging(
     node: &Node,
     request: S3Request<dto::PutBucketTaggingInput>,
 ) -> Reply<dto::PutBucketTaggingOutput> {
+    // Verify the checksum of the XML.
     checksums::document(&request)?;
     let tags = from_xml(&request.input.tagging, BUCKET_TAGS_MAX)?;
     configure(node, request.input.bucket, Setting::Tags, tags).await

@@ -1,7 +1,8 @@
-//! Multipart uploads.
+//! The S3 handlers for multipart uploads: create, upload or copy a part, list the parts, complete
+//! and abort.
 //!
-//! The metadata lists a part's chunks as soon as the part is stored. So they are repaired like an
-//! object's chunks, and outlive their write session. Completing the upload moves them into the
+//! The metadata records a part's chunks as soon as the part is stored. So they are repaired like an
+//! object's chunks, and garbage collection spares them. Completing the upload moves them into the
 //! object without copying. The completion command carries the log index of the newest part that was
 //! compared with the client's list, so a part that is replaced meanwhile is never published.
 
@@ -24,19 +25,20 @@ use crate::server::{Node, blocking};
 use crate::wire::take;
 use crate::{Error, Result};
 
+/// S3's least size of a part, other than the last.
 const PART_BYTES_MIN: u64 = 5 << 20;
 const OBJECT_BYTES_MAX: u64 = 5 << 40;
 
 /// Formats an upload id. The fixed width makes ids sort as text in the order of their creation.
-pub(super) fn show_id(id: u64) -> String {
+pub(super) fn format_id(id: u64) -> String {
     format!("{id:016x}")
 }
 
-/// Accepts only the exact form that `show_id` produces.
+/// Parses an upload id. Accepts only the exact form that `format_id` produces.
 pub(super) fn parse_id(text: &str) -> Result<u64> {
     u64::from_str_radix(text, 16)
         .ok()
-        .filter(|id| show_id(*id) == text)
+        .filter(|id| format_id(*id) == text)
         .ok_or(Error::NoSuchUpload)
 }
 
@@ -62,6 +64,8 @@ pub(super) async fn create_multipart_upload(
         text(&request.headers, "x-amz-checksum-type"),
     ) {
         (None, None) => None,
+        // As in S3, CRC64NVME defaults to a full-object checksum, and the others to a composite
+        // one.
         (Some(algorithm @ Algorithm::Crc64Nvme), None) => Some((algorithm, Scope::FullObject)),
         // Only CRCs of parts can be combined into a checksum of the full object.
         (Some(algorithm), Some("FULL_OBJECT")) if algorithm.crc().is_some() => {
@@ -78,14 +82,14 @@ pub(super) async fn create_multipart_upload(
 
     let begin = Change::Begin {
         name: name!(request.input),
-        headers: headers::kept(&request.headers)?,
+        headers: headers::to_store(&request.headers)?,
         checksum,
     };
     let id = take!(Answer::Id, node.agent.change(begin).await?);
     Ok(S3Response::new(dto::CreateMultipartUploadOutput {
         bucket: Some(request.input.bucket),
-        key: in_xml(request.input.key),
-        upload_id: Some(show_id(id)),
+        key: key_for_xml(request.input.key),
+        upload_id: Some(format_id(id)),
         checksum_algorithm: checksum
             .map(|(algorithm, _)| ChecksumAlgorithm::from_static(algorithm.name())),
         checksum_type: checksum.map(|(_, scope)| ChecksumType::from_static(scope.name())),
@@ -93,7 +97,8 @@ pub(super) async fn create_multipart_upload(
     }))
 }
 
-/// Stores an uploaded or copied part, and adds it to the upload.
+/// Stores an uploaded or copied part, and adds it to the upload. Returns the part's summary and its
+/// checksum.
 async fn write_part(
     node: &Node,
     name: Name,
@@ -132,7 +137,7 @@ pub(super) async fn upload_part(
     node: &Node,
     mut request: S3Request<dto::UploadPartInput>,
 ) -> Reply<dto::UploadPartOutput> {
-    let source = Source::sent(request.input.body.take(), &request)?;
+    let source = Source::from_request(request.input.body.take(), &request)?;
     let input = &request.input;
     let claims = Claims::of(&request)?;
     let (stored, checksum) = write_part(
@@ -179,7 +184,7 @@ pub(super) async fn upload_part_copy(
     };
 
     let reader = Reader::new(&object.content.chunks, start..end, located);
-    let source = Source::copied(node, reader, end - start);
+    let source = Source::from_object(node, reader, end - start);
     let (stored, checksum) = write_part(
         node,
         name!(input),
@@ -220,6 +225,7 @@ fn select_parts<'a>(
     for mut listed in listed {
         let number = part_number(listed.part_number.unwrap_or(0))?;
         let part = upload.parts.get(&number).ok_or(Error::InvalidPart)?;
+        // The ETag must match, and so must any checksum that the client lists.
         if listed.e_tag != etag(&part.etag)
             || stated(fields!(listed))
                 .any(|claimed| !claimed.1.is_empty() && Some(&claimed) != part.checksum.as_ref())
@@ -227,7 +233,7 @@ fn select_parts<'a>(
             return Err(Error::InvalidPart.into());
         }
 
-        // `parts` is a bitmap of part numbers. The numbers rise, so this never truncates it.
+        // Set the part's bit in the bitmap. The numbers rise, so `resize` never truncates it.
         completion.parts.resize(usize::from(number / 8) + 1, 0);
         completion.parts[usize::from(number / 8)] |= 1 << (number % 8);
         completion.seen = completion.seen.max(part.index);
@@ -274,7 +280,7 @@ fn check_whole(
         .or(claimed.first().map(|first| (first.0, first.scope())));
     if kind
         .zip(input.checksum_type)
-        .is_some_and(|(kind, claimed)| kind.1.name() != claimed.as_str())
+        .is_some_and(|((_, scope), claimed)| scope.name() != claimed.as_str())
     {
         return Err(s3_error!(
             BadDigest,
@@ -347,11 +353,8 @@ pub(super) async fn complete_multipart_upload(
 
             // Checking up to 10,000 parts would hold up the server's only async thread.
             let completion = blocking(move || {
-                completion.checksum = check_whole(
-                    &upload,
-                    &select_parts(&upload, listed, &mut completion)?,
-                    input,
-                )?;
+                let parts = select_parts(&upload, listed, &mut completion)?;
+                completion.checksum = check_whole(&upload, &parts, input)?;
                 S3Result::<_>::Ok(completion)
             });
             let completion = completion.await?;
@@ -364,7 +367,7 @@ pub(super) async fn complete_multipart_upload(
     let mut output = dto::CompleteMultipartUploadOutput {
         location: Some(request.uri.path().to_owned()),
         bucket: Some(name.bucket),
-        key: in_xml(name.key),
+        key: key_for_xml(name.key),
         e_tag: etag(&object_etag),
         checksum_type: checksum
             .as_ref()
@@ -377,7 +380,7 @@ pub(super) async fn complete_multipart_upload(
 
 /// The key to repeat in a response, or `None` if XML 1.0 cannot hold it, which is true of most
 /// control characters.
-pub(super) fn in_xml(key: String) -> Option<String> {
+pub(super) fn key_for_xml(key: String) -> Option<String> {
     let is_allowed = |c| matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     key.chars().all(is_allowed).then_some(key)
 }
@@ -425,7 +428,7 @@ pub(super) async fn list_parts(
     let parts: Vec<_> = parts.collect();
     Ok(S3Response::new(dto::ListPartsOutput {
         bucket: Some(input.bucket),
-        key: in_xml(input.key),
+        key: key_for_xml(input.key),
         upload_id: Some(input.upload_id),
         max_parts: Some(limit as i32),
         part_number_marker: Some(after),

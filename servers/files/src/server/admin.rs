@@ -1,5 +1,9 @@
-//! The administration API. The commands of `files` send a signed `POST /` with an
-//! [`AdminRequest`] in JSON, and get JSON back, or the file in the case of a backup.
+//! The server's side of the administration API. The subcommands of `files` send a signed `POST /`
+//! with an [`AdminRequest`] in JSON to the S3 port, and `s3::access` passes it to `answer`. The
+//! response is JSON too, except for a backup.
+//!
+//! [`crate::metadata`] explains the terms: trash, purge, scrub and drain. Messages call the
+//! metadata "the names".
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -27,25 +31,35 @@ use crate::{Error, Result};
 /// A request of an administrator.
 #[derive(Serialize, Deserialize)]
 pub enum AdminRequest {
+    /// Answers with a [`Status`].
     Status,
-    /// Answers with the cluster's id and its servers.
+    /// Registers a new server. Answers with the cluster's id and its servers.
     Join(Profile),
+    /// Answers with the id and the rights of each access key.
     Keys,
+    /// Adds or replaces the access key with this id, or removes it if `None` is given.
     Key(String, Option<AccessKey>),
+    /// Moves all copies away from a server, and then removes it.
     Drain(ServerId),
+    /// Makes every server verify all its copies now.
     Scrub,
     /// Answers with a page of the trash, after this name and entry.
     Trash(Name, u64),
     /// Restores an entry of the trash, by default the newest one of that name.
     Undelete(Name, Option<u64>, Condition),
+    /// Empties the trash.
     Purge,
     /// Lets servers delete files again after a recovery.
     AllowDeletion,
+    /// Answers with a backup file of the metadata.
     Backup,
     CancelDrain(ServerId),
+    /// Drops all entries of one name from the trash.
     PurgeKey(Name),
     /// Answers with a page of the lost objects after this one.
     Lost(Name),
+    /// Succeeds only if `server` may be stopped now. `allows_outage` accepts an outage in a cluster
+    /// that is too small ever to spare a server.
     OkToStop {
         server: ServerId,
         allows_outage: bool,
@@ -55,6 +69,7 @@ pub enum AdminRequest {
 /// The state of the cluster, as `files status` shows it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Status {
+    /// The cluster's id, in hex.
     pub cluster: String,
     pub leader: Option<ServerId>,
     pub voters: Vec<ServerId>,
@@ -62,6 +77,7 @@ pub struct Status {
     pub buckets: usize,
     pub objects: usize,
     pub uploads: usize,
+    /// The number of objects in the trash.
     pub trash: usize,
     pub chunks: Census,
     /// How many copies were ever found missing or damaged.
@@ -93,12 +109,13 @@ fn json(value: &impl Serialize) -> Result<Body> {
         .into())
 }
 
-/// Executes an order. The caller has checked that the access key may administer.
-pub(crate) async fn answer(node: &Node, order: AdminRequest) -> Result<Body> {
+/// Executes a request, and returns the body of its response. The caller has checked that the access
+/// key may administer.
+pub(crate) async fn answer(node: &Node, request: AdminRequest) -> Result<Body> {
     let agent = &node.agent;
 
-    // The advice is appended here because the state machine stores its refusals, so the text of a
-    // released refusal cannot change there.
+    // Adds advice to a refusal after a restore. This is not done in the state machine, which stores
+    // its refusals as state, so that their text must be the same in all releases.
     let advise = |error| match error {
         Error::Refused(why) if agent.view().is_restored => Error::Refused(format!(
             "{why}. If it has names from before the recovery, first run `files restore --follow` there"
@@ -106,8 +123,8 @@ pub(crate) async fn answer(node: &Node, order: AdminRequest) -> Result<Body> {
         error => error,
     };
 
-    // Orders that map to a single `Change` are executed below. All others return from their arm.
-    let change = match order {
+    // Requests that map to a single `Change` are executed below. All others return from their arm.
+    let change = match request {
         AdminRequest::Status => {
             let metadata = node.io.metadata().await?;
             let raft = node.io.member()?.status();
@@ -177,6 +194,7 @@ pub(crate) async fn answer(node: &Node, order: AdminRequest) -> Result<Body> {
         AdminRequest::AllowDeletion => Change::AllowDeletion,
     };
 
+    // Only `Undelete` has a precondition.
     let explain = |error| match error {
         Error::PreconditionFailed => {
             Error::Refused("the key exists; give --replace to move that object to the trash".into())
@@ -223,6 +241,7 @@ fn status(cluster: u64, metadata: &Metadata, raft: &raft_driver::server::Status)
             .take(PAGE_MAX)
             .collect()
     };
+    // The comparison of all files after a restore counts as a scrub here.
     let scrubbing = view.servers.values().filter(|server| {
         server.answers()
             && (server.scrubbed < view.scrub_ordered || view.unswept.contains(&server.profile.id))

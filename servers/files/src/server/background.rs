@@ -1,5 +1,6 @@
-//! The background work of every server: it follows the view, renews its write sessions, measures
-//! its free space, sweeps and scrubs.
+//! The background tasks of every server. They refresh the *view* (the cached list of servers and
+//! keys), renew the server's write sessions, measure its free space, collect garbage, and run the
+//! scrub, which verifies its copies. [`crate::metadata`] explains write sessions and listed files.
 //!
 //! The *sweep* is the garbage collector. It is the only code that deletes chunk files, and deletes
 //! only files that the metadata declares garbage. Each sweep has a fixed end, so a stream of writes
@@ -25,6 +26,7 @@ use crate::{Error, Result, lock};
 
 /// The interval at which a server renews its write sessions.
 const RENEWAL_TIME: Duration = Duration::from_secs(10);
+/// The longest pause between two sweeps, however many files there are.
 const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(600);
 
 /// Announces this server to the cluster, and then does the background work. Returns `Ok` when the
@@ -41,7 +43,8 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
         {
             Ok(_) => break,
             Err(refusal @ Error::Refused(_)) => {
-                // If the Raft directory belongs to another cluster, the refusal would mislead.
+                // If the metadata folder was taken from another cluster by mistake, say so. The
+                // refusal itself would mislead.
                 if let (Some(_), Ok(view)) = (&contacts.own.raft, node.refresh().await) {
                     ensure!(
                         view.servers
@@ -59,6 +62,7 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
         sleep(TICK).await;
     }
 
+    // Only `follow_view` ever returns, when this server has been drained.
     tokio::select! {
         () = follow_view(node, contacts) => {}
         () = keep_sessions(node) => {}
@@ -92,7 +96,8 @@ async fn follow_view(node: &Node, mut contacts: Contacts) {
                 return;
             }
 
-            // A server that has run through a recovery has to announce its address again.
+            // A recovery forgets all addresses. If this server kept running through one, it has to
+            // announce its address again.
             let own = view.servers.get(&node.agent.id);
             if own.is_some_and(|server| server.profile.peer.is_empty()) {
                 let joined = node.agent.execute(Command::Join(contacts.own.clone()));
@@ -117,20 +122,21 @@ async fn follow_view(node: &Node, mut contacts: Contacts) {
     }
 }
 
-/// Renews the write sessions in use, and begins a new one every `--shift-time`.
+/// Renews the write sessions in use, and begins a new one every `--shift-time`. Garbage can be
+/// deleted only once its session is closed, so sessions must not last for ever.
 async fn keep_sessions(node: &Node) {
     let mut began = Instant::now();
     let mut renewed = None::<Instant>;
-    let mut purged = 0;
+    let mut last_purge = 0;
     loop {
         let view = node.agent.view();
 
         // A purge also ends the session, because the files of an open one cannot be deleted.
-        if began.elapsed() >= node.options.shift_time || view.purged != purged {
+        if began.elapsed() >= node.options.shift_time || view.purged != last_purge {
             node.agent.end_session();
             began = Instant::now();
             renewed = None;
-            purged = view.purged;
+            last_purge = view.purged;
         }
         if renewed.is_none_or(|time| time.elapsed() >= RENEWAL_TIME) {
             renewed = node
@@ -141,6 +147,7 @@ async fn keep_sessions(node: &Node) {
     }
 }
 
+/// Measures the free space of the disk at every tick.
 async fn keep_measuring(node: &Node) {
     loop {
         node.ok_or_log("measure the free space", node.io.disk.measure().await);
@@ -188,6 +195,7 @@ async fn evict(node: &Node) -> Result<bool> {
         .servers
         .get(&agent.id)
         .is_none_or(|server| server.is_draining);
+    // In these cases dropping trash would free no space here, or the space is not needed.
     let is_useless = view.is_restored || is_leaving || !disk.can_delete();
     if is_useless || agent.oldest_trash(shortage(), |_| true).await?.is_empty() {
         return Ok(false);
@@ -198,8 +206,8 @@ async fn evict(node: &Node) -> Result<bool> {
     agent.change(Change::Evict(Vec::new())).await?;
     sleep(3 * TICK).await;
 
-    // Choose the candidates before the sweep, so that entries which another server evicts meanwhile
-    // count here too.
+    // Choose the candidates before the sweep. If another server evicts the same entries meanwhile,
+    // they then count towards this shortage too, and no further ones are dropped for it.
     let oldest = agent
         .oldest_trash(shortage(), |entry| !entry.is_pinned)
         .await?;
@@ -209,7 +217,9 @@ async fn evict(node: &Node) -> Result<bool> {
     let mut wanted = disk.measure().await?.shortage();
     let mut entries = Vec::new();
     for usage in oldest {
-        entries.extend((!wanted.is_zero()).then_some(usage.entry));
+        if !wanted.is_zero() {
+            entries.push(usage.entry);
+        }
         wanted.reduce(usage.amount);
     }
 
@@ -252,6 +262,8 @@ async fn sweep(node: &Node) -> Result<u64> {
         let listed = node.ok_or_log("list a folder of chunks", disk.list(folder).await);
         is_complete &= listed.is_some();
         files.extend(listed.unwrap_or_default());
+        // Send full pages, and the remainder after the last folder. Folder numbers wrap around, so
+        // `FOLDERS` is folder 0.
         while files.len() >= PAGE_MAX || (folder == FOLDERS && !files.is_empty()) {
             let page = files.split_off(files.len().saturating_sub(PAGE_MAX));
             seen += page.len() as u64;

@@ -1,4 +1,5 @@
-//! Bounds the memory for data to 256 MiB, with a separate pool for each use.
+//! Bounds a server's memory for the data of requests and chunks to 256 MiB, with a separate pool
+//! for each use.
 //!
 //! A pool only counts bytes: a task takes a permit, and allocates the buffer itself. With a single
 //! pool, two servers that had given all their memory to clients could not store each other's
@@ -11,6 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::{Error, Result};
 
+/// Bytes that were taken from a pool. They return to it when the permit is dropped.
 pub(crate) type Permit = OwnedSemaphorePermit;
 
 /// A budget of memory, with one semaphore permit for each byte.
@@ -42,13 +44,18 @@ impl Pool {
     }
 }
 
+/// The pools of one server.
 #[derive(Clone)]
 pub(crate) struct Buffers {
+    /// The bodies of S3 writes above `s3::bodies::SMALL_BYTES`.
     pub(crate) large_writes: Pool,
+    /// The bodies of the other S3 writes, so that they do not wait behind large ones.
     pub(crate) small_writes: Pool,
     /// For slow clients, which would keep others waiting at the two pools above.
     pub(crate) slow_writes: Pool,
+    /// The data of S3 reads, until it has been sent.
     pub(crate) reads: Pool,
+    /// Chunks that the repair is fetching to this server.
     pub(crate) repairs: Pool,
     /// Chunks that other servers store or read here.
     pub(crate) peers: Pool,
@@ -83,8 +90,8 @@ impl Buffers {
     }
 }
 
-/// Attaches a permit to `bytes`. The permit is returned when the last queue or thread has dropped
-/// its reference to them.
+/// Attaches a permit to `bytes`. The permit returns to its pool when the last clone or slice of the
+/// result is dropped.
 pub(crate) fn with_permit(bytes: impl Into<Bytes>, permit: Permit) -> Bytes {
     struct Charged {
         bytes: Bytes,

@@ -1,9 +1,17 @@
 //! A server's data directory, and the flags for its connections to other servers.
 //!
-//! The directory has the files `identity`, `servers`, `peers` and `scrub`, the folder `names` for
-//! the metadata, and the folder `chunks`. The invariants:
+//! The directory has these entries:
 //!
-//! - Only one process uses it at a time.
+//! - `identity`: the ids of the server and of its cluster.
+//! - `servers`: the [`Contacts`], with which the server finds its cluster.
+//! - `peers`: the records that `node-io` keeps about the other servers.
+//! - `scrub`: the progress of verifying the server's chunks.
+//! - `names`: the folder of the Raft node, if the server holds the metadata.
+//! - `chunks`: the folder of the chunk files.
+//!
+//! The invariants:
+//!
+//! - Only one process uses the directory at a time.
 //! - If it has an identity, it is completely initialised.
 //! - Other users can read neither the metadata nor the chunks.
 
@@ -33,14 +41,17 @@ pub(crate) const SERVERS: &str = "servers";
 /// the metadata.
 pub(crate) const KEY_PREFIX: &str = "key-";
 
-/// The file `servers`: what a server needs to find its cluster.
+/// The file `servers`: the addresses with which a server finds its cluster.
 ///
-/// On the port for chunks, a copy of a directory has the identity of the original. So a copy must
-/// never dial the original's cluster, and a recovery forgets all addresses, here and in the
-/// metadata. Each server announces its own when it starts.
+/// A cluster may be restored as a *copy*, for a drill or for staging, while the original runs. On
+/// the port for chunks, the copy's servers have the same identities as the original's, so they must
+/// never dial the original. A recovery therefore forgets all addresses, here and in the metadata,
+/// and each server announces its own when it starts.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Contacts {
     pub(crate) own: Profile,
+    /// All servers of the cluster, as last seen in the metadata. An empty `peer` is a forgotten
+    /// address.
     pub(crate) all: Vec<Profile>,
     /// The servers with their addresses before the last recovery in this directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -53,8 +64,9 @@ impl Contacts {
         Self { own, all, former }
     }
 
-    /// All servers, with the addresses at which to dial them. The former addresses fill the gaps
-    /// only if a server of this cluster is at one of them, so that the cluster is no copy.
+    /// Returns all servers, with the addresses at which to dial them. Forgotten addresses are
+    /// replaced by the former ones only if some server is still at a former address, which shows
+    /// that this cluster succeeds the original and is no copy.
     pub(crate) fn to_dial(&self) -> Vec<Profile> {
         let is_former = |server: &Profile| self.former.iter().any(|old| old.peer == server.peer);
         let is_successor = self.all.iter().chain([&self.own]).any(is_former);
@@ -108,6 +120,7 @@ pub(crate) fn load<T: DeserializeOwned>(folder: &mut Folder, name: &str) -> Resu
         .transpose()?)
 }
 
+/// Replaces a JSON file atomically and durably.
 pub(crate) fn store(folder: &mut Folder, name: &str, value: &impl Serialize) -> Result<()> {
     Ok(file::store(
         folder,
@@ -161,6 +174,7 @@ impl Directory {
         Ok(identity.store(&mut folder)?)
     }
 
+    /// Locks and reads a directory that `init` or `join` has prepared.
     pub(crate) fn open(path: &Path) -> Result<Self> {
         // A closure, so that every error gets the path as its context.
         let open = || {

@@ -1,12 +1,13 @@
-//! The chunk files of one server, spread over 64 folders. Calls that may block run on other
-//! threads.
+//! The chunk files of one server, spread over 64 folders. `Io` stores and reads copies here, and
+//! the background tasks verify and delete them. [`crate::chunk`] has the format of a file. Calls
+//! that may block run on other threads.
 //!
 //! A file is written under a temporary name, and renamed only when it is complete and synced. A
 //! store succeeds only when the rename is synced too. No store begins once the free space is down
 //! to the [reserve](super::space).
 //!
-//! This module does not know which files the metadata lists. It deletes the files that the sweep
-//! passes to it, except for those of another cluster.
+//! This module does not know which files the metadata records. It deletes the files that garbage
+//! collection passes to it, except for those of another cluster.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,10 +28,11 @@ use crate::chunk::{self, File, FileId, LABEL_BYTES};
 use crate::{Error, Result, lock};
 
 pub(crate) const FOLDERS: u64 = 64;
-/// With fewer inodes above its reserve, a disk is shown as read-only, and gets no repairs. Servers
-/// that fill up together differ by a few files, and should all be shown so.
+/// A disk with fewer free inodes than this above its reserve is reported as read-only, and gets no
+/// repairs. Servers that fill up together differ by a few files, and this margin lets them all be
+/// reported as read-only together.
 const SPARE_INODES_MIN: u64 = 16;
-/// A write that takes longer than this counts as hung. The disk takes no others until it ends.
+/// A write that takes longer than this counts as hung. No new write begins until it ends.
 const HANG_TIME: Duration = Duration::from_secs(10);
 /// For this long after a failed write, the leader sends no repairs here.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(5);
@@ -39,13 +41,17 @@ const FAILURE_BACKOFF: Duration = Duration::from_secs(5);
 const THREADS: usize = 16;
 
 pub(crate) struct Disk {
+    /// The folder `chunks`.
     root: PathBuf,
     cluster: u64,
     /// The random suffix of this process's temporary files, which tells them from stale ones.
     suffix: String,
+    /// Limits the blocking threads for writes.
     writers: Arc<Semaphore>,
+    /// Limits the blocking threads for all other calls.
     readers: Arc<Semaphore>,
     state: Mutex<State>,
+    /// Rate-limits the warnings.
     complaints: Complaints,
 }
 
@@ -55,8 +61,10 @@ struct State {
     writes: u64,
     /// The start of each unfinished write, by its number, so the first is the oldest.
     in_flight: BTreeMap<u64, Instant>,
+    /// When a write last failed.
     failed_write: Option<Instant>,
-    /// Never reset: after a failed sync, the success of a later one proves little.
+    /// Whether a sync has failed. It is never reset, because the kernel may have dropped the
+    /// unwritten pages, so the success of a later sync proves little.
     has_failed_sync: bool,
     /// Whether every deletion of the last batch failed.
     has_failed_delete: bool,
@@ -71,7 +79,7 @@ enum Failure {
 
 /// Classifies a read error. It means that the copy is damaged, unless the process merely lacks file
 /// descriptors or memory.
-fn unreadable(error: io::Error) -> Error {
+fn read_error(error: io::Error) -> Error {
     match Errno::from_io_error(&error) {
         Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM) => Error::unavailable(error),
         _ => Error::Damaged,
@@ -79,6 +87,7 @@ fn unreadable(error: io::Error) -> Error {
 }
 
 impl Disk {
+    /// Opens the chunk folders in a data directory, and creates the missing ones.
     pub(crate) fn open(directory: &Path, cluster: u64) -> anyhow::Result<Arc<Self>> {
         let disk = Self {
             root: directory.join("chunks"),
@@ -95,10 +104,12 @@ impl Disk {
         Ok(Arc::new(disk))
     }
 
+    /// The path of a folder. `number` wraps around at `FOLDERS`.
     fn folder(&self, number: u64) -> PathBuf {
         self.root.join(format!("{:02x}", number % FOLDERS))
     }
 
+    /// The folder of a file. Adding the chunk's session and number spreads chunks evenly.
     fn folder_of(&self, FileId(chunk, _): FileId) -> PathBuf {
         self.folder(chunk.0.wrapping_add(chunk.1))
     }
@@ -170,6 +181,7 @@ impl Disk {
         lock(&self.state).space
     }
 
+    /// Measures and records the free space. It blocks.
     fn measure_now(&self) -> io::Result<Space> {
         let probe = self.folder(0).join(format!("probe{}", self.suffix));
         let space = Space::measure(&self.root, &probe)?;
@@ -228,6 +240,8 @@ impl Disk {
         ))
     }
 
+    /// Writes a file durably, by way of a temporary one that is named after the write's `number`.
+    /// It blocks.
     fn write(&self, id: FileId, number: u64, head: &[u8], data: &[u8]) -> Result<(), Failure> {
         let mut folder = Folder::unlocked(self.folder_of(id));
         let temporary = format!("{number}{}", self.suffix);
@@ -258,18 +272,19 @@ impl Disk {
         write().inspect_err(|_| drop(folder.remove(&temporary)))
     }
 
+    /// Reads and verifies a range of a chunk. It blocks.
     fn read_now(&self, file: File, range: Range<usize>) -> Result<Bytes> {
-        let mut open = fs::File::open(self.path(file.id)).map_err(unreadable)?;
+        let mut open = fs::File::open(self.path(file.id)).map_err(read_error)?;
         file.read(self.cluster, range, |range| {
             let mut bytes = Vec::with_capacity(range.len());
             open.seek(io::SeekFrom::Start(range.start as u64))
-                .map_err(unreadable)?;
+                .map_err(read_error)?;
             // Unlike `read_exact`, this does not zero the buffer first.
             while bytes.len() < range.len() {
                 match rustix::io::read(&open, rustix::buffer::spare_capacity(&mut bytes)) {
                     Ok(0) => return Err(Error::Damaged),
                     Ok(_) | Err(Errno::INTR) => {}
-                    Err(error) => return Err(unreadable(error.into())),
+                    Err(error) => return Err(read_error(error.into())),
                 }
             }
             bytes.truncate(range.len());
@@ -366,7 +381,8 @@ impl Disk {
         listed.await.map_err(Error::unavailable)
     }
 
-    /// Deletes files, except those of another cluster.
+    /// Deletes files, except those of another cluster. Failures are only logged, and remembered for
+    /// `can_delete`.
     pub(crate) async fn delete(self: &Arc<Self>, files: Vec<FileId>) -> Result<()> {
         let delete = |disk: &Self, id| {
             let path = disk.path(id);
@@ -395,7 +411,8 @@ impl Disk {
         Ok(())
     }
 
-    /// False while no garbage can be deleted, as on a file system that has become read-only.
+    /// Returns `false` if all deletions of the last batch failed, as on a file system that has
+    /// become read-only.
     pub(crate) fn can_delete(&self) -> bool {
         !lock(&self.state).has_failed_delete
     }

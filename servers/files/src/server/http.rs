@@ -1,5 +1,9 @@
 //! An HTTP/1.1 server with optional TLS, a bounded number of connections, and a timeout for clients
 //! that stall.
+//!
+//! It serves the S3 port and the metrics port. At the limit of connections, a new one displaces a
+//! connection that has not sent a signed request yet, so unauthenticated clients cannot lock others
+//! out.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -22,7 +26,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use crate::client::Socket;
-use crate::s3::{Signed, Stall};
+use crate::s3::{Signed, StallTimer};
 
 /// The response to a client beyond the limit of connections.
 pub(super) const TOO_MANY: &[u8] =
@@ -75,8 +79,8 @@ impl Server {
         port.accept(serve).await;
     }
 
-    /// Serves one connection until it ends. While it holds its `ticket`, the connection counts as
-    /// unauthenticated, and a new one may displace it.
+    /// Serves one connection until it ends. While `ticket` is `Some`, the connection counts as
+    /// unauthenticated, and may be closed to make room for a new one.
     async fn handle_connection<F>(
         &self,
         stream: &mut TcpStream,
@@ -89,7 +93,8 @@ impl Server {
         stream.set_nodelay(true)?;
         let mut closing = self.closing.subscribe();
         let signed = Signed::default();
-        let stream = TimeoutSocket(stream, Stall::new(self.client_timeout));
+        let stall = StallTimer::new(self.client_timeout);
+        let stream = TimeoutSocket { stream, stall };
         let socket: Box<dyn Socket + '_> = match &self.tls {
             Some(tls) => Box::new(timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??),
             None => Box::new(stream),
@@ -122,7 +127,10 @@ impl Server {
 }
 
 /// A socket whose writes time out if the client stops reading.
-struct TimeoutSocket<'a>(&'a mut TcpStream, Stall);
+struct TimeoutSocket<'a> {
+    stream: &'a mut TcpStream,
+    stall: StallTimer,
+}
 
 impl AsyncRead for TimeoutSocket<'_> {
     fn poll_read(
@@ -130,7 +138,7 @@ impl AsyncRead for TimeoutSocket<'_> {
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, into)
+        Pin::new(&mut self.stream).poll_read(context, into)
     }
 }
 
@@ -148,12 +156,12 @@ impl AsyncWrite for TimeoutSocket<'_> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.0).poll_write_vectored(context, slices);
+        let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
         // Linux reports a socket as writable only once a third of its send buffer is free, which
         // may take a slow client longer than the timeout. So after a timeout, try a direct write:
         // only that shows whether the client has read anything.
-        self.1.watch(context, written).map(|written| {
-            written.unwrap_or_else(|| match rustix::io::writev(&*self.0, slices) {
+        self.stall.watch(context, written).map(|written| {
+            written.unwrap_or_else(|| match rustix::io::writev(&*self.stream, slices) {
                 Err(rustix::io::Errno::AGAIN) => Err(io::ErrorKind::TimedOut.into()),
                 written => Ok(written?),
             })
@@ -165,10 +173,10 @@ impl AsyncWrite for TimeoutSocket<'_> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
+        Pin::new(&mut self.stream).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
+        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

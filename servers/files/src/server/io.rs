@@ -1,7 +1,9 @@
-//! The production [`Host`]: this server's Raft node, its disk, and the network.
+//! The production [`Host`], through which the `Agent` does all its I/O. It routes each request to
+//! this server's Raft node or disk, or over the network to another server.
 //!
-//! The invariant: only a member of the Raft group answers requests for the metadata, and always
-//! linearizably. So it is safe to ask any server, and to ask the next one after a failure.
+//! Only a member of the Raft group answers requests for the metadata, and always linearizably. So
+//! it is safe to ask any server, and to ask the next one after a failure. Messages call the
+//! metadata "the names".
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -33,8 +35,8 @@ pub(crate) struct Io {
     pub(crate) network: Arc<Network>,
     /// The other servers that hold the metadata, beginning with the one that answered last.
     pub(crate) holders: Mutex<Vec<ServerId>>,
-    /// Whether `split` has asked the other servers, and found no metadata that supersedes ours.
-    /// Commands wait until it is true.
+    /// Whether the task in `split` has checked that no other server has newer metadata from a
+    /// disaster recovery. Commands wait until it is true.
     pub(crate) has_compared: tokio::sync::watch::Sender<bool>,
 }
 
@@ -64,7 +66,8 @@ impl Io {
         lock(&self.raft).clone()
     }
 
-    /// The Raft node, unless it has yet to join or was removed.
+    /// Returns the Raft node if it is a running member of the group. Fails with `Unavailable` if
+    /// this server has none, has yet to join, or was removed.
     pub(crate) fn member(&self) -> Result<Handle<Metadata>> {
         let member = self.raft().filter(|raft| {
             use Waiting::{Admission, AdmissionBlocked, Discovery, NotAdded, Removed};
@@ -131,6 +134,7 @@ impl Io {
         // timeout.
         let read = self.member()?.read(|_| ());
         read.await.map_err(Error::unavailable)?;
+
         let compared = async {
             let compared = has_compared.wait_for(|has| *has).await;
             compared.map(drop).map_err(Error::unavailable)
@@ -157,6 +161,7 @@ impl Io {
                 return Ok((Reply::Done, self.disk.read(file, range).await?));
             }
             Request::Ping => Reply::Pong(self.disk.is_writable()),
+            // `Node::answer` handles repairs, because they need the `Agent`.
             Request::Repair(..) => {
                 return Err(Error::Refused("a repair needs other servers".into()));
             }

@@ -1,5 +1,6 @@
-//! The Raft leader's work for the cluster: it monitors the servers, directs repairs, expires old
-//! state, and keeps the membership of the Raft group up to date.
+//! The tasks that run only on the Raft leader. They monitor the servers, direct the repair of
+//! chunks (see [`crate::plan`]), expire old state, and keep the membership of the Raft group up to
+//! date.
 //!
 //! None of this needs mutual exclusion. The state machine checks each step, so a deposed leader
 //! does no harm.
@@ -31,25 +32,27 @@ use crate::plan::{Queue, Step, plan};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 
-/// The failure detector's threshold, from which a server is suspected.
+/// The threshold of the phi accrual failure detector. A silent server becomes a suspect when its
+/// phi reaches this value.
 const SUSPICION: Phi = Phi::new(8);
 pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The age at which an unfinished multipart upload is aborted.
 const UPLOAD_AGE_MAX: Duration = Duration::from_secs(7 * 86_400);
 /// A write session is closed if it has not been renewed for this long.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(600);
-/// Planning visits every chunk, so a large cluster plans less often, unless something changes.
+/// The time between two plans, for each chunk in the cluster. Planning visits every chunk, so a
+/// large cluster plans less often, unless something changes.
 const PLAN_PAUSE_PER_CHUNK: Duration = Duration::from_micros(30);
 /// How far the repair may be ahead of its rate, since timers are too coarse for small chunks.
 const BURST_TIME: Duration = Duration::from_millis(10);
 
 /// Does the leader's work whenever this server is the leader. Never returns.
 pub(super) async fn run(node: &Node) {
-    let leads = |status: &Status| status.leader == Some(status.id);
+    let is_leader = |status: &Status| status.leader == Some(status.id);
     loop {
         // Fetch the handle each time, because `rescue` may start a Raft node later.
         while let Some(raft) = &node.io.raft()
-            && until(raft, leads).await
+            && until(raft, is_leader).await
         {
             let work = join4(
                 keep_monitoring(node),
@@ -59,7 +62,7 @@ pub(super) async fn run(node: &Node) {
             );
             tokio::select! {
                 _ = work => {}
-                _ = until(raft, |status| !leads(status)) => {
+                _ = until(raft, |status| !is_leader(status)) => {
                     lock(&node.counters).plan_summary = None;
                 }
             }
@@ -68,10 +71,10 @@ pub(super) async fn run(node: &Node) {
     }
 }
 
-/// Waits until the node's status satisfies `holds`. Returns `false` if the node stops first.
-async fn until(raft: &Handle<Metadata>, holds: impl Fn(&Status) -> bool) -> bool {
+/// Waits until the node's status satisfies `condition`. Returns `false` if the node stops first.
+async fn until(raft: &Handle<Metadata>, condition: impl Fn(&Status) -> bool) -> bool {
     let mut status = raft.status();
-    while status.stop.is_none() && !holds(&status) {
+    while status.stop.is_none() && !condition(&status) {
         status = raft
             .changed(&status)
             .await
@@ -84,6 +87,7 @@ async fn until(raft: &Handle<Metadata>, holds: impl Fn(&Status) -> bool) -> bool
 async fn keep_monitoring(node: &Node) {
     let began = Instant::now();
     let mut monitors = BTreeMap::new();
+    // Expect a reply every tick, and tolerate the silence of one ping that times out.
     let config = Config {
         pause: PING_TIMEOUT.into(),
         ..Config::new(TICK.into())
@@ -171,6 +175,8 @@ async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
             }
 
             for (id, address) in wanted {
+                // Add a server only once it can be reached, and has announced its address since the
+                // last recovery.
                 let is_reachable = id == node.agent.id || node.io.network.is_reachable(id);
                 if is_reachable && !view.servers[&id].profile.peer.is_empty() {
                     node.ok_or_log("add a member", raft.add(id, address).await);
@@ -181,7 +187,8 @@ async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
     }
 }
 
-/// The state of the servers on which a plan depends. When it changes, the plan is out of date.
+/// Returns each server's id, health and whether it is draining. When these change, the plan is out
+/// of date.
 fn server_states(view: &View) -> Vec<(ServerId, Health, bool)> {
     view.servers
         .iter()
@@ -199,6 +206,7 @@ struct Repairs {
     has_advanced: Mutex<bool>,
 }
 
+/// Runs the planning loop and the loop that executes the steps.
 async fn keep_repairing(node: &Node) {
     let repairs = Repairs::default();
     let mut waiting = BTreeMap::new();
@@ -211,8 +219,8 @@ async fn keep_repairing(node: &Node) {
     join(planning, execute_steps(node, &repairs)).await;
 }
 
-/// Makes a plan, and waits until the next one is due. `waiting` maps each chunk that has a step to
-/// the time since which it has been in the plans.
+/// Makes a plan, and waits until the next one is due. `waiting` maps each chunk of the previous
+/// plan to the time at which it first appeared in a plan, for the metric of the longest wait.
 async fn replan(
     node: &Node,
     repairs: &Repairs,
@@ -224,7 +232,7 @@ async fn replan(
     let metadata = node.io.metadata().await?;
     let began = Instant::now();
     let index = metadata.view.index;
-    let planned = server_states(&metadata.view);
+    let planned_states = server_states(&metadata.view);
     let pause = PLAN_PAUSE_PER_CHUNK.mul_f64(metadata.chunks.size() as f64);
 
     let before = std::mem::take(waiting);
@@ -249,7 +257,7 @@ async fn replan(
     // server has run out of steps. A cached view that is older than the plan proves no change.
     loop {
         let view = node.agent.view();
-        let is_stale = view.index >= index && server_states(&view) != planned;
+        let is_stale = view.index >= index && server_states(&view) != planned_states;
         let wants_more = *lock(&repairs.has_advanced) && lock(&repairs.queue).has_drained_queue();
         if is_stale || wants_more || began.elapsed() >= pause {
             return Ok(());
@@ -264,7 +272,7 @@ async fn execute_steps(node: &Node, repairs: &Repairs) {
     let mut due = Instant::now();
     let mut running = FuturesUnordered::new();
     loop {
-        // `due` is the time at which the rate limit has paid for all copies started so far.
+        // `due` is the time by which all copies started so far would be done at `--repair-rate`.
         let is_early = due > Instant::now() + BURST_TIME;
         let next = (!is_early).then(|| lock(&repairs.queue).start());
         if let Some(step) = next.flatten() {
@@ -275,6 +283,7 @@ async fn execute_steps(node: &Node, repairs: &Repairs) {
             continue;
         }
 
+        // Nothing can start now. Wait for a free slot, for the rate limit, or for a new plan.
         tokio::select! {
             Some((step, result)) = running.next() => {
                 lock(&repairs.queue).finish(step);

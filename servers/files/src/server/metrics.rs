@@ -1,5 +1,8 @@
-//! The monitoring port, with Prometheus metrics and health checks, and each server's report for
-//! `files status`.
+//! The monitoring port (`--metrics`): Prometheus metrics at `/metrics`, and the health checks
+//! `/livez`, `/readyz` and `/ok-to-stop`. This module also defines the [`Report`] that each server
+//! sends with its reply to a ping, for `files status`.
+//!
+//! The *sweep* is a server's garbage collection, and the *scrub* reads its copies to find damage.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -17,19 +20,24 @@ use crate::lock;
 use crate::metadata::{COPIES_MIN, Health, Server, Servers};
 use crate::plan::Census;
 
+/// The statistics that the other tasks of a server update.
 #[derive(Default)]
 pub(crate) struct Counters {
     /// The number of S3 responses, by HTTP status.
     pub(crate) responses: BTreeMap<u16, u64>,
     pub(crate) written_bytes: u64,
     pub(crate) read_bytes: u64,
+    /// The chunks that were written with only two copies.
     pub(crate) degraded_writes: u64,
+    /// The copies that this server has fetched for the repair.
     pub(super) repairs: u64,
     pub(super) sweeps: u64,
     pub(super) scrubbed_bytes: u64,
+    /// The objects that this server has dropped from the trash early, to free space.
     pub(super) evicted: u64,
     /// When the last complete sweep ended, or else when the first one began.
     pub(super) swept: Option<Instant>,
+    /// When the current pass of the scrub began.
     pub(super) scrub_began: Option<SystemTime>,
     /// `None` unless this server is the leader.
     pub(super) plan_summary: Option<PlanSummary>,
@@ -47,9 +55,11 @@ pub(super) struct PlanSummary {
 /// The facts that only a server itself knows. They travel as JSON in the data of a `Pong`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Report {
+    /// The size and free space of its disk. `None` before the first measurement.
     pub space: Option<Space>,
     /// The time since the last scrub pass ended, or else since the first one began.
     pub scrub_age_seconds: u64,
+    /// Whether the current pass has taken longer than `--scrub-time`.
     pub is_scrub_overdue: bool,
     /// The id of the newest write session in this server's metadata. `None` unless its Raft group
     /// has a majority, and the metadata bears this cluster's id. The module `split` compares these.
@@ -96,6 +106,7 @@ pub(super) async fn answer(node: &Node, uri: &Uri) -> Response<Body> {
     response
 }
 
+/// Checks whether this server may be stopped now. The error is the reason why not.
 async fn ask_ok_to_stop(node: &Node, query: Option<&str>) -> Result<(), String> {
     let small_groups = server_kit::health::small_groups(query)?;
     let answer = ok_to_stop::ask(node, node.agent.id, small_groups).await;
@@ -144,6 +155,7 @@ fn metrics(node: &Node) -> String {
         .map(|status| status.to_prometheus())
         .unwrap_or_default();
 
+    // Appends one metric. Each sample is its labels in braces, or an empty string, and its value.
     let mut add = |name: &str, help: &str, samples: Vec<(String, u64)>| {
         let kind = if name.ends_with("_total") {
             "counter"
@@ -159,6 +171,8 @@ fn metrics(node: &Node) -> String {
     let report = Report::of(node);
     let counters = lock(&node.counters);
     let view = node.agent.view();
+
+    // The metrics that always have exactly one sample.
     for (name, help, value) in [
         (
             "written_bytes_total",
@@ -280,6 +294,7 @@ fn metrics(node: &Node) -> String {
         expiry.map(|at| (String::new(), at.as_secs())).collect(),
     );
 
+    // The metrics with labels.
     let label = |name: &str, value: u64| format!("{{{name}=\"{value}\"}}");
     let responses = counters
         .responses

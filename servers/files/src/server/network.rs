@@ -1,8 +1,11 @@
-//! Requests and replies between servers, over the one-way connections of `node-io`.
+//! Requests and replies between servers, in the protocol of [`crate::wire`]. The connections of
+//! `node-io` are one-way, so each pair of servers has two, and a reply travels on the replier's own
+//! outgoing connection.
 //!
-//! Large data is sent in pieces, and small messages pass between the pieces, so a ping never waits
-//! behind a queue of chunks. A receiver never stops reading. If it has no free buffer, it answers
-//! `Busy`, and the sender retries.
+//! A message is *large* if it has more than `BLOCK_BYTES` of data. Its data is sent in pieces, and
+//! small messages pass between the pieces, so a ping never waits behind a queue of chunks. A
+//! receiver never stops reading. If it has no free buffer, it answers `Busy`, and the sender
+//! retries.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -22,6 +25,7 @@ use crate::wire::{Frame, Message, PROTOCOL, Reply, Request};
 use crate::{Error, Result, lock};
 
 const PIECE_BYTES: usize = 192 << 10;
+/// The most messages in each of the two queues to one server.
 const QUEUE_MAX: usize = 4096;
 /// The data that one server may have in flight to another.
 const WINDOW_MIB: usize = 24;
@@ -29,7 +33,8 @@ const BUSY_DELAY: Duration = Duration::from_millis(50);
 
 type CallResult = Result<(Reply, Bytes)>;
 type Queue = mpsc::Receiver<(Message, Bytes)>;
-/// Takes the sender, the number of a request, the request and its data.
+/// Handles an incoming request. Its arguments are the sender, the request's number, the request and
+/// its data. It must pass the same sender and number to `Network::reply`.
 pub(crate) type Handler = Arc<dyn Fn(ServerId, u64, Request, Bytes) + Send + Sync>;
 
 pub(crate) struct Network {
@@ -44,6 +49,7 @@ struct State {
     /// The number of the last request. It starts at a random value, so that a reply to an earlier
     /// process matches no call.
     last_call: u64,
+    /// The calls that wait for a reply, by server and request number.
     calls: BTreeMap<(ServerId, u64), oneshot::Sender<CallResult>>,
     /// The chunks of `Store` requests whose data has not reached the disk yet.
     arrivals: Vec<Weak<ChunkId>>,
@@ -60,6 +66,7 @@ struct Route {
     sent_bytes: u64,
     /// Why the connection or the last dial failed. Calls fail at once until a dial succeeds.
     failure: Option<Closed>,
+    /// Cuts short the pause before the next dial.
     redial: Arc<Notify>,
     /// Dropping the route aborts its connection task.
     _task: JoinSet<()>,
@@ -75,8 +82,9 @@ impl Drop for Call<'_> {
 }
 
 /// A message whose data is arriving.
-struct Partial {
+struct PartialMessage {
     message: Message,
+    /// The announced length of the data.
     len: usize,
     data: Data,
     permit: Permit,
@@ -99,6 +107,7 @@ impl Network {
     pub(crate) fn new(peers: Peers, buffers: Pool) -> anyhow::Result<Arc<Self>> {
         let state = State {
             routes: BTreeMap::new(),
+            // Halving leaves room to count up without overflow.
             last_call: node_io::random()? / 2,
             calls: BTreeMap::new(),
             arrivals: Vec::new(),
@@ -110,7 +119,8 @@ impl Network {
         }))
     }
 
-    /// Keeps a connection to a server at this address.
+    /// Starts a task that keeps a connection to the server `to`, unless one exists for this
+    /// address.
     pub(crate) fn connect(self: &Arc<Self>, to: ServerId, address: &str) {
         let routes = &mut lock(&self.state).routes;
         if routes.get(&to).is_none_or(|route| route.address != address) {
@@ -148,7 +158,8 @@ impl Network {
             .retain(|id, route| route.failure.is_none() || is_member(*id));
     }
 
-    /// The members, and the servers that have dialled this one, unless the last dial has failed.
+    /// Returns the servers that have a route whose connection has not failed. Routes exist for the
+    /// cluster's servers, and for others that have dialled this one.
     pub(crate) fn reachable(&self) -> Vec<ServerId> {
         let routes = &lock(&self.state).routes;
         let reachable = routes.iter().filter(|(_, route)| route.failure.is_none());
@@ -191,10 +202,12 @@ impl Network {
             .routes
             .get(&to)
             .map(|route| route.window.clone());
+        // Large data first waits for room in the route's window.
         let _permit = match window {
             Some(window) if data.len() > BLOCK_BYTES => Some(window.take(data.len()).await),
             _ => None,
         };
+
         loop {
             let (answer, answered) = oneshot::channel();
             let call = {
@@ -218,6 +231,7 @@ impl Network {
         }
     }
 
+    /// Sends the answer to request `number` of the server `to`.
     pub(crate) fn reply(&self, to: ServerId, number: u64, answer: CallResult) {
         let (reply, data) = match answer {
             Ok((reply, data)) => (Ok(reply), data),
@@ -227,6 +241,7 @@ impl Network {
         let _ = self.send(to, Message::Reply(number, reply), data);
     }
 
+    /// Queues a message. Fails at once if the server is unreachable, or the queue is full.
     fn send(&self, to: ServerId, message: Message, data: Bytes) -> Result<()> {
         let state = lock(&self.state);
         let route = state
@@ -317,6 +332,8 @@ impl Network {
         }
     }
 
+    /// Reads one incoming connection until it closes, and then fails the calls that wait for
+    /// replies on it.
     async fn receive(self: Arc<Self>, from: ServerId, mut link: Link, handler: Handler) {
         let mut partial = None;
         while let Ok(arrived) = link.receive().await {
@@ -338,7 +355,7 @@ impl Network {
         &self,
         from: ServerId,
         frame: &[u8],
-        partial: &mut Option<Partial>,
+        partial: &mut Option<PartialMessage>,
         handler: &Handler,
     ) -> Option<()> {
         let (frame, piece) = Frame::decode(frame)?;
@@ -364,7 +381,7 @@ impl Network {
                 .checked_sub(partial.data.bytes.len() + piece.len())?;
             partial.data.bytes.extend_from_slice(piece);
         }
-        if let Some(Partial {
+        if let Some(PartialMessage {
             message,
             data,
             permit,
@@ -390,7 +407,7 @@ impl Network {
 
     /// Reserves memory for an incoming message of `len` bytes. If there is none, it answers the
     /// request with `Busy`, and returns `None`.
-    fn admit(&self, from: ServerId, message: Message, len: usize) -> Option<Partial> {
+    fn admit(&self, from: ServerId, message: Message, len: usize) -> Option<PartialMessage> {
         let permit = match message {
             Message::Request(number, _) => self
                 .buffers
@@ -401,13 +418,14 @@ impl Network {
             Message::Reply(..) => self.buffers.try_take(0).ok()?,
         };
 
+        // Track the chunk of a `Store`, for `is_arriving`.
         let mut arrival = None;
         if let Message::Request(_, Request::Store(file)) = &message {
             let arrivals = &mut lock(&self.state).arrivals;
             arrivals.retain(|weak| weak.strong_count() > 0);
             arrivals.push(Arc::downgrade(arrival.insert(Arc::new(file.id.0))));
         }
-        Some(Partial {
+        Some(PartialMessage {
             message,
             len,
             data: Data {
@@ -427,6 +445,7 @@ async fn send_queued(
     note_sent: impl Fn(usize),
 ) -> Closed {
     let mut batch = Vec::new();
+    // The unsent data of the current large message.
     let mut rest = Bytes::new();
     let push = |batch: &mut Vec<u8>, frame: Frame, data: &[u8]| {
         push_frame(batch, &[&frame.encode(), data])

@@ -5,9 +5,9 @@
 //!
 //! - The Raft group keeps a healthy majority.
 //! - Each of the server's chunks keeps two good copies on servers that answer now.
-//! - Two servers take new chunks.
+//! - Two servers accept new chunks, so that writes still succeed.
 //!
-//! A server that takes no chunks does not count for the copies either, since its disk may hang.
+//! Copies on a server whose disk is not writable do not count, because that disk may hang.
 
 use std::collections::BTreeSet;
 
@@ -25,6 +25,7 @@ use crate::{Error, Result};
 /// Returns `Ok` if server `id` may be stopped. Any error means no. Only a server that holds the
 /// metadata can answer.
 pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) -> Result<()> {
+    // Let the Raft driver check the majority first.
     match node.io.member()?.ok_to_stop(id, small_groups).await {
         // A server that stores only chunks is not in the Raft group.
         Ok(()) | Err(RaftError::Refused(Refusal::NotAMember(_))) => {}
@@ -52,8 +53,8 @@ pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) ->
     verdict.await.map_err(Error::Refused)
 }
 
-/// Checks the conditions on chunks, and returns the reason if one fails. `live` has the other
-/// servers that have just answered, and are writable.
+/// Checks that the chunks and new writes can do without server `id`, and returns the reason if not.
+/// `live` has the other servers that have just answered a ping, and are writable.
 fn check_chunks(
     metadata: &Metadata,
     id: ServerId,

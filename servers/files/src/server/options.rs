@@ -1,4 +1,8 @@
-//! The flags of `files serve`.
+//! The flags of `files serve`, and the parsers of their values.
+//!
+//! The doc comments of the fields are the text of `--help`. In that text, "the names" are the
+//! metadata that Raft replicates, and a "shift" is a write session (see [`crate::metadata`]). A
+//! server is "a copy" if it was restored for a drill or for staging, beside the original cluster.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -21,7 +25,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "NAME", value_parser = domain)]
     pub(crate) domain: Vec<String>,
     /// The certificate chain for --listen, from any authority. The default is --tls-cert.
-    // A PEM text that is given in place of its file begins with hyphens, and clap would quote it.
+    // Hyphens are allowed because a user may pass the PEM text instead of its file. clap would take
+    // that for an unknown flag, and print it, perhaps with a private key, in its error.
     #[arg(
         long,
         value_name = "FILE",
@@ -60,7 +65,7 @@ pub(crate) struct Options {
     pub(crate) repair_after: Duration,
     /// MiB per second that the cluster copies to repair and move chunks. The leader's value counts.
     #[arg(long, value_name = "MIB", default_value = "100", value_parser = rate)]
-    pub(crate) repair_rate: u64,
+    pub(crate) repair_rate: u64, // in bytes per second, after parsing
     /// In how much time this server reads all its chunks once.
     #[arg(long, value_name = "TIME", default_value = "14d", value_parser = time)]
     pub(crate) scrub_time: Duration,
@@ -99,6 +104,7 @@ pub(crate) fn contact(text: &str) -> Result<(u64, String), &'static str> {
     parts.ok_or("give the id and the address of a server, as 3=10.0.0.7:9101")
 }
 
+/// Parses a DNS name, and converts it to lower case.
 fn domain(text: &str) -> Result<String, &'static str> {
     let is_address = text.parse::<std::net::IpAddr>().is_ok();
     (is_name(text) && !is_address && !text.split('.').any(str::is_empty))

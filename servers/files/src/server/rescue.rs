@@ -1,12 +1,13 @@
-//! Undoes two mistakes of an operator, a lost admin key and a wrong drain.
+//! A background task that undoes two mistakes of an operator: a lost admin key, and a wrong drain.
 //!
-//! The server adds access keys that were left as files in its directory to the metadata. And if its
-//! drain is cancelled, it joins the Raft group again. This task also starts a Raft node that could
-//! not start with the server, after a restore or with `--contact`. The invariants:
+//! `files key add --dir` leaves a new access key as a file in the server's directory, and this task
+//! adds it to the metadata. A drain removes a server from the Raft group, and if the drain is
+//! cancelled, this task joins the group again. It also starts a Raft node that could not start with
+//! the server, after a restore or with `--contact`. The invariants:
 //!
 //! - A key's file is removed only after the key is in the metadata.
-//! - The folder `names` is deleted only after the Raft group has removed this server, and has then
-//!   answered a read.
+//! - The metadata folder, `names`, is deleted only after the Raft group has removed this server,
+//!   and has then answered a read.
 
 use std::fs;
 
@@ -19,7 +20,8 @@ use super::directory::{self, KEY_PREFIX, METADATA_FOLDER};
 use super::{Node, TICK, blocking, restore, split, start_raft};
 use crate::metadata::{Change, Profile};
 
-/// Checks for both cases periodically. Returns only with an error.
+/// Finishes a pending restore, and then checks periodically for key files and for a Raft node to
+/// start. Returns only with an error.
 pub(super) async fn run(node: &Node, own: Profile) -> anyhow::Error {
     if let Err(failure) = restore::finish(node, &own).await {
         return split::explain(&node.options, failure);
@@ -35,6 +37,7 @@ pub(super) async fn run(node: &Node, own: Profile) -> anyhow::Error {
 
 /// Adds all keys that were left in the directory. A failure of one does not stop the others.
 async fn add_keys(node: &Node) -> anyhow::Result<()> {
+    // Without a recent view the metadata is unreachable, so try again at a later tick.
     if node.recent_view().is_none() {
         return Ok(());
     }
@@ -50,6 +53,7 @@ async fn add_keys(node: &Node) -> anyhow::Result<()> {
     result
 }
 
+/// Adds the key in the file `key-ID` to the metadata, and then removes the file.
 async fn add_key(node: &Node, id: &str) -> anyhow::Result<()> {
     let mut folder = node.folder.clone();
     let name = format!("{KEY_PREFIX}{id}");
@@ -59,12 +63,15 @@ async fn add_key(node: &Node, id: &str) -> anyhow::Result<()> {
 
     node.agent.change(Change::Key(id.into(), Some(key))).await?;
     tracing::warn!("added the key {id:?}, which was left in this server's directory");
+
+    // Update the cached keys before removing the file, which tells the operator that the key works.
     let _ = node.refresh().await;
     Ok(blocking(move || folder.remove(&name).and_then(|()| folder.sync_names())).await?)
 }
 
-/// Starts the Raft node if it has waited for the members' addresses. Restarts it if it was removed,
-/// but this server is no longer being drained.
+/// Starts the Raft node if this server should be a member but has none running. That is so if the
+/// members' addresses were unknown at startup, or if the node was removed by a drain that has since
+/// been cancelled.
 async fn rejoin(node: &Node, own: &Profile) -> anyhow::Result<()> {
     let raft = node.io.raft();
     let is_removed = |raft: &super::Handle<_>| matches!(raft.status().stop, Some(Stop::Removed));

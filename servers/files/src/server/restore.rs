@@ -1,9 +1,10 @@
-//! Completes `files restore --members`, which leaves the backup and a [`Plan`] in the folder
-//! `names`.
+//! Completes `files restore --members` when the server starts. That command leaves the backup and a
+//! [`Plan`] in the metadata folder, `names`, and `rescue` calls [`finish`].
 //!
-//! The listed servers bootstrap a Raft group from the backup. That metadata is stale, and would
-//! declare newer files garbage. So a server uses its Raft node for nothing else until the group has
-//! committed `Command::Recovered`, which needs all listed members.
+//! The servers in `--members` bootstrap a Raft group from the backup. That metadata is stale, and
+//! would declare newer chunk files garbage. So a server uses its Raft node for nothing else until
+//! the group has committed `Command::Recovered`, which suspends deletion and needs all those
+//! members.
 
 use anyhow::{Context as _, Result, anyhow};
 use node_io::{Directory as _, Folder};
@@ -21,15 +22,17 @@ use crate::metadata::{Command, Metadata, Profile, Recovery};
 pub(crate) const BACKUP: &str = "backup";
 pub(crate) const PLAN: &str = "plan";
 
-/// The file `plan`.
+/// The file `plan`: how to bootstrap the Raft group from the backup.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Plan {
     /// The members with their addresses for Raft.
     pub(crate) members: Vec<(ServerId, String)>,
     /// The Raft group to stop, if the operator has asked for that.
     pub(crate) replaces: Option<u64>,
-    /// The last write session of the backup. Only `recovery` can raise it.
+    /// The id of the backup's last write session. Only `recovery` can raise it, so a higher id
+    /// shows that the recovery is committed.
     pub(crate) last_session: SessionId,
+    /// The command to commit first.
     pub(crate) recovery: Recovery,
 }
 
@@ -73,8 +76,9 @@ pub(super) async fn finish(node: &Node, own: &Profile) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether the recovery is committed, and otherwise proposes it if this server leads. If it
-/// is committed twice, the servers only sweep again.
+/// Returns whether the recovery is committed. If it is not, and this server is the leader, it
+/// proposes the recovery. A second commit is harmless: the servers only compare their files with
+/// the metadata again.
 async fn advance(raft: &Handle<Metadata>, plan: &Plan) -> Result<bool> {
     let last_session = raft.read(|metadata| metadata.last_session).await?;
     let is_done = last_session > plan.last_session;

@@ -1,13 +1,13 @@
-//! The scrub reads every copy that the metadata lists for this server, and reports the damaged
-//! ones. It deletes nothing.
+//! The scrub is a background task that reads every copy which the metadata records for this server,
+//! and reports the damaged ones, so that the repair replaces them. It deletes nothing.
 //!
 //! It works in *passes*. A pass has a fixed end, its [`Horizon`], and a deadline, `--scrub-time`
 //! after its start. Chunks that are written later belong to the next pass, which begins when this
 //! one ends. A restart continues the pass, and the time while the server was off counts towards the
 //! deadline.
 //!
-//! An operator can also *order* a scrub, which restarts the pass and runs it at full speed. An
-//! order is identified by its log index.
+//! An operator can also *order* a scrub with `files check`, which restarts the pass and runs it at
+//! full speed. An order is identified by the log index of its command.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -34,17 +34,20 @@ const PACED_SHARE: f64 = 0.9;
 pub(super) struct Pass {
     /// The pass continues after this chunk.
     after: ChunkId,
-    /// The last order that was completed.
+    /// The log index of the last order that this server has completed.
     order: u64,
     began: Option<SystemTime>,
+    /// The end of the pass. `None` until it has been fetched from the metadata.
     horizon: Option<Horizon>,
     /// The number of copies read so far.
     read: u64,
-    /// The most copies that the server has had since the pass began.
+    /// The most copies that the server has had since the pass began, as an estimate of the pass's
+    /// length.
     copies: u64,
 }
 
 impl Pass {
+    /// Loads the saved progress. A missing or damaged file starts a new pass.
     pub(super) fn load(node: &Node) -> anyhow::Result<Self> {
         match directory::load(&mut node.folder.clone(), SCRUB) {
             Err(error) if matches!(error.downcast_ref(), Some(node_io::Error::Damaged { .. })) => {
@@ -74,7 +77,9 @@ impl Pass {
     }
 }
 
+/// Runs one pass after another. Never returns.
 pub(super) async fn run(node: &Node, mut pass: Pass) {
+    // The newest order that was seen. While it differs from `pass.order`, it is being carried out.
     let mut order = pass.order;
     loop {
         lock(&node.counters).scrub_began = Some(pass.began(SystemTime::now()));
@@ -146,13 +151,15 @@ async fn scrub(node: &Node, pass: &mut Pass, order: u64) -> Result<()> {
     if is_ordered {
         agent.change(Change::Scrubbed(order)).await?;
     }
+
     let next = Pass {
         order,
         began: Some(SystemTime::now()),
         ..Pass::default()
     };
+    let finished = std::mem::replace(pass, next);
     // On a server without copies passes end at once, and are not worth a write each.
-    if std::mem::replace(pass, next).read > 0 || is_ordered {
+    if finished.read > 0 || is_ordered {
         save(node, SCRUB, pass.clone()).await;
     }
     Ok(())

@@ -1,7 +1,9 @@
 //! Measures how full a file system is, in bytes and in inodes.
 //!
-//! Chunks leave a *reserve* of 5 % of each, so that the Raft node can still write its log and its
-//! snapshots. When the free space comes within a *margin* of that reserve, trash is evicted.
+//! Chunks must leave a *reserve* of 5 % of each, so that the Raft node can still write its log and
+//! its snapshots. The free space above the reserve is the *room*, and `disk` stores no chunk
+//! without room. When the room falls below a *margin*, `background` drops deleted objects from the
+//! trash early.
 
 use std::io;
 use std::path::Path;
@@ -10,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::metadata::Amount;
 
+/// The least reserve of inodes, for a file system of which 5 % would be fewer.
 const RESERVED_INODES_MIN: u64 = 64;
 /// The margin is as large as the reserve, up to this.
 const MARGIN_MAX: Amount = Amount {
@@ -24,11 +27,12 @@ pub struct Supply {
     pub free: u64,
 }
 
+/// One measurement of a file system.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Space {
     /// Excludes the bytes that are reserved for the superuser.
     pub bytes: Supply,
-    /// `None` if the file system does not limit them.
+    /// `None` if the file system has no limit on inodes.
     pub inodes: Option<Supply>,
 }
 
@@ -45,12 +49,15 @@ impl Space {
         let stat = rustix::fs::statvfs(path)?;
         let used = stat.f_blocks.saturating_sub(stat.f_bfree);
         let [used, free] = [used, stat.f_bavail].map(|blocks| blocks.saturating_mul(stat.f_frsize));
+
         let cannot_create = || {
             let created = std::fs::write(probe, []);
             let _ = std::fs::remove_file(probe);
             created.is_err_and(|error| error.kind() == io::ErrorKind::StorageFull)
         };
         let is_limited = stat.f_files > 0 && (stat.f_ffree > 0 || cannot_create());
+
+        // `f_blocks` would include the blocks that only the superuser may use.
         let total = used.saturating_add(free);
         Ok(Self {
             bytes: Supply { total, free },
@@ -64,11 +71,11 @@ impl Space {
     /// The space that chunks may still take, and the reserve. A total of zero means that the size
     /// is unknown, and counts as unlimited.
     fn room_and_reserve(&self) -> (Amount, Amount) {
-        let split = |supply: Option<Supply>, least: u64| {
+        let split = |supply: Option<Supply>, reserve_min: u64| {
             supply
                 .filter(|supply| supply.total > 0)
                 .map_or((u64::MAX, 0), |supply| {
-                    let reserve = (supply.total / 20).max(least);
+                    let reserve = (supply.total / 20).max(reserve_min);
                     (supply.free.saturating_sub(reserve), reserve)
                 })
         };
@@ -86,8 +93,9 @@ impl Space {
         self.room_and_reserve().0
     }
 
-    /// The space to free. It is zero while the room is at least the margin, and otherwise enough to
-    /// bring the room up to twice the margin.
+    /// Returns how much space to free. It is zero while the room is at least the margin. Otherwise
+    /// it brings the room up to twice the margin, so that the next shortage does not follow at
+    /// once.
     pub(super) fn shortage(&self) -> Amount {
         let (room, reserve) = self.room_and_reserve();
         let lack = |room, margin| if room < margin { 2 * margin - room } else { 0 };

@@ -1,14 +1,17 @@
-//! Prevents split brain after a recovery: a server stops if its metadata has been superseded, so
-//! that the old and the new Raft group do not both serve.
+//! Prevents split brain after a disaster recovery. `files recover` creates a new Raft group, and
+//! the old group's servers may come back later. This background task stops a server whose metadata
+//! has been superseded, so that the two groups do not both serve.
 //!
 //! Normally the handshake of the Raft port stops such a server permanently, by the rules of
 //! [`node_io::peer`]. The comparison here covers the remaining cases: a server or a recovery of an
-//! earlier release, and a recovery at an old address for chunks with a new one for Raft. It never
-//! reaches a copy: see [`Contacts`](super::directory::Contacts).
+//! earlier release, and a recovery that keeps the old address for chunks but has a new one for
+//! Raft. A cluster that was restored as a copy is never compared with its original, because they do
+//! not dial each other: see [`Contacts`](super::directory::Contacts).
 //!
-//! A recovery creates a new group, and raises its *last session*, the id of the newest write
-//! session, far above the old group's. Each member reports the last session of its latest
-//! linearizable read, or nothing if that read failed. The invariants:
+//! Write sessions (see [`crate::metadata`]) have increasing ids, and a recovery raises the newest
+//! id, the *last session*, far above the old group's. In its reply to a ping, each member reports
+//! the last session of its latest linearizable read, or nothing if that read failed. The
+//! invariants:
 //!
 //! - The last session of one group never decreases. So if another server reports a higher one than
 //!   a later read finds here, that server is in another group.
@@ -28,11 +31,13 @@ use crate::metadata::Metadata;
 use crate::wire::Request;
 use crate::{Error, Result, lock};
 
-/// How many ticks to wait before stopping. Of two recoveries, the handshake may keep the one with
-/// the lower last session, so it gets time to act first.
+/// How many ticks to wait before stopping. If there were two recoveries, the Raft handshake may
+/// decide for the one with the lower last session. It gets time to act first, so that the two
+/// mechanisms do not stop both groups.
 const HANDSHAKE_TICKS: u32 = 10;
 
-/// Compares periodically. Returns only when this server's metadata is superseded.
+/// Compares the last session with the other servers' at every tick. Returns only when this server's
+/// metadata is superseded.
 pub(super) async fn run(node: &Node) -> anyhow::Error {
     let mut ticks = 0;
     loop {
@@ -64,6 +69,7 @@ pub(super) fn explain(options: &Options, error: anyhow::Error) -> anyhow::Error 
     error
 }
 
+/// The error with which a superseded server exits. Messages call the metadata "the names".
 fn superseded(options: &Options, successor: &str) -> anyhow::Error {
     let directory = options.dir.display();
     anyhow!(
@@ -85,7 +91,8 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
         )
     };
     let (own, cluster, servers) = raft.read(extract).await.map_err(Error::unavailable)?;
-    // Another cluster's metadata, put here by mistake, must not stop this cluster's servers.
+    // Publish our last session for pings, but only if the metadata is this cluster's. A folder that
+    // was copied here from another cluster by mistake must not stop the other servers.
     *lock(&node.last_session) = (cluster == Some(node.cluster)).then_some(own);
 
     let others = servers.into_keys().filter(|id| *id != node.agent.id);
@@ -104,7 +111,8 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
     Ok((highest > own).then_some(id))
 }
 
-/// Asks a server for its last session, and returns that with the server's id.
+/// Pings a server, and returns its last session and its id. Returns `None` if it reports none in
+/// time.
 async fn ask(node: &Node, id: ServerId) -> Option<(SessionId, ServerId)> {
     let ping = node.io.network.call(id, Request::Ping, Bytes::new());
     let (_, data) = within(PING_TIMEOUT, ping).await.ok()?;
