@@ -1,5 +1,7 @@
-//! Connects a tool, such as `mesh backup`, to a node's client port, with TLS and a password if
-//! needed.
+//! Connects `mesh backup` to a node's client port, with TLS and a password if needed.
+//!
+//! [`Member`] holds the command-line flags for that. The connection speaks the Redis protocol, and
+//! replies are compared as text, in which `+` begins a success and `-` an error.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -64,6 +66,7 @@ impl Member {
                 "others on the way to {address} could read the password: give --tls-ca, or \
                  --insecure if the network can be trusted"
             );
+            // The password has several accepted forms, so try each.
             for spelling in password.spellings() {
                 let answer = self
                     .ask(&mut connection, &[b"AUTH", spelling.as_ref()])
@@ -89,10 +92,10 @@ impl Member {
     async fn ask(
         &self,
         connection: &mut Connection<Box<dyn Stream>>,
-        words: &[&[u8]],
+        args: &[&[u8]],
     ) -> anyhow::Result<String> {
         let address = &self.member;
-        let answer = connection.call(words, |reply| reply.to_string()).await;
+        let answer = connection.call(args, |reply| reply.to_string()).await;
         let answer = answer.map_err(|lost| {
             anyhow!(
                 "{address}: {lost}; check that this is the node's --listen port, and give --tls-ca \

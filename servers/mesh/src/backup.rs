@@ -1,12 +1,14 @@
-//! `mesh backup` and `mesh restore`.
+//! `mesh backup` copies all keys of a running mesh into a file, through a node's client port. `mesh
+//! restore` creates the data directory of a new mesh's first node from that file.
 //!
 //! A backup is a snapshot file of `node-io`, so each block has a checksum. It holds a line with its
-//! version, followed by the live records of the mesh as frames. Each record is the CRDT join of all
-//! its copies.
+//! version, followed by the *records* of the mesh, without tombstones, in the format of
+//! [`crate::frame`]. A record is the encoded CRDT of one key, here the join of all its replicas.
 //!
 //! A CRDT keeps the changes of each node in that node's *slot*. A restored mesh has different
-//! nodes, so every value is rewritten into the slot of its first node. Siblings and large sets need
-//! more than one slot. They take those of the highest ids, which no node can use afterwards.
+//! nodes, so every value is rewritten into the slot of its first node. Large sets, and strings with
+//! several concurrent values (*siblings*), need more than one slot. They take the slots of the
+//! highest ids, which no node can use afterwards.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read};
@@ -30,7 +32,7 @@ use crate::{access, slots, state};
 
 const MAGIC: &[u8] = b"mesh backup 1\n";
 
-/// What to copy, and where to.
+/// The arguments of `mesh backup`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Backup {
     #[command(flatten)]
@@ -40,7 +42,7 @@ pub struct Backup {
     to: PathBuf,
 }
 
-/// What to restore, and where to.
+/// The arguments of `mesh restore`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Restore {
     /// The data directory of the first node of the new mesh. It must not hold a node's data, and is
@@ -94,12 +96,12 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
         .inspect_err(|_| drop(folder.remove(&temporary)))
         .with_context(|| format!("there is no backup in {shown}"))?;
 
-    let gaps = missing
+    let warnings = missing
         .iter()
         .map(|id| format!("; it lacks any writes that only node {id} has"));
     Ok(format!(
         "{shown} has {count} keys{}",
-        String::from_iter(gaps)
+        String::from_iter(warnings)
     ))
 }
 
@@ -119,6 +121,7 @@ async fn copy(
             .call(&[b"MESH.NODES"], |reply| reply.to_string())
             .await?;
         ensure!(!nodes.starts_with('-'), "the node answers {nodes:?}");
+        // Each line of the reply has a node's id first, and its state after the address.
         let is_away = |line: &&str| line.ends_with("unreachable") || line.ends_with("suspected");
         let away = nodes
             .lines()
@@ -139,6 +142,7 @@ async fn copy(
             // A key has one record for each kind of value, and these are adjacent.
             count += usize::from(last.replace(record.key) != Some(record.key));
         }
+        // As with `SCAN`, the cursor 0 ends the scan.
         if next == b"0" {
             return Ok((count, missing));
         }
@@ -165,11 +169,8 @@ fn join_copies(reply: &Reply<'_>) -> anyhow::Result<(Vec<u8>, Vec<Vec<u8>>)> {
         let mut joined = Vec::new();
         let known = records.get(&(copy.key, copy.kind));
         // The first copy is joined with itself, which leaves its state unchanged.
-        state::merge(
-            known.map_or(Ok(copy), |frame| Record::read(frame))?,
-            copy,
-            &mut joined,
-        )?;
+        let known = known.map_or(Ok(copy), |frame| Record::read(frame))?;
+        state::merge(known, copy, &mut joined)?;
         records.insert((copy.key, copy.kind), joined);
     }
     Ok((next.to_vec(), records.into_values().collect()))
@@ -236,6 +237,7 @@ pub fn restore(options: &Restore) -> anyhow::Result<String> {
 /// Reads a backup into a store, as if node `id` had written its records. Also returns the slots
 /// that the records use.
 fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
+    // Report a missing file as such, and not as a wrong format.
     std::fs::metadata(path)?;
     let (mut folder, name) = locate(path)?;
     ensure!(
@@ -247,7 +249,8 @@ fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
     let mut reader = Reader::open(&mut folder, name).ok().context(damaged)?;
     let mut left = reader.size();
     let mut stream = reader.stream(&mut folder);
-    let mut take = |len: usize, into: &mut Vec<u8>| {
+    // Appends the next `len` bytes of the backup to `into`.
+    let mut read_into = |len: usize, into: &mut Vec<u8>| {
         into.resize(into.len() + len, 0);
         let start = into.len() - len;
         stream
@@ -260,24 +263,24 @@ fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
 
     let mut frame = Vec::new();
     let mut rewritten = Vec::new();
-    take(MAGIC.len(), &mut frame)?;
+    read_into(MAGIC.len(), &mut frame)?;
     ensure!(
         frame == MAGIC,
         "it is not a mesh backup, or a newer release wrote it"
     );
 
     let mut store = Store::new(id.member());
-    let mut used = 1;
+    let mut slots_used = 1;
     left -= frame.len() as u64;
     while left > 0 {
         // A frame begins with the length of its remainder, in four bytes.
         frame.clear();
-        take(4, &mut frame)?;
+        read_into(4, &mut frame)?;
         let len = frame
             .first_chunk()
             .map_or(0, |bytes| u32::from_le_bytes(*bytes) as usize);
         ensure!(len <= LEN_MAX, damaged);
-        take(len, &mut frame)?;
+        read_into(len, &mut frame)?;
         left -= frame.len() as u64;
         let record = Record::read(&frame)?;
 
@@ -292,7 +295,7 @@ fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
                 &Vec::from_iter(slots_for(id, count)),
                 &mut rewritten,
             )?;
-            used = used.max(count);
+            slots_used = slots_used.max(count);
         }
         store.put(
             Key::of(record.key),
@@ -300,10 +303,10 @@ fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
             Record::read(&rewritten)?,
         );
     }
-    Ok((store, slots_for(id, used)))
+    Ok((store, slots_for(id, slots_used)))
 }
 
-/// `count` slots: that of node `id`, and those of the highest other ids.
+/// Returns `count` slots: the slot of node `id`, and the slots of the highest other ids.
 fn slots_for(id: Id, count: usize) -> MemberSet {
     let others = (0..NODES_MAX)
         .rev()

@@ -1,6 +1,8 @@
-//! Serves one client's connection.
+//! Serves one client's connection, in the Redis protocol. It decodes the requests, lets
+//! [`crate::command`] turn each into *operations* on single keys, and encodes the replies. An
+//! operation may be forwarded to a node that owns its key.
 //!
-//! Pipelined requests are handled in batches. The connection waits for one barrier, which fetches
+//! Pipelined requests are handled in batches. The connection waits for one *barrier*, which fetches
 //! the writes that other nodes have acknowledged. It then executes all requests that it has
 //! received, waits for one sync of the journal, and sends all replies.
 
@@ -33,6 +35,7 @@ const FORWARD_TIME_MAX: Duration = Duration::from_secs(5);
 /// A batch ends after this many requests, or when its replies reach `REPLY_BYTES_MAX`.
 const REQUESTS_MAX: usize = 1024;
 const REPLY_BYTES_MAX: usize = 1 << 20;
+/// The least free space in the input buffer before a read, in bytes.
 const READ_LEN: usize = 16 << 10;
 /// Shorter input is unlikely to hold several requests, so prefetching its keys does not pay.
 const PIPELINE_LEN_MIN: usize = 256;
@@ -44,9 +47,10 @@ struct Batch {
     shapes: Vec<ReplyShape>,
     /// One for each operation, in the order of the requests.
     outcomes: Vec<Outcome>,
+    /// The approximate size of the replies so far.
     reply_bytes: usize,
-    /// Whether this batch has passed its barrier.
-    has_waited: bool,
+    /// Whether this batch has waited for its barrier. Each batch does so once.
+    has_passed_barrier: bool,
 }
 
 impl Batch {
@@ -64,9 +68,11 @@ impl Batch {
     /// journal's next write. This may finish the batch, and append its replies to `output`.
     async fn prepare(&mut self, server: &Server, protocol: &mut Protocol, output: &mut Vec<u8>) {
         loop {
-            if !core::mem::replace(&mut self.has_waited, true) {
+            if !self.has_passed_barrier {
+                self.has_passed_barrier = true;
                 server.barrier().await;
             }
+            // The journal has batches of its own, which all connections share.
             if !server.node.borrow().is_batch_full() {
                 return;
             }
@@ -80,6 +86,7 @@ impl Batch {
         }
     }
 
+    /// Executes a request, and adds its outcomes to the batch.
     fn run(&mut self, server: &Server, request: Request<'_>) {
         let node = &mut server.node.borrow_mut();
         let first = self.outcomes.len();
@@ -111,7 +118,7 @@ impl Batch {
             reply(&mut Encoder::new(output, *protocol), shape, &mut answers);
         }
         self.reply_bytes = 0;
-        self.has_waited = false;
+        self.has_passed_barrier = false;
     }
 }
 
@@ -136,18 +143,19 @@ pub async fn serve(
     let mut input = Vec::new();
     let mut read_ahead = Vec::new();
     let mut output = Vec::new();
+    // The bytes at the start of `input` that have been decoded already.
     let mut consumed = 0;
-    let mut is_over = false;
+    let mut is_closing = false;
 
-    while !is_over {
+    while !is_closing {
         // Execute the complete requests in `input`, until the batch is full.
-        while !is_over && !batch.is_full() {
+        while !is_closing && !batch.is_full() {
             let request = match decoder.decode(&input[consumed..]) {
                 Ok(None) => break,
                 Ok(Some(request)) => request,
                 Err(error) => {
                     batch.refuse(format!("ERR {error}"));
-                    is_over = true;
+                    is_closing = true;
                     break;
                 }
             };
@@ -176,7 +184,7 @@ pub async fn serve(
                 }
             }
 
-            is_over = batch.shapes.last() == Some(&ReplyShape::Quit);
+            is_closing = batch.shapes.last() == Some(&ReplyShape::Quit);
             // Once the client is authenticated, drop the ticket and allow larger requests.
             if session.is_authenticated() && ticket.take().is_some() {
                 decoder.limit(limits(&session));
@@ -204,12 +212,14 @@ pub async fn serve(
             }
 
             input.reserve(READ_LEN);
-            is_over = stream.read_buf(&mut input).await? == 0;
+            is_closing = stream.read_buf(&mut input).await? == 0;
+            // Prefetch the keys of a pipeline into the CPU cache.
             if (PIPELINE_LEN_MIN..=READ_LEN).contains(&input.len()) {
                 server.node.borrow().store.warm(keys(&input));
             }
             Ok(())
         };
+        // A client without the password must not hold its connection for ever.
         if session.is_authenticated() {
             exchange.await?;
         } else {
@@ -219,9 +229,9 @@ pub async fn serve(
     Ok(())
 }
 
-/// Returns if the client closes the connection during a long wait. It has probably moved on to
-/// another node, and its old request must not overwrite its newer writes there. Input that arrives
-/// meanwhile is kept in `read_ahead`.
+/// Completes only if the client closes the connection during a long wait. Such a client has
+/// probably moved on to another node, and its old request must not overwrite its newer writes
+/// there. Input that arrives meanwhile is kept in `read_ahead`.
 async fn abandoned(stream: &mut (impl AsyncRead + Unpin), read_ahead: &mut Vec<u8>) {
     // Do not look at once: a client may close its sending half and still expect replies.
     sleep(LONG_WAIT).await;
@@ -231,6 +241,7 @@ async fn abandoned(stream: &mut (impl AsyncRead + Unpin), read_ahead: &mut Vec<u
             return;
         }
     }
+    // The buffer is full, so stop watching the connection.
     core::future::pending().await
 }
 
@@ -302,15 +313,16 @@ fn reply(out: &mut Encoder<'_>, shape: ReplyShape, answers: &mut impl Iterator<I
             })
         }
         ReplyShape::Hello(_) => {
+            // Three pairs. The value of the last, `proto`, is an integer.
             out.map(3);
-            let words = [
+            let fields = [
                 "server",
                 "mesh",
                 "version",
                 env!("CARGO_PKG_VERSION"),
                 "proto",
             ];
-            words.iter().for_each(|word| out.bulk(word.as_bytes()));
+            fields.iter().for_each(|word| out.bulk(word.as_bytes()));
             out.integer(out.protocol().number());
         }
         ReplyShape::Sum(count) | ReplyShape::Values(count) | ReplyShape::AllOk(count) => {
@@ -344,7 +356,8 @@ fn reply(out: &mut Encoder<'_>, shape: ReplyShape, answers: &mut impl Iterator<I
     }
 }
 
-/// Encodes the reply to one step of a scan, from the parts that the nodes have returned.
+/// Encodes the reply to one step of a scan, from the parts that the nodes have returned. `key_of`
+/// extracts the key from an item.
 fn encode_scan_step(out: &mut Encoder<'_>, parts: Vec<Answer>, key_of: fn(&[u8]) -> &[u8]) {
     match scan::combine(parts.into_iter(), key_of) {
         Ok((cursor, items)) => {

@@ -1,5 +1,9 @@
-//! Dispatches the Redis commands. A command either becomes operations on single keys, which may be
-//! forwarded to other nodes, or is answered at once.
+//! Dispatches the Redis commands that [`crate::client`] has decoded.
+//!
+//! A command either is answered at once, or becomes *operations* on single keys, which the [`Node`]
+//! executes or forwards to an owner of the key. Each operation yields an [`Outcome`]: its answer,
+//! or a channel on which another node's answer will arrive. The command's [`ReplyShape`] tells the
+//! connection how to combine the answers into one reply.
 
 use resp::Protocol;
 use resp::decode::Request;
@@ -40,13 +44,15 @@ pub enum ReplyShape {
     Keys(usize),
     /// One step of a record scan for a backup, with a part from each of this many nodes.
     Records(usize),
-    /// No operations. The connection uses this protocol version from now on.
+    /// The reply to `HELLO`, which has no operations. If a protocol version is given, the
+    /// connection uses it from now on.
     Hello(Option<Protocol>),
-    /// No operations. The connection is closed.
+    /// The reply to `QUIT`, which has no operations. The connection is then closed.
     Quit,
 }
 
-/// Whether a command has to wait for the [barrier](Node::barrier).
+/// Whether a command reads or writes keys, and so has to wait for the [barrier](Node::barrier),
+/// which fetches the writes that other nodes have acknowledged.
 pub fn needs_barrier(request: Request<'_>) -> bool {
     let name = request.args.at(0).unwrap_or_default();
     KEYED
@@ -135,7 +141,7 @@ impl<'a> Call<'a> {
             (b"SCAN", 1..) => return self.scan(count),
             (b"MESH.DUMP", 1) => {
                 return self
-                    .step(COUNT_MAX, Items::Records)
+                    .scan_step(COUNT_MAX, Items::Records)
                     .map(ReplyShape::Records);
             }
             _ => return self.without_key(count),
@@ -173,7 +179,7 @@ impl<'a> Call<'a> {
         Ok(self.reply_with(answer))
     }
 
-    /// Executes `SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]`, which has `words` arguments.
+    /// Executes `SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]` with `arg_count` arguments.
     fn scan(&mut self, arg_count: usize) -> Result<ReplyShape, String> {
         let mut count = SCAN_COUNT;
         let mut pattern = None;
@@ -194,12 +200,13 @@ impl<'a> Call<'a> {
                 _ => return Err("ERR syntax error".into()),
             }
         }
-        self.step(count, Items::Keys { pattern, type_name })
+        self.scan_step(count, Items::Keys { pattern, type_name })
             .map(ReplyShape::Keys)
     }
 
-    /// Begins one step of a scan, and returns the number of nodes that were asked.
-    fn step(&mut self, count: u32, items: Items<'_>) -> Result<usize, String> {
+    /// Begins one step of a scan at the cursor in the first argument, and returns the number of
+    /// nodes that were asked.
+    fn scan_step(&mut self, count: u32, items: Items<'_>) -> Result<usize, String> {
         let cursor = str::from_utf8(self.arg(1))
             .ok()
             .and_then(|text| text.parse().ok());
@@ -257,6 +264,7 @@ impl<'a> Call<'a> {
         self.request.args.at(index).unwrap_or_default()
     }
 
+    /// Parses the argument at `index` as an integer.
     fn number(&self, index: usize) -> Result<i64, String> {
         let number = str::from_utf8(self.arg(index))
             .ok()
@@ -279,6 +287,7 @@ impl<'a> Call<'a> {
     }
 }
 
+/// Returns a key or a set member, or an error if it is too long.
 fn check_len(name: &[u8]) -> Result<&[u8], String> {
     if name.len() <= NAME_LEN_MAX {
         Ok(name)
@@ -296,6 +305,7 @@ fn nodes(node: &Node) -> impl Iterator<Item = String> {
             _ if *id == node.id => "myself",
             None => "unreachable",
             Some(_) if !node.reaches(*id) => "suspected",
+            // `level` means caught up with this node.
             Some(_) if node.is_in_sync_with(*id) => "level",
             Some(_) => "repairing",
         };
@@ -320,6 +330,7 @@ fn info(node: &Node, peers: &Peers) -> String {
         ("keys", node.store.live()),
         ("bytes", node.store.bytes()),
         ("tombstones", node.store.tombstones()),
+        // Records that this node holds without owning their keys.
         ("strays", node.store.strays()),
         ("caught_up", node.is_caught_up().into()),
         ("disk_full", node.storage.is_full().into()),
