@@ -3,6 +3,10 @@
 //! The network between the nodes is partitioned in two. On each side, one client writes keys of its
 //! own, writes keys that the other client writes too, and increments a shared counter. Then the
 //! network heals, and every node is checked for every acknowledged write.
+//!
+//! mesh stays available on both sides. kv, the Raft-based store of this workspace, does not.
+//! `subject` starts and partitions the store under test, `script` runs the clients, and `audit`
+//! does the final check. The output calls the partition the *cut*.
 
 mod audit;
 pub mod cluster;
@@ -41,8 +45,10 @@ pub struct Options {
 /// The results of the script for one store.
 struct Report {
     name: &'static str,
-    /// The side with two nodes, and the side with one.
+    /// The results of the client on the side with two nodes, and of the client on the side with
+    /// one.
     sides: [Side; 2],
+    /// The result of checking all nodes after the partition.
     audit: Audit,
     /// The time from the end of the partition until all nodes gave the same answers.
     converged_after: Duration,
@@ -57,18 +63,19 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     let program = std::env::current_exe().context("cannot find this program")?;
     let package = env!("CARGO_MANIFEST_DIR").as_ref();
     let kv = server_kit::kv::locate::kv(options.kv, &program, package).await?;
-    let time = Duration::from_secs(options.seconds);
+    let partition_time = Duration::from_secs(options.seconds);
 
-    let both = async {
-        let mut reports = vec![run_script(Subject::mesh(&program).await?, time).await?];
+    let run_both = async {
+        let mut reports = vec![run_script(Subject::mesh(&program).await?, partition_time).await?];
         if let Some(kv) = &kv {
-            reports.push(run_script(Subject::kv(kv).await?, time).await?);
+            reports.push(run_script(Subject::kv(kv).await?, partition_time).await?);
         }
         Ok(reports)
     };
-    let reports = unless_interrupted(both).await?;
+    let reports = unless_interrupted(run_both).await?;
 
     print_line(&table(&reports))?;
+    // The first report is that of mesh. Show one key that both sides wrote.
     if let Some((key, values)) = &reports[0].audit.example {
         print_line(&format!(
             "mesh has kept both sides' last write, and the next SET replaces them:\n  MESH.SIBLINGS {key}  ->  {}",
@@ -95,6 +102,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
 async fn run_script(mut subject: Subject, time: Duration) -> anyhow::Result<Report> {
     let name = subject.name();
     let [larger, smaller] = subject.cut().await?;
+    // mesh keeps concurrent writes as siblings, and has no leader. Of kv, the leader is cut off.
     let leader = if subject.keeps_siblings() {
         ""
     } else {
@@ -128,6 +136,7 @@ async fn run_script(mut subject: Subject, time: Duration) -> anyhow::Result<Repo
 /// Formats the reports as a table, with one column for each store.
 fn table(reports: &[Report]) -> String {
     let mut text = String::from("\n");
+    // Appends one row. `cell` formats that row's value for one store.
     let mut row = |title: &str, cell: &dyn Fn(&Report) -> String| {
         let cells: String = reports
             .iter()

@@ -1,7 +1,7 @@
 //! The frames that nodes send and store. The network and the journal use the same frames, so the
 //! state of a key is encoded only once.
 //!
-//! A frame starts with its length in 4 bytes, and then a tag:
+//! A frame starts with the length of its rest in 4 little-endian bytes, and then a tag:
 //!
 //! - Tag 0 is a [`Message`] in the format of `postcard`.
 //! - Tags 1 to 3 are the [`Kind`] of a [`Record`]. They are followed by one byte for its
@@ -9,7 +9,9 @@
 //! - Tag 4 is the delta of a set, in the layout of a record.
 //! - Tag 5 is a [`Note`], which occurs only in the journal.
 //!
-//! A node of release a278bbd8 understands records, and the messages up to [`Message::Answer`].
+//! A node of the earlier release a278bbd8 understands only records, and the variants of [`Message`]
+//! up to [`Message::Answer`]. The [crate documentation](crate#terms) defines record, roster,
+//! barrier, sweep and floor.
 
 use core::fmt;
 
@@ -27,7 +29,9 @@ pub const VERSION: u8 = 1;
 /// The maximum length of a frame. It exceeds the largest state of a key, which is a value of 1 MiB
 /// from each node.
 pub const LEN_MAX: usize = 32 << 20;
+/// The tag of a [`SetDelta`].
 const DELTA_TAG: u8 = 4;
+/// The tag of a [`Note`].
 const NOTE_TAG: u8 = 5;
 
 /// The bytes are not a valid frame of this version, through a fault of the sender or the disk.
@@ -53,16 +57,19 @@ impl Serialize for Bytes<'_> {
 }
 
 /// Any frame between nodes other than the state of a key.
+///
+/// The encoding identifies a variant by its index, so new variants must go last.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// The first frame of a connection, in both directions. In a journal of release a278bbd8 it
-    /// identifies the owner.
+    /// The first frame of a connection, in both directions. In a journal of release a278bbd8, it
+    /// names the node that the journal belongs to.
     Hello {
         /// [`VERSION`].
         version: u8,
         /// The sender.
         from: Id,
-        /// The incarnation that the sender expects at this address; `None` if it joins.
+        /// The incarnation of the node that the sender expects at this address. It is `None` if the
+        /// sender is joining the mesh, or is answering a hello.
         to: Option<u64>,
         /// The sender's roster.
         roster: Roster,
@@ -71,11 +78,12 @@ pub enum Message<'a> {
     Refused(&'a str),
     /// The sender's roster, at the start of a connection and whenever it changes.
     Roster(Roster),
-    /// A frame of the failure detector.
+    /// A frame of the SWIM failure detector.
     Swim(#[serde(borrow)] Bytes<'a>),
-    /// For each segment, the summary of the keys that both nodes own.
+    /// Begins a round of [repair](crate::repair). For each segment of the hash space, it holds a
+    /// fingerprint of the records that both nodes own.
     Compare(Vec<Summary>),
-    /// Answers `Compare`, with one bit set for each segment that differs.
+    /// Answers `Compare`. Bit `n` is set if segment `n` differs.
     Differing(u64),
     /// A request or an answer of a `reconcile` session.
     Reconcile(Bytes<'a>),
@@ -87,27 +95,27 @@ pub enum Message<'a> {
     Expelled(&'a str),
     /// The sender's status, after the hello and whenever it changes.
     Status(Box<Status>),
-    /// The sender's journal has reached this position. The frames that follow may depend on that
-    /// batch.
+    /// The sender's journal has reached this [position](crate::meta::Positions). The frames that
+    /// follow may depend on the batch at that position.
     Position(u64),
     /// The sender has sent all records that the receiver lacked under this roster.
     CaughtUp(View),
     /// Asks for the copies of all writes that the receiver has acknowledged, for the barrier with
     /// this number.
     Flush(u64),
-    /// Answers `Flush`, and follows those copies.
+    /// Answers the `Flush` with this number. It is sent after the requested copies.
     Flushed(u64),
     /// A delta could not be applied, so the sender needs the whole state of this key.
     Want(Bytes<'a>),
-    /// Answers `Want`, and follows the state of this key.
+    /// Answers `Want`. It is sent after the records of this key.
     Whole(Bytes<'a>),
     /// Asks for one step of a scan, with a request number. It is answered like `Forward`.
     Scan(u64, Scan<'a>),
     /// Asks an owner to confirm that it has stored the preceding records, for this round of the
     /// sweep and under this roster.
     Confirm(u64, View),
-    /// Asks a node to store these tombstones in place of any older state, for this round of the
-    /// sweep and under this roster.
+    /// Asks a node to store tombstones in place of any older state. It holds the round of the
+    /// sweep, the roster under which the round runs, and the frames of the tombstones.
     Prepare(u64, View, Bytes<'a>),
     /// Answers the `Confirm` or `Prepare` of this round, and says whether it has succeeded.
     Confirmed(u64, bool),
@@ -118,15 +126,16 @@ pub enum Message<'a> {
 /// The replication progress that a node reports to its peers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Status {
-    /// See [`Meta::cluster`].
+    /// The id of the mesh. See [`Meta::cluster`].
     pub cluster: Option<u64>,
-    /// See [`Meta::settled`].
+    /// The members that the node has caught up with. See [`Meta::settled`].
     pub settled: MemberSet,
     /// Whether the node has caught up since it started or was last cut off.
     pub is_current: bool,
-    /// See [`Floor::totals`](crate::slots::Floor::totals).
+    /// The floor for counters. See [`Floor::totals`](crate::slots::Floor::totals).
     pub totals_floor: u64,
-    /// For each other node, the latest journal position that the sender knows.
+    /// The latest journal position that the sender knows of each node, indexed by [`Id::member`].
+    /// The sender's own entry is 0.
     pub positions: [u64; NODES_MAX],
 }
 
@@ -155,7 +164,8 @@ impl Message<'_> {
     }
 }
 
-/// Which CRDT a record holds.
+/// Which CRDT a record holds. The discriminant is the frame's tag, and one more than the record's
+/// index in [`Held`](crate::value::Held).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Kind {
     /// A string with its siblings.
@@ -169,7 +179,7 @@ pub enum Kind {
 /// Whether a record holds a value that clients can see.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Presence {
-    /// The value is deleted. The state only remembers which changes it has seen.
+    /// The value is deleted. The CRDT only remembers which changes it has seen.
     Tombstone = 0,
     /// The record holds a value.
     Live = 1,
@@ -194,7 +204,7 @@ pub struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    /// Appends the frame of a record.
+    /// Appends the frame of a record to `out`. `state` is its CRDT.
     pub fn write(out: &mut Vec<u8>, head: (Kind, Presence), key: &[u8], state: &impl Serialize) {
         write_keyed(out, [head.0 as u8, head.1 as u8], key, state);
     }
@@ -243,6 +253,7 @@ pub struct SetDelta<'a> {
 impl SetDelta<'_> {
     /// Appends the frame of a delta.
     pub fn write(out: &mut Vec<u8>, key: &[u8], delta: &impl Serialize) {
+        // A delta has no presence, so that byte is 0.
         write_keyed(out, [DELTA_TAG, 0], key, delta);
     }
 }
@@ -272,7 +283,8 @@ impl Frame<'_> {
     }
 }
 
-/// Takes the first frame from `bytes`. Returns `None`, and takes nothing, if it is incomplete.
+/// Decodes the first frame of `bytes`, and advances `bytes` past it. Returns `None`, and leaves
+/// `bytes` unchanged, if the frame is incomplete.
 pub fn take<'a>(bytes: &mut &'a [u8]) -> Result<Option<Frame<'a>>, Damaged> {
     let Some(len) = bytes
         .first_chunk()
@@ -309,15 +321,18 @@ pub fn records(mut bytes: &[u8]) -> impl Iterator<Item = Record<'_>> {
 /// The parts of a record or delta: the tag and the presence, the key, and the body.
 type Keyed<'a> = ([u8; 2], &'a [u8], &'a [u8]);
 
+/// Splits the whole frame of a record or delta into its parts.
 fn read_keyed(frame: &[u8]) -> Result<Keyed<'_>, Damaged> {
-    let [_, _, _, _, tag, flag, low, high, rest @ ..] = frame else {
+    // The first four bytes are the length of the frame.
+    let [_, _, _, _, tag, presence, low, high, rest @ ..] = frame else {
         return Err(Damaged);
     };
-    let len = u16::from_le_bytes([*low, *high]);
-    let (key, body) = rest.split_at_checked(len.into()).ok_or(Damaged)?;
-    Ok(([*tag, *flag], key, body))
+    let key_len = u16::from_le_bytes([*low, *high]);
+    let (key, body) = rest.split_at_checked(key_len.into()).ok_or(Damaged)?;
+    Ok(([*tag, *presence], key, body))
 }
 
+/// Appends the frame of a record or delta. `head` is the tag and the presence.
 fn write_keyed(out: &mut Vec<u8>, head: [u8; 2], key: &[u8], body: &impl Serialize) {
     let len = u16::try_from(key.len()).expect("longer keys are refused");
     write(out, &[&head, &len.to_le_bytes(), key], body);

@@ -6,15 +6,25 @@
 //! [`storage`], and answers when the journal is synced. Then [`peers`] sends the change to the
 //! other owners in the [`roster`]. [`repair`] recovers the changes that are lost on the way.
 //!
-//! Some terms are used throughout:
+//! # Terms
 //!
 //! - A *record* is the encoded CRDT of one key. The *owners* of a key are the nodes that replicate
-//!   it.
+//!   it. A *stray* is a record on a node that is not one of its owners.
+//! - The *roster* lists all nodes that have ever belonged to the mesh. Its *members* are the nodes
+//!   that own keys.
 //! - Each CRDT has one *slot* for each node. A *dot* identifies one change by its slot and a
-//!   sequence number, so it must never be used twice.
+//!   sequence number, so it must never be used twice. To *join* two states of a CRDT is to merge
+//!   them.
 //! - *Siblings* are the values of concurrent writes to one string.
-//! - *Released* code keeps compatibility with release a278bbd8, whose journal and handshake differ
-//!   from the current ones.
+//! - A *residue* is the node's own slot of a set or counter that it no longer owns. The *floor* is
+//!   the lower bound for the sequence numbers of its new changes. See [`slots`] for both.
+//! - A batch of the journal is *sealed* once a later batch is durable. See [`node`].
+//! - A *barrier* is one round trip to all peers, which fetches the writes that they have
+//!   acknowledged.
+//! - The *repair* is anti-entropy with one peer. The *sweep* is the garbage collection of strays
+//!   and tombstones.
+//! - *Released* code keeps compatibility with an earlier release, which is named after its commit,
+//!   a278bbd8. Its journal and handshake differ from the current ones.
 
 #![forbid(unsafe_code)]
 

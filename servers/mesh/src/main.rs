@@ -1,4 +1,7 @@
 //! The `mesh` command: a node, its backups, and a demonstration.
+//!
+//! This file only parses the command line and sets up the runtime and the log. The subcommands are
+//! in the library: `mesh::server`, `mesh::backup` and `mesh::demo`.
 
 #![forbid(unsafe_code)]
 

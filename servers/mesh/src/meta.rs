@@ -1,5 +1,9 @@
 //! The metadata that a node stores besides its records: its identity, the roster, and the journal
 //! positions by which peers detect that it has lost data.
+//!
+//! [`Meta`] is stored in the journal, and is recovered from there at a start. The [crate
+//! documentation](crate#terms) defines record, roster and floor. Release a278bbd8 is an earlier
+//! release, whose directories are migrated.
 
 use replication_core::MemberSet;
 use serde::{Deserialize, Serialize};
@@ -26,10 +30,10 @@ pub struct Meta {
     pub is_restored: bool,
     /// All nodes that this node knows of, including removed ones.
     pub roster: Roster,
-    /// The node has received the keys that it would own in a mesh of these members. Empty until it
-    /// has first caught up with all members.
+    /// The members that this node has caught up with: it has received all keys that it would own in
+    /// a mesh of exactly these members. Empty until it has first caught up with all members.
     pub settled: MemberSet,
-    /// The lower bound for the numbers of its new changes.
+    /// The lower bound for the sequence numbers of this node's new changes.
     pub floor: Floor,
     /// The latest positions of its own journal and those of its peers.
     pub positions: Positions,
@@ -49,7 +53,8 @@ impl Meta {
         }
     }
 
-    /// The random id that distinguishes this directory from all others.
+    /// The node's incarnation: a random id that distinguishes its data directory from all others.
+    /// It does not change at a restart.
     pub fn incarnation(&self) -> u64 {
         self.roster.0[&self.id].incarnation
     }
@@ -64,7 +69,7 @@ impl Meta {
 /// ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Positions {
-    /// The latest position of each node, including this one.
+    /// The latest position of each node, including this one, indexed by [`Id::member`].
     pub latest: [u64; NODES_MAX],
     /// The last position of each earlier run of this node.
     ends: Vec<u64>,
@@ -74,10 +79,13 @@ impl Positions {
     /// Records a node's position, and returns whether it is later than the known one.
     pub fn observe(&mut self, node: Id, position: u64) -> bool {
         let latest = &mut self.latest[node.member().index()];
-        core::mem::replace(latest, position.max(*latest)) < position
+        let is_later = position > *latest;
+        *latest = position.max(*latest);
+        is_later
     }
 
-    /// Ends the previous run of `me`. Store the result with the first position of the new run.
+    /// Records where the previous run of `me` ended, and moves its position to the start of the
+    /// next run. The caller must store these positions in the batch that takes the first new one.
     pub fn begin_run(&mut self, me: Id) {
         let latest = &mut self.latest[me.member().index()];
         self.ends.push(*latest);
@@ -85,7 +93,7 @@ impl Positions {
         *latest = ((*latest >> RUN_SHIFT) + 1) << RUN_SHIFT;
     }
 
-    /// Takes the position for the next batch of `me`.
+    /// Increments the position of `me`, and returns it for the next batch.
     pub fn advance(&mut self, me: Id) -> u64 {
         let latest = &mut self.latest[me.member().index()];
         *latest += 1;

@@ -1,5 +1,10 @@
 //! One node, without sockets: its records, its journal, and the frames for its peers.
 //!
+//! [`server`](crate::server) drives it. Clients' operations enter through [`Node::perform`], peers'
+//! frames through [`Node::handle_frames`], and time through [`Node::advance`]. Outgoing frames
+//! collect in the outbox of each [`Link`]. The [crate documentation](crate#terms) defines record,
+//! dot, roster, stray, barrier, repair and sweep.
+//!
 //! Changes are written to the journal in batches. Two rules keep the CRDTs sound after a crash or
 //! disk corruption:
 //!
@@ -45,7 +50,7 @@ use sweep::Sweep;
 /// How often the failure detector probes one other node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(300);
 /// How often a node with a full disk checks for free space.
-const ROOM_INTERVAL: Duration = Duration::from_secs(2);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The advice to the operator of a node that can no longer be a member.
 const REPLACE: &str = "run MESH.REMOVE for its id at another node, and start it with a new --id, \
                        an empty directory and --join";
@@ -80,17 +85,20 @@ pub struct Node<D = Folder> {
     is_dirty: bool,
     /// Whether the last batch holds a change of this node, which one more batch must seal.
     is_unsealed: bool,
-    /// Whether this run of the process has stored a journal position yet.
+    /// Whether this run of the process has stored a journal position yet. See `meta::Positions`.
     has_position: bool,
-    /// See [`Status::is_current`].
+    /// Whether this node has caught up since it started or was last cut off. It is sent to the
+    /// peers as [`Status::is_current`].
     is_current: bool,
     /// While the disk is full, when to check for free space next.
-    next_probe: Option<Instant>,
+    next_disk_check: Option<Instant>,
     /// Why the node must stop.
     failure: Option<String>,
     /// The SWIM failure detector.
     swim: Box<Swim<u8, NODES_MAX>>,
+    /// The operations that were forwarded to other nodes, and are not answered yet.
     forwards: Forwards,
+    /// The garbage collection of strays and tombstones.
     sweep: Sweep,
     /// The change that is being applied. It is empty between operations, and keeps its buffers.
     change: Change,
@@ -112,9 +120,11 @@ impl<D: Directory> Node<D> {
             group: 0,
             interval: PROBE_INTERVAL,
         };
+        // Each `RandomState` has different random keys, which makes it a source of seeds.
         let random = |salt: u8| RandomState::new().hash_one(salt);
         Ok(Self {
             id,
+            // Only a node that is alone in its mesh cannot have missed writes while it was down.
             is_current: meta.settled == MemberSet::single(id.member()),
             meta,
             store,
@@ -125,7 +135,7 @@ impl<D: Directory> Node<D> {
             is_dirty: false,
             is_unsealed: false,
             has_position: false,
-            next_probe: None,
+            next_disk_check: None,
             failure: None,
             swim: Box::new(Swim::new(Instant::ZERO, id.number(), [], config, random(1))),
             // Request numbers start at random, so that a late answer to an earlier run of the
@@ -136,12 +146,13 @@ impl<D: Directory> Node<D> {
         })
     }
 
-    /// The sets of nodes in the current roster.
+    /// The members, admitted nodes and known ids of the current roster.
     pub fn view(&self) -> View {
         self.owners.view
     }
 
-    /// Why the node has to stop, with the remedy. It then acknowledges and sends nothing.
+    /// If the node has to stop, returns the reason and the remedy. A failed node acknowledges and
+    /// sends nothing.
     pub fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }
@@ -181,6 +192,7 @@ impl<D: Directory> Node<D> {
             }
         }
 
+        // Disconnect the peers that the failure detector reports as failed, or whose link is stuck.
         let mut lost = Vec::new();
         while let Some(event) = self.swim.poll_event() {
             if let Event::Failed(number) = event
@@ -189,21 +201,24 @@ impl<D: Directory> Node<D> {
                 // A long transfer can delay the answer to a probe, but its progress shows that the
                 // peer is running.
                 let link = self.links.get(&peer);
-                if link.is_some_and(|link| link.is_in_contact(now)) {
+                if link.is_some_and(|link| link.is_transferring(now)) {
                     self.mark_alive(now, peer);
                 } else {
                     lost.push(peer);
                 }
             }
         }
+
         for (peer, link) in &mut self.links {
             link.advance(now, &self.store, self.owners.view);
-            lost.extend(link.is_stuck(now).then_some(*peer));
+            if link.is_stuck(now) {
+                lost.push(*peer);
+            }
         }
         lost.into_iter().for_each(|peer| self.disconnect(peer));
 
         self.watch_disk(now);
-        self.settle();
+        self.update_progress();
         self.barrier.advance(now, &mut self.links);
         self.advance_forwards(now);
         self.advance_sweep(now);
@@ -233,7 +248,8 @@ impl<D: Directory> Node<D> {
         joined.expect("there is room for every other id");
     }
 
-    /// Drops the link to a peer. The repair makes up for the records that were not sent.
+    /// Drops the link to a peer. The repair on the next connection makes up for the records that
+    /// were not sent.
     pub fn disconnect(&mut self, peer: Id) {
         if self.links.remove(&peer).is_some() {
             // A node that has lost its last peer misses writes from now on.
@@ -251,8 +267,8 @@ impl<D: Directory> Node<D> {
             && !member.is_some_and(|member| member.is_suspected())
     }
 
-    /// Whether this node has received the records that its peers had for it when they connected,
-    /// and has done so from all members at least once.
+    /// Whether this node has received the records that it lacked from its connected peers, and has
+    /// at some time caught up with all current members.
     pub fn is_caught_up(&self) -> bool {
         self.is_current && self.meta.settled == self.view().members
     }
@@ -267,6 +283,7 @@ impl<D: Directory> Node<D> {
         self.links.get(&peer).is_some_and(is_in_sync) && !self.is_handing_over()
     }
 
+    /// The replication progress that this node reports to its peers.
     fn status(&self) -> Status {
         let mut positions = self.meta.positions.latest;
         // Peers must not learn this node's position before it has checked the one that they
@@ -287,7 +304,7 @@ impl<D: Directory> Node<D> {
             return;
         }
 
-        if self.next_probe.is_none() {
+        if self.next_disk_check.is_none() {
             tracing::warn!(
                 "the disk is full, so this node only reads and deletes; free some space"
             );
@@ -295,23 +312,23 @@ impl<D: Directory> Node<D> {
 
         // A node with a full disk discards the records from its peers, so it falls behind.
         self.is_current = false;
-        if self.next_probe.is_none_or(|next| now >= next) {
-            self.next_probe = Some(now.saturating_add(ROOM_INTERVAL));
+        if self.next_disk_check.is_none_or(|next| now >= next) {
+            self.next_disk_check = Some(now.saturating_add(DISK_CHECK_INTERVAL));
             self.storage.probe();
         }
 
         if !self.storage.is_full() {
             tracing::info!("the disk has room again");
-            self.next_probe = None;
+            self.next_disk_check = None;
             // New connections start with a repair, which brings the discarded records.
             let peers: Vec<Id> = self.links.keys().copied().collect();
             peers.into_iter().for_each(|peer| self.disconnect(peer));
         }
     }
 
-    /// Updates `is_current` and `Meta::settled` once this node has caught up with the connected
-    /// peers, and with all members.
-    fn settle(&mut self) {
+    /// Sets `is_current` once this node has caught up with the connected peers, and updates
+    /// `Meta::settled` if those include all members.
+    fn update_progress(&mut self) {
         let view = self.view();
         let is_joining = self.meta.settled.is_empty() && self.meta.roster.is_alone();
         let is_behind = self.links.values().any(|link| !link.has_sent_all(view));
@@ -319,21 +336,22 @@ impl<D: Directory> Node<D> {
             return;
         }
 
-        let has_all = view.members.is_subset(self.connected());
-        self.is_current |= has_all || !self.links.is_empty();
-        if has_all && self.meta.settled != view.members {
+        let has_all_members = view.members.is_subset(self.connected());
+        // Without a link, only the sole member of a mesh can be sure that it misses no write.
+        self.is_current |= has_all_members || !self.links.is_empty();
+        if has_all_members && self.meta.settled != view.members {
             self.meta.settled = view.members;
             self.store_meta();
         }
 
-        // A mesh that release a278bbd8 created has no cluster id. Its lowest member chooses one
-        // when all members are connected and upgraded.
-        let is_first = view.members.iter().next() == Some(self.id.member());
+        // A mesh that the earlier release a278bbd8 created has no cluster id. Its lowest member
+        // chooses one when all members are connected and upgraded.
+        let is_lowest_member = view.members.iter().next() == Some(self.id.member());
         let is_upgraded = self
             .links
             .values()
             .all(|link| link.protocol == Protocol::Current);
-        if has_all && is_first && is_upgraded && self.meta.cluster.is_none() {
+        if has_all_members && is_lowest_member && is_upgraded && self.meta.cluster.is_none() {
             self.meta.cluster = Some(self.meta.incarnation());
             self.store_meta();
         }
@@ -347,15 +365,15 @@ impl<D: Directory> Node<D> {
 
     /// Merges a peer's roster into this node's. The node fails if the result expels it.
     fn on_roster(&mut self, roster: &Roster) {
-        let mut joined = self.meta.roster.clone();
-        if !joined.join(roster) {
+        let mut merged = self.meta.roster.clone();
+        if !merged.join(roster) {
             return;
         }
 
-        match hello::expulsion(self.id, &joined.0[&self.id]) {
+        match hello::expulsion(self.id, &merged.0[&self.id]) {
             Some(why) => self.failure = Some(why),
             None => {
-                self.meta.roster = joined;
+                self.meta.roster = merged;
                 self.on_roster_changed();
             }
         }
@@ -369,8 +387,9 @@ impl<D: Directory> Node<D> {
             self.store.place(&self.owners);
         }
 
-        // New members only take keys away from this node, so it has all keys that it owns alongside
-        // them. It gets no more copies of the keys that they took.
+        // A new member only takes keys away from this node, so this node has nothing to fetch and
+        // counts as caught up with it. Recording the new member also records that this node gets no
+        // more copies of the keys that moved there.
         if !self.meta.settled.is_empty() {
             self.meta.settled = self.meta.settled | view.members;
         }
@@ -390,7 +409,7 @@ impl<D: Directory> Node<D> {
     }
 
     /// Stops the node, because `witness` remembers changes of this node that this node has lost.
-    fn fail_with_amnesia(&mut self, witness: Id) {
+    fn fail_with_data_loss(&mut self, witness: Id) {
         let id = self.id.number();
         let witness = witness.number();
         self.failure = Some(format!(
@@ -400,8 +419,8 @@ impl<D: Directory> Node<D> {
     }
 }
 
-/// The metadata that a node starts with: the stored one, if any, updated for its address and for
-/// how it is started.
+/// Returns the metadata that a node starts with: the stored metadata, if there is any, updated for
+/// `address` and `start`.
 fn complete_meta(
     stored: Option<Meta>,
     id: Id,
@@ -413,7 +432,8 @@ fn complete_meta(
     let own = meta.roster.0.entry(id).or_insert(fresh);
     ensure!(!own.is_expelled(), "its node was expelled; {REPLACE}");
 
-    // The higher version makes the new address win when rosters are merged.
+    // The entry's address is a pair of a version and the text. The higher version makes the new
+    // address win when rosters are merged.
     if own.address.1 != address {
         own.address = (own.address.0 + 1, address.into());
     }
@@ -434,7 +454,7 @@ fn complete_meta(
 }
 
 /// Decodes the message at the start of `frame`, which this node has encoded itself.
-fn reread(mut frame: &[u8]) -> Option<Message<'_>> {
+fn decode_own_message(mut frame: &[u8]) -> Option<Message<'_>> {
     match frame::take(&mut frame) {
         Ok(Some(Frame::Message(message))) => Some(message),
         _ => None,

@@ -1,4 +1,7 @@
-//! The command line of a node.
+//! The options of `mesh serve`, and the checks that keep a node from being exposed by accident.
+//!
+//! `clap` prints the doc comments of the fields as the help text. [`server`](crate::server) runs
+//! the node.
 
 use core::net::SocketAddr;
 use std::path::PathBuf;
@@ -51,7 +54,8 @@ pub struct Options {
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     pub tls_cert: Option<PathBuf>,
     /// Its private key.
-    // A key that is given in place of its file begins with hyphens, and clap would quote it.
+    // A user may pass the key itself by mistake. PEM begins with hyphens, so clap would take it for
+    // an unknown option, and print the secret in its error message.
     #[arg(
         long,
         value_name = "FILE",
@@ -71,7 +75,8 @@ pub struct Options {
     pub exit_with_stdin: bool,
 }
 
-/// Parses a time into milliseconds, which a bare number counts too.
+/// Parses a time such as `500ms` or `2s` into milliseconds. A number without a unit is in
+/// milliseconds.
 fn milliseconds(text: &str) -> Result<u32, String> {
     let millis = parse::time(text, Some(1))?.as_millis();
     u32::try_from(millis).map_err(|_| "it has to be at most 49 days".into())
@@ -108,7 +113,7 @@ impl Options {
         Ok(())
     }
 
-    /// Reads the certificates, if there are any.
+    /// Returns how connections between nodes are secured. Reads the certificates, if there are any.
     ///
     /// # Errors
     /// A file cannot be read or is invalid. The message names it.

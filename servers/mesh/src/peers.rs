@@ -6,7 +6,9 @@
 //! one of a later connection.
 //!
 //! One task for each peer dials it, pairs that connection with the one that [`accept`] passes on,
-//! and exchanges frames until either ends.
+//! and exchanges frames until either ends. The handshake carries a *hello* with the sender's
+//! [roster](crate::roster), which [`Node::handle_hello`] checks. A `Link` here is one connection of
+//! `node-io`, whereas `Node::links` holds the frames that wait for it.
 
 mod released;
 mod talk;
@@ -37,11 +39,11 @@ use crate::server::Server;
 use crate::storage;
 use talk::talk;
 
-/// How long a starting node waits for its peers before it serves clients.
-const MEETING_TIME_MAX: Duration = Duration::from_secs(3);
+/// How long a starting node waits for its peers. It also bounds other optional waits for a peer.
+const HANDSHAKE_WAIT_MAX: Duration = Duration::from_secs(3);
 /// How much longer a node that has just joined waits for its first connection.
 const JOINING_TIME_MAX: Duration = Duration::from_secs(30);
-/// How much is buffered of the frames that a peer sends before this node has reached it.
+/// The most bytes that are buffered from a peer before this node has connected to it in turn.
 const EARLY_BYTES_MAX: usize = 1 << 20;
 
 /// The connections of a node.
@@ -91,7 +93,7 @@ impl Peers {
         Ok(peers)
     }
 
-    /// Wakes the tasks that have something to do, and passes on the roster and the cluster id.
+    /// Passes the roster and the cluster id to `node-io`, and wakes the tasks that have work.
     pub fn update(&self, node: &Node) {
         let view = node.view();
         let cluster = node.meta.cluster;
@@ -128,12 +130,12 @@ impl Peers {
     /// Makes the node fail if a handshake has shown that it has to stop.
     pub fn check(&self, node: &mut Node) {
         if let Some(stop) = self.shared.stop() {
-            node.fail(explain(stop));
+            node.fail(stop_message(stop));
         }
     }
 }
 
-fn explain(stop: Stop) -> String {
+fn stop_message(stop: Stop) -> String {
     format!("{stop} (MESH.REMOVE removes a node, and it joins again with a new --id and --join)")
 }
 
@@ -161,7 +163,8 @@ pub fn dial_new(server: &Rc<Server>) {
 }
 
 /// Returns when the node may serve clients: the mesh has accepted its id, and its running peers
-/// have had the chance to report that its directory is not the one that they know.
+/// have had the chance to report that its directory is not the one that they know. `contact` is the
+/// address given with `--join`.
 ///
 /// # Errors
 /// The node at `contact` refuses this one.
@@ -188,11 +191,13 @@ pub async fn wait_for_peers(server: &Rc<Server>, contact: Option<&str>) -> anyho
         sleep(Duration::from_millis(5)).await;
     }
 
-    let deadline = Instant::now() + MEETING_TIME_MAX;
-    let is_met = |(peer, task): (&Id, &Rc<Task>)| {
+    // Wait until each peer is either connected, or has failed to answer a dial.
+    let deadline = Instant::now() + HANDSHAKE_WAIT_MAX;
+    let is_reached_or_failed = |(peer, task): (&Id, &Rc<Task>)| {
         task.is_unreachable.get() || server.node.borrow().reaches(*peer)
     };
-    while !server.peers.tasks.borrow().iter().all(is_met) && Instant::now() < deadline {
+    while !server.peers.tasks.borrow().iter().all(is_reached_or_failed) && Instant::now() < deadline
+    {
         sleep(Duration::from_millis(5)).await;
     }
 
@@ -206,6 +211,7 @@ pub async fn wait_for_peers(server: &Rc<Server>, contact: Option<&str>) -> anyho
 async fn join_through(server: &Server, contact: &str) -> anyhow::Result<()> {
     let mut dialer = Dialer::new(&server.peers.shared, None);
     if !server.node.borrow().meta.roster.is_alone() {
+        // An unknown `--join` address is tried once, only to catch a directory of another mesh.
         let is_known = server
             .node
             .borrow()
@@ -216,7 +222,7 @@ async fn join_through(server: &Server, contact: &str) -> anyhow::Result<()> {
             .any(|entry| entry.address.1 == contact);
         if !is_known
             && let Ok(Err(closed)) = timeout(
-                MEETING_TIME_MAX,
+                HANDSHAKE_WAIT_MAX,
                 handshake(server, &mut dialer, contact, None),
             )
             .await
@@ -272,7 +278,8 @@ async fn handshake(
     }
 }
 
-/// Has the node check the peer's hello, and waits until its changes to the roster are durable.
+/// Lets the node check the peer's hello, and waits until the resulting changes to the roster are
+/// durable. Returns the peer's id.
 async fn check_hello(server: &Server, link: &Link) -> Result<Id, Refusal> {
     let greeting = link.peer();
     let damaged = || Refusal::new(Damaged.to_string());
@@ -299,6 +306,7 @@ async fn check_hello(server: &Server, link: &Link) -> Result<Id, Refusal> {
     checked
 }
 
+/// The set of frames that the peer understands, judging by the handshake that it used.
 fn protocol(link: &Link) -> Protocol {
     if link.peer().is_legacy() {
         Protocol::Released
@@ -317,7 +325,7 @@ pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Resul
         let mut link = listener
             .next()
             .await
-            .map_err(|stop| anyhow!(explain(stop)))?;
+            .map_err(|stop| anyhow!(stop_message(stop)))?;
         match check_hello(server, &link).await {
             Ok(peer) => {
                 link.accept(&server.node.borrow().hello(None, protocol(&link)));
@@ -325,11 +333,12 @@ pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Resul
                 // If the task's queue is full, the connection is dropped, and the peer dials again.
                 let _ = server.peers.tasks.borrow()[&peer].accepted.try_send(link);
             }
-            // A refusal in the handshake is only text, on which no node stops. So accept the
-            // connection, and answer with `Expelled` in place of a hello.
+            // The peer is expelled and has to stop, but a refusal in the handshake is only text, on
+            // which no node stops. So accept the connection, and answer with `Expelled` in place of
+            // a hello.
             Err(refusal) if refusal.is_final() && protocol(&link) == Protocol::Current => {
                 link.accept(&refusal.frame(Protocol::Current));
-                spawn_local(async move { drop(timeout(MEETING_TIME_MAX, link.receive()).await) });
+                spawn_local(async move { drop(timeout(HANDSHAKE_WAIT_MAX, link.receive()).await) });
             }
             Err(refusal) => link.refuse(&refusal.why).await,
         }
@@ -355,6 +364,7 @@ async fn keep_connected(
         &server.peers.shared,
         Some(NodeId::new(peer.number().into())),
     );
+    // A connection that the peer has dialled, and that is not paired yet.
     let mut incoming = None;
     let mut pause = Duration::ZERO;
     loop {
@@ -388,14 +398,15 @@ async fn keep_connected(
     }
 }
 
-/// Dials `peer` until that succeeds. A notification of `peer_dialled` cuts a pause short.
+/// Dials `peer` until that succeeds. `peer_dialled` is notified when the peer connects to this
+/// node, which ends the pause between two attempts. Never returns for an expelled peer.
 async fn dial_until_connected(
     server: &Server,
     dialer: &mut Dialer,
     peer: Id,
     (task, peer_dialled): (&Task, &Notify),
 ) -> Link {
-    let mut has_dialled = false;
+    let mut has_peer_dialled = false;
     loop {
         let entry = server.node.borrow().meta.roster.0[&peer].clone();
         if entry.is_expelled() {
@@ -406,26 +417,27 @@ async fn dial_until_connected(
         let me = server.node.borrow().id;
         // Another node has taken over the address of this removed peer, so wait until the peer
         // dials. If it does, it still runs, and may have writes to hand over.
-        if !has_dialled && server.node.borrow().meta.roster.is_replaced(peer, me) {
+        if !has_peer_dialled && server.node.borrow().meta.roster.is_replaced(peer, me) {
             task.is_unreachable.set(true);
             let pause = server.peers.shared.settings().redial_time_max();
-            has_dialled = timeout(pause, peer_dialled.notified()).await.is_ok();
+            has_peer_dialled = timeout(pause, peer_dialled.notified()).await.is_ok();
             continue;
         }
 
-        let greeted = handshake(server, dialer, &entry.address.1, Some(entry.incarnation)).await;
+        let attempt = handshake(server, dialer, &entry.address.1, Some(entry.incarnation)).await;
         server.peers.check(&mut server.node.borrow_mut());
-        // A deferred node may be about to learn that its id is in use.
+        // `Deferred`: the peer is still connected to an earlier process with this id. A starting
+        // node keeps waiting for that peer, because it may be about to learn that its id is in use.
         task.is_unreachable.set(
-            greeted
+            attempt
                 .as_ref()
                 .is_err_and(|closed| *closed != Closed::Deferred),
         );
-        let pause = match greeted {
+        let pause = match attempt {
             Ok(link) => return link,
             Err(closed) => dialer.handle_closed(&closed),
         };
-        has_dialled |= timeout(pause, peer_dialled.notified()).await.is_ok();
+        has_peer_dialled |= timeout(pause, peer_dialled.notified()).await.is_ok();
     }
 }
 
@@ -450,7 +462,7 @@ async fn connect_both_ways(
                     early,
                 });
             }
-            // The peer has restarted in between.
+            // The two connections are with different processes, so the peer has restarted.
             (Some(_), Some(_)) => return Err(Closed::Replaced),
             links => links,
         };

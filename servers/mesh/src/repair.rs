@@ -1,12 +1,15 @@
 //! Anti-entropy with one peer: finds the records that differ, and sends this node's state of them.
 //! The peer does the same in the other direction.
 //!
-//! A round begins with every new connection, and then every few seconds. One message compares the
-//! summaries of all segments of the store. A session of `reconcile` then walks through each segment
-//! that differs.
+//! A round begins with every new connection, and then every few seconds. The [`Store`] divides the
+//! hash space into 64 *segments*, and keeps a fingerprint, or *summary*, of the records that both
+//! nodes own in each. One message compares all summaries. A session of
+//! `replication_core::reconcile` then walks through each segment that differs, and finds the keys.
 //!
 //! The first round also hands over *strays*: records that the peer owns and this node does not,
 //! because it accepted a write while no owner was reachable, or because the roster has changed.
+//!
+//! The peer's [`Link`](crate::node::Link) owns the [`Repair`], and limits how much it sends.
 
 use replication_core::reconcile::{Session, Side, Step};
 use replication_core::{Duration, Instant, Member};
@@ -18,7 +21,7 @@ use crate::store::{Store, hash_of, range_of};
 /// The maximum length of a reconciliation request or answer.
 pub const FRAME_LEN: usize = 16 << 10;
 /// The time from the answer to one comparison until the next round.
-const REST: Duration = Duration::from_secs(5);
+const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a request waits for its answer before it is repeated.
 const RETRY_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -27,15 +30,16 @@ const RETRY_TIMEOUT: Duration = Duration::from_millis(250);
 pub struct Repair {
     me: Member,
     peer: Member,
-    /// A bit for each segment whose strays are not sent yet.
+    /// Bit `n` is set while the strays in segment `n` have not been sent.
     strays: u64,
-    /// A bit for each segment that is still to be walked.
+    /// Bit `n` is set while segment `n` differs and its walk has not begun.
     differing: u64,
-    /// The walk through the current segment.
+    /// The walk through the current segment. Its keys are hashes of 8 bytes, and it tracks up to
+    /// 256 ranges of them.
     session: Option<Box<Session<8, 256>>>,
     /// When the segments are compared next.
     next: Instant,
-    /// Since when a request has been unanswered.
+    /// Since when this node has been waiting for an answer, or `None` if it waits for none.
     pub asked: Option<Instant>,
     /// Whether the last comparison found no difference.
     pub is_in_sync: bool,
@@ -78,7 +82,8 @@ impl Repair {
 
     /// Starts over with a first round, because the roster has changed.
     pub fn restart(&mut self) {
-        // The answer to a comparison in flight describes the old placement, and must be skipped.
+        // The answer to a comparison in flight describes the old placement, and must be skipped. A
+        // peer of the earlier release may never answer, so its answers are not counted.
         let is_answer_pending =
             self.protocol == Protocol::Current && self.phase == Phase::Comparing;
         *self = Self {
@@ -99,7 +104,7 @@ impl Repair {
         self.differing = segments;
         self.is_in_sync = segments == 0;
         self.asked = None;
-        self.next = now.saturating_add(REST);
+        self.next = now.saturating_add(ROUND_INTERVAL);
     }
 
     /// Passes the peer's answer to the `reconcile` session, if there is one.
@@ -114,6 +119,8 @@ impl Repair {
     /// Appends the frames that are due, until `out` has reached `limit` bytes.
     pub fn advance(&mut self, now: Instant, store: &Store, out: &mut Vec<u8>, limit: usize) {
         while out.len() < limit {
+            // In order of priority: send strays, continue the current walk, begin the next walk,
+            // end the round, and begin the next round.
             if let Some(segment) = pop_lowest(&mut self.strays) {
                 let entries = store.segment(segment);
                 let strays = entries.filter(|entry| {
@@ -125,6 +132,7 @@ impl Repair {
                     return;
                 }
             } else if let Some(segment) = pop_lowest(&mut self.differing) {
+                // Each session needs a different seed. The low 6 bits hold the segment.
                 let seed = now.as_micros() << 6 | segment as u64;
                 self.session = Some(Box::new(Session::new(
                     range_of(segment),
@@ -138,8 +146,8 @@ impl Repair {
                 self.rounds = self.rounds.saturating_add(1);
                 return;
             } else {
-                // A node of release a278bbd8 drops its answer if it has not dialled this node yet,
-                // so the comparison is repeated for such a peer.
+                // A node of the earlier release a278bbd8 drops its answer if it has not dialled
+                // this node yet, so the comparison is repeated for such a peer.
                 let may_ask = self.phase == Phase::Resting || self.protocol == Protocol::Released;
                 if may_ask && now >= self.next {
                     self.phase = Phase::Comparing;
@@ -179,7 +187,7 @@ impl Repair {
     }
 }
 
-/// Clears the lowest set bit, and returns its index.
+/// Clears the lowest set bit, and returns its index. Returns `None` if no bit is set.
 fn pop_lowest(bits: &mut u64) -> Option<usize> {
     let lowest = bits.trailing_zeros() as usize;
     *bits &= bits.checked_sub(1)?;

@@ -5,6 +5,9 @@
 //!
 //! A node leaves in up to two steps. A *removed* node owns no keys, but may still connect and hand
 //! over its writes. An *expelled* node is refused by all others.
+//!
+//! Nodes send their rosters to each other when they connect, and whenever one changes. Release
+//! a278bbd8 is an earlier release, whose nodes may still be in the mesh.
 
 use core::str::FromStr;
 use std::collections::BTreeMap;
@@ -30,7 +33,7 @@ impl Id {
         self.0
     }
 
-    /// The node's index in CRDTs and in sets of owners.
+    /// The node's index in CRDTs and in sets of owners, which is its number minus one.
     pub fn member(self) -> Member {
         Member::new(usize::from(self.0 - 1)).expect("ids are small")
     }
@@ -63,22 +66,24 @@ pub struct Entry {
     /// Chosen at random when the node's directory was created. A node that has lost its directory
     /// gets a new incarnation, and must not reuse its id.
     pub incarnation: u64,
-    /// How often the node has moved, and its current address. The greater pair wins a merge.
+    /// A version, which counts how often the node has moved, and its current address. The greater
+    /// pair wins a merge. The version `u64::MAX` marks an expelled node.
     pub address: (u64, String),
     /// Whether the node is removed, and so owns no keys. This is permanent.
     pub is_removed: bool,
 }
 
 impl Entry {
-    /// The result of merging the entries of two nodes that were given the same id. No directory has
-    /// this incarnation.
+    /// The result of merging the entries of two nodes that were given the same id. It counts as
+    /// expelled. No directory has this incarnation.
     const CONFLICT: Self = Self {
         incarnation: 0,
         address: NO_ADDRESS,
         is_removed: true,
     };
 
-    /// An id that no node may take, because restored data uses its slot.
+    /// The entry of an id that no node may take, because data restored from a backup uses its slot
+    /// in the CRDTs. It counts as expelled.
     pub const RESERVED: Self = Self {
         incarnation: 1,
         address: NO_ADDRESS,
@@ -91,13 +96,15 @@ impl Entry {
     /// The operating system has no random numbers.
     pub fn new(address: &str) -> Result<Self, node_io::Error> {
         Ok(Self {
+            // The incarnations 0 and 1 mark `CONFLICT` and `RESERVED`.
             incarnation: node_io::random()?.max(Self::RESERVED.incarnation + 1),
             address: (0, address.into()),
             is_removed: false,
         })
     }
 
-    /// Bars the node permanently. Its data may be older than deletions that the mesh has forgotten.
+    /// Expels the node permanently, because its data may be older than deletions that the mesh has
+    /// forgotten.
     pub fn expel(&mut self) {
         self.address = NO_ADDRESS;
         self.is_removed = true;
@@ -174,7 +181,8 @@ impl Roster {
         })
     }
 
-    /// The roster for a node of release a278bbd8, which would refuse the sender of a conflict.
+    /// Returns the roster without the ids that two nodes were given. A node of release a278bbd8
+    /// would refuse a sender whose roster has such an entry.
     pub fn without_conflicts(&self) -> Self {
         let mut roster = self.clone();
         roster.0.retain(|_, entry| !entry.is_conflict());
@@ -190,12 +198,16 @@ impl Roster {
         let admitted = ids(|entry| !entry.is_expelled());
         let known = ids(|_| true);
 
-        // The last members may have been removed on different sides of a partition. All admitted
-        // nodes own the keys then.
-        let members = Some(ids(|entry| !entry.is_removed)).filter(|members| !members.is_empty());
+        // The last members may have been removed on different sides of a partition, which leaves
+        // none. All admitted nodes own the keys then.
+        let mut members = ids(|entry| !entry.is_removed);
+        if members.is_empty() {
+            members = admitted;
+        }
+
         Owners {
             view: View {
-                members: members.unwrap_or(admitted),
+                members,
                 admitted,
                 known,
             },

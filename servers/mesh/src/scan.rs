@@ -2,6 +2,9 @@
 //!
 //! Every node examines a bounded number of records from the cursor on, and reports its next cursor.
 //! The step ends at the lowest of these cursors, so no key is skipped and none is returned twice.
+//!
+//! [`Node::scan`](crate::node::Node::scan) sends a [`Scan`] to all reachable nodes, each of them
+//! calls [`Scan::run`], and the client's connection merges their answers with [`combine`].
 
 use std::collections::BTreeSet;
 
@@ -51,11 +54,12 @@ pub enum Items<'a> {
 }
 
 impl Scan<'_> {
-    /// Runs one node's part of the step. The answer lists the cursor at which it stopped, or
-    /// `u64::MAX` at the end of the store, and then the items.
+    /// Runs one node's part of the step, and returns an [`Answer::List`]. Its first element is the
+    /// next cursor in 8 little-endian bytes, or `u64::MAX` at the end of the store. The items
+    /// follow.
     ///
-    /// `serves` returns whether the node would answer a read of a key itself. It lists only such
-    /// keys, because its copies of other keys may be stale.
+    /// `serves` returns whether the node would answer a read of a key itself. A scan for keys lists
+    /// only such keys, because the node's copies of other keys may be stale.
     pub fn run(&self, store: &Store, serves: impl Fn(Key) -> bool) -> Answer {
         // The first item is a placeholder for the cursor.
         let mut items = vec![Vec::new()];
@@ -64,6 +68,7 @@ impl Scan<'_> {
         let next = store.walk(self.cursor, |entry| {
             let record = entry.record();
             let (item, is_wanted) = match self.items {
+                // A residue is only this node's bookkeeping for a key that it has handed over.
                 Items::Records => (record.frame, record.presence != Presence::Residue),
                 Items::Keys { pattern, type_name } => {
                     let is_type = |name: Bytes<'_>| {
@@ -77,7 +82,10 @@ impl Scan<'_> {
                     (record.key, is_wanted)
                 }
             };
-            items.extend(is_wanted.then(|| item.to_vec()));
+            if is_wanted {
+                items.push(item.to_vec());
+            }
+
             // Unwanted records count too, so that the work of a step is bounded.
             count += 1;
             bytes += item.len();
@@ -122,7 +130,8 @@ pub fn combine(
         items.extend(part);
     }
 
-    // Some nodes have gone further than others. The next step returns those items.
+    // Some nodes have gone further than others. Drop their items beyond the lowest cursor, which
+    // the next step returns again.
     items.retain(|item| cursor_of(Key::of(key_of(item))) < next);
     Ok((if next == u64::MAX { 0 } else { next }, items))
 }

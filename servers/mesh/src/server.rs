@@ -2,6 +2,10 @@
 //!
 //! The journal is synced on that thread too. Requests that arrive meanwhile wait in the kernel, and
 //! share the next sync.
+//!
+//! [`serve`] is the entry point. It opens the sans-IO [`Node`], and runs the tasks that share it
+//! through a [`Server`]: one for each client, one for each peer, one that syncs, and a periodic
+//! tick. The [crate documentation](crate#terms) defines *barrier* and *sealed*.
 
 use core::cell::{Cell, RefCell};
 use core::time::Duration;
@@ -49,11 +53,15 @@ pub struct Server {
     pub password: Option<Password>,
     /// The connections to other nodes.
     pub peers: Peers,
+    /// The origin of the time that `now` returns.
     start: Instant,
+    /// Wakes the task that syncs the journal.
     sync_wanted: Notify,
+    /// Wakes all tasks that wait for a sync.
     sync_done: Notify,
     /// The first barrier whose passing has not been announced through `barrier_passed`.
     next_barrier: Cell<u64>,
+    /// Wakes all tasks that wait for a barrier.
     barrier_passed: Notify,
 }
 
@@ -107,7 +115,8 @@ impl Server {
         self.release();
     }
 
-    /// Releases frames, and requests the sync that others wait for.
+    /// Passes the frames that may be sent to the tasks of the peers, and wakes the task that syncs
+    /// if a client or a peer waits for a sync.
     pub fn release(&self) {
         let mut node = self.node.borrow_mut();
         node.release();
@@ -117,9 +126,9 @@ impl Server {
         self.peers.update(&node);
     }
 
-    /// Syncs the node through `how`, and wakes the tasks that wait for a sync.
-    fn sync(&self, how: fn(&mut Node) -> anyhow::Result<()>) -> anyhow::Result<()> {
-        how(&mut self.node.borrow_mut())?;
+    /// Syncs the node with `sync_node`, and wakes the tasks that wait for a sync.
+    fn sync(&self, sync_node: fn(&mut Node) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        sync_node(&mut self.node.borrow_mut())?;
         self.sync_done.notify_waiters();
         self.advance();
         Ok(())
@@ -156,7 +165,8 @@ impl Server {
         }
     }
 
-    /// Syncs and seals what is left, so that damage to any batch is noticed at the next start.
+    /// Syncs the pending changes and marks the journal as complete, so that damage to any batch is
+    /// noticed at the next start.
     fn close(&self) -> anyhow::Result<()> {
         let mut node = self.node.borrow_mut();
         node.sync()?;
@@ -164,7 +174,7 @@ impl Server {
     }
 }
 
-/// Opens the node in its data directory.
+/// Opens the node in its data directory. Its peers reach it at `address`.
 fn open(
     options: &Options,
     address: &str,
@@ -172,9 +182,10 @@ fn open(
     security: Security,
 ) -> anyhow::Result<(Node, Peers)> {
     let folder = Folder::open(&options.dir)?;
-    // Release a278bbd8 locks the directory itself, and not a file in it.
-    let released_lock = File::open(&options.dir)?;
-    if released_lock.try_lock().is_err() {
+    // The earlier release a278bbd8 locks the directory itself, and not a file in it. Take that lock
+    // while opening, in case such a process still runs.
+    let legacy_lock = File::open(&options.dir)?;
+    if legacy_lock.try_lock().is_err() {
         bail!(
             "it is in use by another process; stop that one, or give each node its own directory"
         );
@@ -190,10 +201,11 @@ fn open(
 /// has acknowledged.
 ///
 /// # Errors
-/// It cannot start, cannot write its journal, or can be no member of its mesh.
+/// The node cannot start, cannot write its journal, or can no longer be a member of its mesh.
 pub async fn serve(options: Options) -> anyhow::Result<()> {
     options.check()?;
     let security = options.security()?;
+    // SIGHUP reloads the certificates.
     let reloaded = security.clone();
     server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
     let tls = match &security {
@@ -209,12 +221,12 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
 
     let clients_max = clients_max(options.max_clients);
-    let clients = Port::open(options.listen, "clients", clients_max, TOO_MANY_CLIENTS).await?;
-    let nodes = TcpListener::bind(options.peer_listen).await;
-    let nodes =
-        nodes.with_context(|| format!("cannot listen at {} for nodes", options.peer_listen))?;
-    let client_address = clients.address()?;
-    let peer_address = nodes.local_addr()?;
+    let client_port = Port::open(options.listen, "clients", clients_max, TOO_MANY_CLIENTS).await?;
+    let bound = TcpListener::bind(options.peer_listen).await;
+    let peer_port =
+        bound.with_context(|| format!("cannot listen at {} for nodes", options.peer_listen))?;
+    let client_address = client_port.address()?;
+    let peer_address = peer_port.local_addr()?;
 
     let announced = options
         .peer_announce
@@ -227,6 +239,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         .as_deref()
         .filter(|address| *address != announced);
     let start = contact.map_or(Start::Bootstrap, |_| Start::Join);
+
     let opened = open(&options, &announced, start, security);
     let (node, peers) = opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
     if contact.is_none() && node.is_blank() && !options.bootstrap {
@@ -247,6 +260,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         next_barrier: Cell::new(1),
         barrier_passed: Notify::new(),
     });
+    // The demo and the tests use this option, so that no node outlives its parent process.
     if options.exit_with_stdin {
         std::thread::spawn(|| {
             let _ = io::copy(&mut io::stdin(), &mut io::sink());
@@ -265,18 +279,19 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
             // A client's broken connection is not worth logging.
             async move { drop(serving.await) }
         };
-        clients.accept(serve).await;
+        client_port.accept(serve).await;
         Ok(())
     };
 
-    // A task of its own, because it is woken for every sync.
+    // Syncing gets a task of its own. It is woken for every sync, which would otherwise poll all
+    // branches of the `select!`.
     let syncing = Rc::clone(&server);
     let syncing = spawn_local(async move { syncing.keep_syncing().await });
     select! {
         failed = syncing => failed?,
         failed = server.tick() => failed,
         failed = serving => failed,
-        failed = peers::accept(&server, nodes) => failed,
+        failed = peers::accept(&server, peer_port) => failed,
         _ = terminate.recv() => server.close(),
         _ = interrupt.recv() => server.close(),
     }
@@ -309,8 +324,10 @@ async fn serve_client(
 /// Raises the limit on open files, and returns how many clients fit into it, at most `wanted`.
 /// Clients must leave file descriptors for the journal and for other nodes.
 fn clients_max(wanted: u32) -> usize {
+    /// The descriptors that are reserved for the journal, the peers and the runtime.
     const OWN_DESCRIPTORS: u64 = 384;
     let limit = rlimit::increase_nofile_limit(u64::from(wanted) + OWN_DESCRIPTORS);
+    // Under a very low limit, clients still get a quarter of the descriptors.
     let room = limit.map_or(u64::MAX, |limit| {
         limit.saturating_sub(OWN_DESCRIPTORS).max(limit / 4)
     });

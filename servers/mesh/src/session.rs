@@ -1,5 +1,8 @@
 //! The state of one client's connection, and the commands that concern it: `AUTH`, `HELLO` and
 //! `QUIT`.
+//!
+//! [`client`](crate::client) passes every request to [`Session::handle`] first, which refuses all
+//! other commands until the client has authenticated.
 
 use resp::Protocol;
 use resp::decode::Request;
@@ -39,21 +42,24 @@ impl<'a> Session<'a> {
     /// authenticated.
     pub fn handle(&mut self, request: Request<'_>) -> Result<Option<ReplyShape>, String> {
         let arg = |index| request.args.at(index).unwrap_or_default();
-        let is = |name: &str| arg(0).eq_ignore_ascii_case(name.as_bytes());
-        if is("AUTH") {
+        let is_command = |name: &str| arg(0).eq_ignore_ascii_case(name.as_bytes());
+        if is_command("AUTH") {
             match request.args.len() {
                 2 => self.authenticate(None, arg(1))?,
                 3 => self.authenticate(Some(arg(1)), arg(2))?,
                 _ => return Err("ERR wrong number of arguments for 'AUTH' command".into()),
             }
+            // A plain `OK`: the reply depends on no operations.
             Ok(Some(ReplyShape::AllOk(0)))
-        } else if is("HELLO") {
+        } else if is_command("HELLO") {
             self.hello(request)
                 .map(|protocol| Some(ReplyShape::Hello(protocol)))
-        } else if is("QUIT") {
+        } else if is_command("QUIT") {
             Ok(Some(ReplyShape::Quit))
+        } else if self.is_authenticated {
+            Ok(None)
         } else {
-            self.is_authenticated.then_some(None).ok_or(NOAUTH.into())
+            Err(NOAUTH.into())
         }
     }
 
@@ -76,12 +82,12 @@ impl<'a> Session<'a> {
 
         let mut credentials = None;
         while let Some(option) = args.next() {
-            let is = |name: &str| option.eq_ignore_ascii_case(name.as_bytes());
-            let is_valid = if is("AUTH") {
+            let is_option = |name: &str| option.eq_ignore_ascii_case(name.as_bytes());
+            let is_valid = if is_option("AUTH") {
                 credentials = args.next().zip(args.next());
                 credentials.is_some()
             } else {
-                is("SETNAME") && args.next().is_some()
+                is_option("SETNAME") && args.next().is_some()
             };
             if !is_valid {
                 return Err(
@@ -94,8 +100,10 @@ impl<'a> Session<'a> {
         if let Some((user, guess)) = credentials {
             self.authenticate(Some(user), guess)?;
         }
-        self.is_authenticated
-            .then_some(protocol)
-            .ok_or(NOAUTH.into())
+        if self.is_authenticated {
+            Ok(protocol)
+        } else {
+            Err(NOAUTH.into())
+        }
     }
 }

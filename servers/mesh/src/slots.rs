@@ -1,5 +1,8 @@
-//! Works on the per-node slots of a record, so that a node can drop the record and still never use
-//! a dot twice.
+//! Edits the per-node slots of a record, so that a node can drop the record and still never use a
+//! dot twice.
+//!
+//! A record is the encoded CRDT of one key, and has one *slot* for each node. A *dot* identifies
+//! one change by its slot and a sequence number.
 //!
 //! A node numbers its changes of a key. When it drops the record, it forgets that number, while a
 //! peer may still remember it and would take a new change for an old one. So each node stores one
@@ -10,7 +13,9 @@
 //! tombstone, and harmless for a string, whose next write replaces them anyway. It is wrong for a
 //! live set or counter, so a node that hands one over keeps its own slot as a *residue*.
 //!
-//! This module reads the states in their serialized form, which `replication-core` keeps fixed.
+//! This module reads the states in their serialized form, which `replication-core` keeps fixed. It
+//! also holds the other two functions that need that form: `rescue` repairs a reused dot, and
+//! [`rewrite`] prepares a record of a backup for a new mesh.
 
 use replication_core::Member;
 use replication_core::crdt::ChangeError;
@@ -25,19 +30,21 @@ pub const TOTALS_FLOOR_MAX: u64 = 1 << 62;
 /// One deleted counter may raise the floor by this much, so that a few huge ones cannot use it up.
 const TOTALS_STEP_MAX: u64 = 1 << 40;
 
-/// For each slot of a string or set: the latest number seen, and the numbered values.
+/// The serialized form of a string or set. For each slot, it holds the highest sequence number
+/// seen, and the live values with their sequence numbers.
 type Dots<'a> = Vec<(u64, Vec<(u64, Bytes<'a>)>)>;
-/// The increments and decrements of a counter, and then the deleted part of each. Each vector has
-/// one total per slot.
+/// The serialized form of a counter. Each vector has one total per slot: index 0 the increments, 1
+/// the decrements, 2 the deleted increments, and 3 the deleted decrements.
 type Totals = [Vec<u64>; 4];
 
-/// An upper bound on the numbers that this node has used in records that it has dropped.
+/// The sequence number above which a node numbers its new changes. It is at least the highest
+/// number that the node has used in any record that it has dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Floor {
     /// The floor for strings and sets.
     pub dots: u64,
-    /// The floor for counters. It covers all slots and spreads to all nodes, so that they agree on
-    /// [`admits`](Self::admits).
+    /// The floor for counters, whose totals take the place of sequence numbers. It covers all slots
+    /// and spreads to all nodes, so that they agree on [`admits`](Self::admits).
     pub totals: u64,
 }
 
@@ -58,14 +65,15 @@ impl Floor {
         match record.kind {
             Kind::Counter => self.totals = self.totals.max(largest_total(record)),
             Kind::Text | Kind::Set => {
-                let seen = dots(record).get(me.index()).map_or(0, |slot| slot.0);
+                let seen = dots(record).get(me.index()).map_or(0, |(seen, _)| *seen);
                 self.dots = self.dots.max(seen);
             }
         }
     }
 }
 
-/// An empty string or set that has seen the changes of `me` up to `number`.
+/// Returns an empty string or set that has seen the changes of `me` up to `number`. Fails if `S`
+/// has no slot for `me`.
 pub(crate) fn seen_up_to<'a, S: State<'a>>(me: Member, number: u64) -> Result<S, ChangeError> {
     // Build the serialized form of that state, and decode it.
     let mut slots = [(0, [0_u8; 0].as_slice()); NODES_MAX];
@@ -138,10 +146,12 @@ pub fn residue(me: Member, record: Record<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// Joins two strings or sets that have different values under one dot, and keeps those values.
+/// Joins two strings or sets that have different values under one dot, keeps both values, and
+/// appends the result to `out`. A plain join would drop them.
 ///
 /// Members of a set are added again by `me`, as far as its quota allows. Of two strings, the
-/// greater gets the next dot of its slot, and the other a dot of `me` unless `me` has a sibling.
+/// greater gets the next dot of the original slot, and the other the next dot of `me`. A slot that
+/// already holds a value keeps it instead.
 #[inline(never)]
 pub(crate) fn rescue<'a>(
     (me, floor): (Member, Floor),
@@ -149,15 +159,14 @@ pub(crate) fn rescue<'a>(
     theirs: Record<'a>,
     out: &mut Vec<u8>,
 ) -> Result<(), Damaged> {
-    // Each pair is two different values with the same dot. A plain join drops both.
+    // Each pair is a slot, and two different values that have the same dot in that slot.
     let mut pairs = Vec::new();
-    for (slot, (own, theirs)) in dots(own).iter().zip(&dots(theirs)).enumerate() {
-        for (number, value) in &own.1 {
+    for (slot, ((_, own), (_, theirs))) in dots(own).iter().zip(&dots(theirs)).enumerate() {
+        for (number, value) in own {
             let other = theirs
-                .1
                 .iter()
-                .find(|entry| entry.0 == *number && entry.1 != *value);
-            pairs.extend(other.map(|other| (slot, [*value, other.1])));
+                .find(|(their_number, their_value)| their_number == number && their_value != value);
+            pairs.extend(other.map(|(_, their_value)| (slot, [*value, *their_value])));
         }
     }
 
@@ -168,7 +177,8 @@ pub(crate) fn rescue<'a>(
     if own.kind == Kind::Set {
         let mut set = Set::read(Some(joined))?;
         set.raise(me, floor).map_err(|_| Damaged)?;
-        let mut members = pairs.iter().flat_map(|pair| &pair.1);
+        let mut members = pairs.iter().flat_map(|(_, values)| values);
+        // The members that exceed the quota are lost.
         let _: Result<(), ChangeError> = members.try_for_each(|member| set.insert(me, member));
         set.put(own.key, out);
         return Ok(());
@@ -179,6 +189,7 @@ pub(crate) fn rescue<'a>(
     for (slot, mut values) in pairs {
         // Sorting makes all nodes choose the same value for the original slot.
         values.sort_by_key(|value| value.0);
+        // Each tuple is a slot, the value that it gets, and a lower bound for the sequence number.
         for (slot, value, least) in [(slot, values[1], 0), (me.index(), values[0], floor.dots)] {
             let (seen, entries) = &mut slots[slot];
             if entries.is_empty() {
@@ -190,9 +201,12 @@ pub(crate) fn rescue<'a>(
     put(Kind::Text, own.key, &slots, out)
 }
 
-/// Writes the value of a record without its history, into the first slots of `into`. Returns the
-/// number of slots that it needs: one for each sibling, for each [`QUOTA`] members, and for each
-/// `u64::MAX` of a count.
+/// Appends a record that has the value of `record` but not its history, and uses only the slots in
+/// `into`. A restore uses this to move the data of a backup to the ids of a new mesh.
+///
+/// Returns the number of slots that the value needs: one for each sibling, for each [`QUOTA`]
+/// members, and for each `u64::MAX` of a count. If `into` has fewer, the appended record is
+/// incomplete.
 #[inline(never)]
 pub fn rewrite(record: Record<'_>, into: &[Member], out: &mut Vec<u8>) -> Result<usize, Damaged> {
     let (values, per_slot): (Vec<Bytes<'_>>, _) = match record.kind {
@@ -213,6 +227,7 @@ pub fn rewrite(record: Record<'_>, into: &[Member], out: &mut Vec<u8>) -> Result
     Ok(values.len().div_ceil(per_slot))
 }
 
+/// Does the work of [`rewrite`] for a counter.
 fn rewrite_counter(
     record: Record<'_>,
     into: &[Member],

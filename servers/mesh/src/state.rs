@@ -2,6 +2,10 @@
 //!
 //! Besides merging, a join detects two faults: that this node has lost changes of its own, and that
 //! a node has used one dot for two different changes.
+//!
+//! The CRDTs come from `replication-core`. The node calls [`join`] for each record from a peer, and
+//! [`apply`] for each delta of a set. Clients' operations are in [`value`](crate::value). The
+//! [crate documentation](crate#terms) defines record, slot, dot, floor and residue.
 
 use replication_core::Member;
 use replication_core::crdt::{AddWins, ChangeError, Counter, Crdt, DetectLoss, ManyValues};
@@ -33,6 +37,7 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
+    /// The value that clients see.
     pub(crate) fn value(&self) -> i128 {
         self.all.value() - self.deleted.value()
     }
@@ -40,6 +45,7 @@ impl Tally {
 
 /// The operations that the three CRDTs have in common.
 pub(crate) trait State<'a>: Clone + Default + Serialize + Deserialize<'a> {
+    /// The kind of record that holds this CRDT.
     const KIND: Kind;
 
     /// Whether clients see a value, as opposed to a tombstone.
@@ -109,6 +115,7 @@ impl State<'_> for Tally {
     }
 
     fn merge(&mut self, other: &Self) -> bool {
+        // Both joins must run, so this is `|` and not `||`.
         self.all.join(&other.all) | self.deleted.join(&other.deleted)
     }
 
@@ -117,8 +124,9 @@ impl State<'_> for Tally {
     }
 
     fn raise(&mut self, me: Member, floor: Floor) -> Result<(), ChangeError> {
-        // Only an unused slot starts at the floor. Raising the increments and the decrements of
-        // both counters alike leaves the value unchanged.
+        // Only an unused slot starts at the floor. A slot is unused if an empty state lacks none of
+        // its changes. Raising the increments and the decrements of both counters alike leaves the
+        // value unchanged.
         if floor.totals > 0 && !Self::default().lacks(me, self) {
             let amount = i64::try_from(floor.totals).map_err(|_| ChangeError::Overflow)?;
             for counter in [&mut self.all, &mut self.deleted] {
@@ -160,15 +168,15 @@ impl<'a> State<'a> for Set<'a> {
 pub enum Joined {
     /// The states were merged normally.
     Plain,
-    /// This node has lost changes of its own that the peer has. Nothing was joined.
+    /// Data loss: the peer has changes that this node made and no longer has. Nothing was joined.
     Amnesia,
     /// The node with this slot has used a dot twice. A plain join would drop both values, so this
     /// node has written them again, which is a change of its own.
     Rescued(Member),
 }
 
-/// Joins a peer's record with the one that node `me` holds, and appends the result to `out` if it
-/// is new.
+/// Joins a peer's record, `theirs`, with the record of the same kind in `held`, which are the
+/// records that node `me` has of the key. Appends the result to `out` if it is new.
 pub fn join<'a>(
     (me, floor): (Member, Floor),
     held: &Held<'a>,
@@ -177,7 +185,7 @@ pub fn join<'a>(
 ) -> Result<Joined, Damaged> {
     // Not inlined: a set takes 100 KiB of stack, which strings need not pay for.
     #[inline(never)]
-    fn join<'a, S: State<'a>>(
+    fn join_as<'a, S: State<'a>>(
         (me, floor): (Member, Floor),
         held: Option<Record<'a>>,
         record: Record<'a>,
@@ -190,7 +198,7 @@ pub fn join<'a>(
         }
 
         // A node numbers its changes in sequence, so only one of two states can have seen more of
-        // them. Each lacks a change of the other only if a dot was reused.
+        // them. Each lacks a change of the other only if a dot was reused. Counters have no dots.
         let is_reused = |slot: &Member| own.lacks(*slot, &theirs) && theirs.lacks(*slot, &own);
         if let Some(held) = held.filter(|_| S::KIND != Kind::Counter)
             && let Some(slot) = (0..NODES_MAX).filter_map(Member::new).find(is_reused)
@@ -210,10 +218,10 @@ pub fn join<'a>(
     let held = held[theirs.kind as usize - 1];
     match theirs.kind {
         // The small type fails to decode a string that a higher id has written.
-        Kind::Text => join::<SmallText<'_>>(node, held, theirs, out)
-            .or_else(|_| join::<Text<'_>>(node, held, theirs, out)),
-        Kind::Counter => join::<Tally>(node, held, theirs, out),
-        Kind::Set => join::<Set<'_>>(node, held, theirs, out),
+        Kind::Text => join_as::<SmallText<'_>>(node, held, theirs, out)
+            .or_else(|_| join_as::<Text<'_>>(node, held, theirs, out)),
+        Kind::Counter => join_as::<Tally>(node, held, theirs, out),
+        Kind::Set => join_as::<Set<'_>>(node, held, theirs, out),
     }
 }
 
@@ -229,7 +237,7 @@ fn still_lacks<'a, S: State<'a>>((me, floor): (Member, Floor), own: &S, theirs: 
 /// new.
 pub fn merge<'a>(one: Record<'a>, other: Record<'a>, out: &mut Vec<u8>) -> Result<bool, Damaged> {
     #[inline(never)]
-    fn merge<'a, S: State<'a>>(
+    fn merge_as<'a, S: State<'a>>(
         [one, other]: [Record<'a>; 2],
         out: &mut Vec<u8>,
     ) -> Result<bool, Damaged> {
@@ -240,18 +248,20 @@ pub fn merge<'a>(one: Record<'a>, other: Record<'a>, out: &mut Vec<u8>) -> Resul
     }
 
     match one.kind {
-        Kind::Text => merge::<Text<'_>>([one, other], out),
-        Kind::Counter => merge::<Tally>([one, other], out),
-        Kind::Set => merge::<Set<'_>>([one, other], out),
+        Kind::Text => merge_as::<Text<'_>>([one, other], out),
+        Kind::Counter => merge_as::<Tally>([one, other], out),
+        Kind::Set => merge_as::<Set<'_>>([one, other], out),
     }
 }
 
-/// Applies a delta to the held set, and appends the result to `out` if it is new. Returns false,
-/// and changes nothing, if the whole state is needed instead.
+/// Applies a delta to the set in `held`, and appends the result to `out` if it is new. Returns
+/// `true` if the set now contains the change. Returns `false`, and appends nothing, if the delta
+/// does not fit, so that the whole state is needed.
 #[inline(never)]
 pub fn apply<'a>(held: &Held<'a>, delta: SetDelta<'a>, out: &mut Vec<u8>) -> Result<bool, Damaged> {
     let steps = postcard::from_bytes(delta.delta).map_err(|_| Damaged)?;
     let mut set = Set::read(held[Kind::Set as usize - 1])?;
+    // The context is the set of dots that the state has seen.
     let before = set.context();
     match set.apply(&steps) {
         // The set already has this change.
@@ -260,7 +270,8 @@ pub fn apply<'a>(held: &Held<'a>, delta: SetDelta<'a>, out: &mut Vec<u8>) -> Res
             set.put(delta.key, out);
             Ok(true)
         }
-        // Every change takes a dot, so a change without a new one has used a dot again.
+        // Either the delta cannot be applied, or it changed the set without a new dot. Every change
+        // takes a dot, so the sender has then reused one.
         Ok(true) | Err(_) => Ok(false),
     }
 }

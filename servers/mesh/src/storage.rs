@@ -1,4 +1,9 @@
-//! A node's data directory: its identity, and a journal of `node-io` whose records are frames.
+//! A node's data directory: an identity file, and a write-ahead journal of `node-io`.
+//!
+//! The node collects [frames](crate::frame) in [`Storage::pending`], and each [`Storage::sync`]
+//! writes them as one *batch*. [`Storage::open`] replays all batches into the in-memory [`Store`].
+//! It also migrates a directory of the earlier release a278bbd8, and leaves a *guard* file that
+//! keeps that release from using the directory again.
 //!
 //! The journal is compacted in place. The node appends all its records once more, a few with each
 //! batch, and then drops the batches from before the compaction began. A delta that was written
@@ -51,25 +56,26 @@ pub struct Contents {
     pub is_new: bool,
     /// The stored metadata, or `None` if there is none.
     pub meta: Option<Meta>,
-    /// The records. They are not [placed](Store::place) yet.
+    /// The records. Their owners are not set until [`Store::place`] is called.
     pub store: Store,
 }
 
 impl Contents {
     /// Applies the frames of one batch.
     fn replay(&mut self, mut frames: &[u8]) -> Result<(), Damaged> {
-        let mut set = Vec::new();
+        // The record that results from a delta.
+        let mut set_frame = Vec::new();
         while let Some(frame) = frame::take(&mut frames)? {
             let record = match frame {
                 Frame::Record(record) => Some(record),
                 Frame::Delta(delta) => {
-                    set.clear();
+                    set_frame.clear();
                     let held = self.store.held(Key::of(delta.key), delta.key);
-                    state::apply(&held, delta, &mut set)?;
-                    frame::records(&set).next()
+                    state::apply(&held, delta, &mut set_frame)?;
+                    frame::records(&set_frame).next()
                 }
                 Frame::Note(note) => {
-                    self.note(note);
+                    self.replay_note(note);
                     None
                 }
                 Frame::Message(Message::Hello { from, roster, .. }) => {
@@ -85,10 +91,12 @@ impl Contents {
                     .put(Key::of(record.key), Default::default(), record);
             }
         }
+
+        // A batch must end with a complete frame.
         frames.is_empty().then_some(()).ok_or(Damaged)
     }
 
-    fn note(&mut self, note: Note<'_>) {
+    fn replay_note(&mut self, note: Note<'_>) {
         match (note, &mut self.meta) {
             (Note::Meta(meta), _) => self.meta = Some(*meta),
             (Note::Position(node, position), Some(meta)) => {
@@ -115,9 +123,9 @@ impl Contents {
     }
 }
 
-/// Appends records from `cursor` on, until another one as large as the last would exceed `limit`.
-/// Returns the next cursor, or `None` at the end of the store.
-fn fill(frames: &mut Vec<u8>, store: &Store, cursor: u64, limit: usize) -> Option<u64> {
+/// Appends the records of `store` from `cursor` on to `frames`, until another one as large as the
+/// last would exceed `limit` bytes. Returns the next cursor, or `None` at the end of the store.
+fn append_records(frames: &mut Vec<u8>, store: &Store, cursor: u64, limit: usize) -> Option<u64> {
     store.walk(cursor, |entry| {
         frames.extend_from_slice(&entry.frame);
         frames.len() + entry.frame.len() > limit
@@ -139,10 +147,12 @@ pub struct Storage<D> {
     journal: Journal<D>,
     /// The frames of the next batch.
     pub pending: Vec<u8>,
+    /// The buffer in which each batch is encoded.
     batch: Batch,
     /// The contents of the identity file.
     identity: Option<Identity>,
     compaction: Option<Compaction>,
+    /// Whether the disk is so full that the reserve is in use.
     is_full: bool,
 }
 
@@ -237,12 +247,14 @@ impl<D: Directory> Storage<D> {
         self.is_full
     }
 
-    /// Makes the pending frames durable. If a compaction is due or in progress, adds some of its
-    /// records, so that the batch has about `step_bytes` or more.
+    /// Makes the pending frames durable. If a compaction is due or in progress, adds some records
+    /// of `store` to the batch: enough to keep pace with the writes, and at least about
+    /// `step_bytes` in all.
     ///
     /// # Errors
     /// The disk is broken, or full beyond the reserve. The node has to stop.
     pub fn sync(&mut self, meta: &Meta, store: &Store, step_bytes: usize) -> Result<(), Error> {
+        // A node that has joined learns the cluster id only after its identity was first stored.
         let lacks_cluster = self
             .identity
             .as_ref()
@@ -251,6 +263,7 @@ impl<D: Directory> Storage<D> {
             self.store_identity(meta)?;
         }
 
+        // Where this batch continues the compaction, or `None` if it does no compaction.
         let cursor = match &self.compaction {
             // Pause the compaction, because the remaining records would use up the reserve.
             Some(_) if self.is_full && !self.fits_reserve(store) => None,
@@ -266,17 +279,21 @@ impl<D: Directory> Storage<D> {
             return self.append().map(drop);
         };
 
-        let own_bytes = self
+        // The size of the batch: the pending frames, and `COMPACTION_PACE` times as many bytes of
+        // records. Even an empty batch makes some progress.
+        let pending_bytes = self
             .pending
             .len()
             .clamp(BLOCK_BYTES as usize, BATCH_BYTES_MAX);
-        let mut limit = step_bytes.max(self.pending.len() + COMPACTION_PACE * own_bytes);
+        let mut limit = step_bytes.max(self.pending.len() + COMPACTION_PACE * pending_bytes);
         if limit > STEP_BYTES / 2 {
             limit = limit.next_multiple_of(STEP_BYTES);
         }
 
-        let next = fill(&mut self.pending, store, cursor, limit);
+        let next = append_records(&mut self.pending, store, cursor, limit);
         let position = self.append()?;
+
+        // The first batch of the compaction, which is this one if the compaction has just begun.
         let first = self
             .compaction
             .take()
@@ -291,7 +308,7 @@ impl<D: Directory> Storage<D> {
         Ok(())
     }
 
-    /// Tries to restore the reserve, and so finds out whether the disk is still full.
+    /// Tries to set the reserve of disk space aside again, and updates [`is_full`](Self::is_full).
     pub fn probe(&mut self) {
         self.is_full = !self.journal.restore_reserve();
     }
@@ -322,6 +339,8 @@ impl<D: Directory> Storage<D> {
         (store.bytes() as u64) < RESERVE_BYTES / 4
     }
 
+    /// Whether the journal has grown enough to be compacted. On a full disk, compaction starts
+    /// earlier, but only if the records fit into the reserve.
     fn is_compaction_due(&self, store: &Store) -> bool {
         let waste = self
             .journal
@@ -349,6 +368,7 @@ impl<D: Directory> Storage<D> {
             return Ok(None);
         }
 
+        // All frames form one journal record, in stream 0, the only one that mesh uses.
         self.batch.push(0, &[&self.pending]);
         self.pending.clear();
         match self.journal.append(&mut self.batch) {
@@ -362,6 +382,7 @@ impl<D: Directory> Storage<D> {
         }
     }
 
+    /// Replays all batches of the journal into `contents`.
     fn recover(&mut self, contents: &mut Contents) -> anyhow::Result<()> {
         let mut replayed = Ok(());
         self.journal.recover(|_, record| {
@@ -374,7 +395,7 @@ impl<D: Directory> Storage<D> {
         Ok(())
     }
 
-    /// Writes the first journal in one atomic step.
+    /// Writes the first journal in one atomic step, from `meta` and the records that were migrated.
     fn create(&mut self, meta: &Meta, store: &Store) -> Result<(), Error> {
         let mut frames = Vec::new();
         let mut batch = Batch::new();
@@ -382,7 +403,7 @@ impl<D: Directory> Storage<D> {
         Note::Meta(Box::new(meta.clone())).write(&mut frames);
         let created = self.journal.create(|journal| {
             while let Some(from) = cursor {
-                cursor = fill(&mut frames, store, from, STEP_BYTES);
+                cursor = append_records(&mut frames, store, from, STEP_BYTES);
                 batch.push(0, &[&frames]);
                 frames.clear();
                 journal.append(&mut batch)?;

@@ -1,8 +1,13 @@
 //! The records of a node in memory, in the order of the hashes of their keys.
 //!
-//! Buckets are indexed by the first bits of the hash, so this is a hash table for clients and a
-//! sorted store for `reconcile`. For each peer it maintains the summaries of 64 *segments*, so that
-//! two nodes can confirm that they are in sync with one message and no scan.
+//! A record is the encoded CRDT of one key. Buckets are indexed by the first 16 bits of the hash,
+//! so this is a hash table for clients, and a sorted store for `replication_core::reconcile`, which
+//! the [repair](crate::repair) uses.
+//!
+//! The hash space is divided into 64 *segments*. For each peer and segment, the store maintains a
+//! fingerprint, or *summary*, of the records that both nodes own. So two nodes can confirm that
+//! they are in sync with one message and no scan. The [crate documentation](crate#terms) defines
+//! owner, stray and residue.
 
 use core::convert::Infallible;
 use core::hint::black_box;
@@ -61,9 +66,12 @@ struct Totals {
     /// For each node and segment, the summary of the keys that both this node and that node own. A
     /// record counts under the hash of its key.
     summaries: Vec<[Summary; SEGMENTS]>,
+    /// The total size of all frames.
     bytes: usize,
+    /// The number of records that hold a value.
     live: usize,
     tombstones: usize,
+    /// The number of live records and tombstones whose keys this node does not own.
     strays: usize,
 }
 
@@ -126,7 +134,7 @@ impl Store {
         }
     }
 
-    /// The records of `key`, which has this `hash`.
+    /// Returns the records of `key`, at most one of each kind. `hash` is the hash of `key`.
     pub fn held(&self, hash: Key, key: &[u8]) -> Held<'_> {
         let mut held = [None; 3];
         let records = self.with_hash(hash.hash()).map(Entry::record);
@@ -154,7 +162,8 @@ impl Store {
         black_box(frames.fold(0, |all, frame| all ^ frame[0] ^ frame[frame.len() - 1]));
     }
 
-    /// Inserts a record, or replaces the one with the same key and kind.
+    /// Inserts a record, or replaces the one with the same key and kind. `hash` and `owners` are
+    /// those of its key.
     pub fn put(&mut self, hash: Key, owners: MemberSet, record: Record<'_>) {
         let hash = hash.hash();
         let digest = digest(record.frame);
@@ -170,6 +179,7 @@ impl Store {
             .find(|entry| entry.hash == hash && is_same(entry.record()))
         {
             self.totals.remove(entry);
+            // Reuse the allocation if the size is unchanged.
             if entry.frame.len() == record.frame.len() {
                 entry.frame.copy_from_slice(record.frame);
             } else {
@@ -236,19 +246,20 @@ impl Store {
     /// A cursor is the top 48 bits of a hash, so it stays valid whatever changes, means the same on
     /// every node, and fits into the numbers of any client.
     pub fn walk(&self, cursor: u64, mut visit: impl FnMut(&Entry) -> bool) -> Option<u64> {
+        // A cursor beyond 48 bits is past the end.
         let from = cursor.checked_mul(1 << CURSOR_SHIFT)?;
         let entries = self.buckets[bucket_of(from)..].iter().flatten();
 
         // A cursor cannot point between entries that share it. So after `visit` has asked to stop,
         // the remaining entries with the same cursor are still visited.
-        let mut last = None;
+        let mut stop_after = None;
         for entry in entries.skip_while(|entry| entry.hash < from) {
-            let at = cursor_of(entry.key());
-            if last.is_some_and(|last| last != at) {
-                return Some(at);
+            let entry_cursor = cursor_of(entry.key());
+            if stop_after.is_some_and(|last| last != entry_cursor) {
+                return Some(entry_cursor);
             }
             if visit(entry) {
-                last = Some(at);
+                stop_after = Some(entry_cursor);
             }
         }
         None
@@ -291,7 +302,8 @@ impl Store {
     }
 }
 
-/// See [`Store::shared`].
+/// A view of the records that two nodes both own, which [`Store::shared`] returns. It holds the
+/// store and the set of those two nodes.
 #[derive(Debug)]
 pub struct Shared<'a>(&'a Store, MemberSet);
 
@@ -331,8 +343,10 @@ pub fn hash_of(bytes: &[u8]) -> u64 {
     }))
 }
 
-/// The range of hashes in a segment.
+/// The range of hashes in a segment, as keys of 8 bytes for `reconcile`.
 pub fn range_of(segment: usize) -> reconcile::Range<8> {
+    // A segment is determined by the first byte of a hash. There is no byte after the last segment,
+    // so its range has no upper bound.
     let first =
         |segment: usize| reconcile::Key::new(&[u8::try_from(segment * (256 / SEGMENTS)).ok()?]);
     reconcile::Range {

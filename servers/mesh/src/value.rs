@@ -4,6 +4,11 @@
 //! A key has one record for each kind that it has ever had. The two sides of a partition can give
 //! it different kinds; it then has both until a `SET` or `DEL`, and nothing is lost. States are
 //! stored encoded. While a state is being changed, it borrows its strings from the encoded record.
+//!
+//! The node builds a [`KeyContext`] from its stored records of the key, and [`KeyContext::perform`]
+//! returns the [`Answer`] and writes the new records into a [`Change`]. Nothing here touches the
+//! store or the disk. The [crate documentation](crate#terms) defines record, sibling, floor and
+//! residue.
 
 use replication_core::Member;
 use replication_core::crdt::{ChangeError, Crdt};
@@ -49,7 +54,8 @@ pub enum Answer {
     Ok,
     /// A simple string.
     Status(String),
-    /// A code in capitals, and a sentence. Nothing changed, unless the code is `UNCERTAIN`.
+    /// An error: a code in capitals, and a sentence. Nothing changed, unless the code is
+    /// `UNCERTAIN`.
     Error(String),
     /// A number.
     Integer(i64),
@@ -72,7 +78,8 @@ impl Answer {
     }
 }
 
-/// The records of one key, in the order of [`Kind`].
+/// The stored records of one key: its string, its counter and its set. The index of a [`Kind`] is
+/// `kind as usize - 1`.
 pub type Held<'a> = [Option<Record<'a>>; 3];
 
 impl Operation<'_> {
@@ -99,7 +106,8 @@ pub struct Change {
 }
 
 impl Change {
-    /// The records that are not replaced by a delta, and that delta.
+    /// Returns the short form of the change, for the journal and for peers: the frames of the
+    /// records that no delta replaces, and the frame of the delta. Either may be empty.
     pub fn compact(&self) -> [&[u8]; 2] {
         if self.delta.is_empty() {
             [&self.records, &[]]
@@ -120,7 +128,7 @@ impl Change {
 pub struct KeyContext<'a> {
     /// The node that executes the operation.
     pub me: Member,
-    /// The lower bound for the numbers of that node's new changes.
+    /// The lower bound for the sequence numbers of that node's new changes.
     pub floor: Floor,
     /// The key to operate on.
     pub key: &'a [u8],
@@ -179,7 +187,8 @@ impl<'a> KeyContext<'a> {
     /// Writes the string `value`, or deletes the string for `None`. Deletes any counter and set
     /// too.
     fn replace(&mut self, value: Option<Bytes<'a>>) -> Result<(), ChangeError> {
-        // The fast path, which fails if the string involves a node beyond the first four ids.
+        // The fast path uses the small form of the CRDT. It fails if this node, or a node that has
+        // written the string, has an id above 4.
         if let Some(value) = value
             && let Ok(mut text) = SmallText::read(self.held[Kind::Text as usize - 1])
             && text.raise(self.me, self.floor).is_ok()
@@ -208,6 +217,7 @@ impl<'a> KeyContext<'a> {
         Ok(())
     }
 
+    /// Adds `amount` to the key's counter, and answers with the new value.
     fn add(&mut self, amount: i64) -> Result<Answer, ChangeError> {
         let mut tally = Tally::of(&self.held);
         tally.raise(self.me, self.floor)?;
@@ -228,7 +238,8 @@ impl<'a> KeyContext<'a> {
         Ok(Answer::Integer(value))
     }
 
-    /// Executes an operation on the key's set.
+    /// Executes an operation on the key's set. It is not inlined, because a decoded set takes much
+    /// stack, which operations on strings need not pay for.
     #[inline(never)]
     fn on_set(&mut self, operation: &Operation<'a>) -> Result<Answer, ChangeError> {
         // Only an addition builds on a tombstone or a residue. Other operations see an empty set.
@@ -248,6 +259,7 @@ impl<'a> KeyContext<'a> {
     }
 
     /// Adds or removes members, or clears the set. Writes both the new record and the delta.
+    /// Answers with the number of members that `Insert` has added or `Remove` has removed.
     #[inline(never)]
     fn change_set(
         &mut self,

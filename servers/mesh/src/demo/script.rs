@@ -1,5 +1,9 @@
-//! The two clients' workload during the partition, and its acknowledged results. It uses only
-//! commands that both stores have.
+//! The workload of `mesh demo`: one client on each side of the partition.
+//!
+//! In each *round*, a client writes a new key of its *own*, overwrites one of the *shared* keys
+//! that the other client writes too, and increments and reads a shared counter. It records the
+//! acknowledged writes in a `Side`, against which `audit` later checks the nodes. Only commands
+//! that both mesh and kv have are used.
 
 use core::cell::Cell;
 use core::net::SocketAddr;
@@ -21,8 +25,8 @@ pub(super) const NAMES: [&str; 2] = ["west", "east"];
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(500);
 /// The pause after a round of three writes and a read, and after a failure.
 const PAUSE: Duration = Duration::from_millis(5);
-/// How much longer the partition may last, until each side that can write has written every shared
-/// key.
+/// The partition is extended by at most this time, until each side that can write has written every
+/// shared key.
 const OVERTIME_MAX: Duration = Duration::from_secs(120);
 
 /// The results that the client on one side of the partition has observed.
@@ -36,7 +40,7 @@ pub(super) struct Side {
     pub(super) longest_wait: Duration,
     /// The number of reads of the counter that missed an acknowledged increment.
     pub(super) stale_reads: u64,
-    /// The rounds whose own key was acknowledged.
+    /// The rounds in which the write of the `own_key` was acknowledged.
     pub(super) own: Vec<usize>,
     /// For each shared key, the last round whose write was acknowledged.
     pub(super) shared: [Option<usize>; SHARED],
@@ -46,10 +50,13 @@ pub(super) struct Side {
     pub(super) doubtful_increments: u64,
 }
 
+/// The key that only this side writes, and only in this round. It is also the value that the round
+/// writes.
 pub(super) fn own_key(side: usize, round: usize) -> String {
     format!("{}:{round}", NAMES[side])
 }
 
+/// The shared key that both sides write in this round.
 pub(super) fn shared_key(round: usize) -> String {
     format!("seat:{}", round % SHARED)
 }
@@ -57,8 +64,10 @@ pub(super) fn shared_key(round: usize) -> String {
 /// The client of one side. It switches to the next of its nodes after each failure.
 struct Client<'a> {
     nodes: &'a [SocketAddr],
+    /// The index of the node in use, modulo the number of nodes.
     turn: usize,
     connection: Option<Connection>,
+    /// When the latest write was acknowledged.
     last_write: Instant,
     results: Side,
 }
@@ -66,7 +75,7 @@ struct Client<'a> {
 impl Client<'_> {
     /// Sends a command, and returns the reply, or `None` after an error or a timeout.
     async fn ask(&mut self, args: &[&str]) -> Option<String> {
-        let args: Vec<_> = args.iter().map(|word| word.as_bytes()).collect();
+        let args: Vec<_> = args.iter().map(|arg| arg.as_bytes()).collect();
         let node = self.nodes[self.turn % self.nodes.len()];
         // The connection is put back only after a success, so a late reply is never mistaken for
         // the next one.
@@ -129,8 +138,11 @@ impl Client<'_> {
     }
 }
 
-/// Runs one client on each side for at least `time`. The side with two nodes must write every
-/// shared key, and with `is_always_writable` so must the side with one node.
+/// Runs one client on each side for at least `time`, and returns their results. `sides` holds the
+/// nodes of the larger side, and then those of the smaller one.
+///
+/// Fails unless the larger side writes every shared key. With `is_always_writable`, the smaller
+/// side must do so too.
 pub(super) async fn run(
     sides: [&[SocketAddr]; 2],
     time: Duration,
@@ -138,10 +150,11 @@ pub(super) async fn run(
 ) -> anyhow::Result<[Side; 2]> {
     let start = Instant::now();
     let total = Cell::new(0);
+    // A side is done once it has written every shared key, or from the start if it cannot write.
     let is_done = [Cell::new(false), Cell::new(!is_always_writable)];
     let all_are_done = || is_done.iter().all(Cell::get);
 
-    let play = async |side: usize| {
+    let run_client = async |side: usize| {
         let mut client = Client {
             nodes: sides[side],
             turn: 0,
@@ -161,7 +174,7 @@ pub(super) async fn run(
         client.results
     };
 
-    let results = tokio::join!(play(0), play(1));
+    let results = tokio::join!(run_client(0), run_client(1));
     ensure!(all_are_done(), "a side that should take writes does not");
     Ok(results.into())
 }

@@ -1,13 +1,15 @@
-//! Lets a client read back its last write, at whichever node it wrote.
+//! The read barrier, which lets a client read its own writes at any node. `Server::barrier` waits
+//! for one before each batch of requests, and `Node::advance` drives it.
 //!
 //! A write is acknowledged before its copies arrive. So before a node executes requests, it sends
 //! `Flush` to each peer. The peer answers with a marker, `Flushed`, which follows the copies of all
 //! writes that it has acknowledged. Once the markers have arrived, so have those writes: a read
 //! sees them, and a write replaces them. All requests that have arrived share one such *barrier*.
 //!
-//! The writes that a peer acknowledged before the connection began arrive with its first repair, so
-//! a barrier also waits for the end of that repair. If the wait times out, no later barrier waits
-//! for the repair. Such a peer still answers in time, so requests can be forwarded to it.
+//! The writes that a peer acknowledged before the connection began arrive with its first round of
+//! anti-entropy, the *repair*. So a barrier also waits for the end of that round. If this wait
+//! times out, no later barrier waits for the repair. The peer is not treated as slow for that, so
+//! requests can still be forwarded to it.
 //!
 //! A peer that does not answer in time is *stalled*, and no barrier waits for it until it has
 //! answered. So the timeout only decides whether two writes count as concurrent, never which of
@@ -53,7 +55,8 @@ pub(super) struct Flush {
     asked: u64,
     /// The latest barrier whose marker has arrived.
     answered: u64,
-    /// The latest answered barrier for which all writes before the marker are in the store.
+    /// The latest answered barrier for which all writes before the marker are in the store. It lags
+    /// behind `answered` while `wanted` is not empty.
     pub(super) complete: u64,
     /// The keys whose deltas could not be applied, and whose whole states have not arrived yet.
     wanted: BTreeSet<Vec<u8>>,
@@ -77,13 +80,13 @@ impl Default for Barrier {
 }
 
 impl Barrier {
-    /// Returns the barrier that a request must wait for if it has arrived by now. That is 0, which
-    /// has always passed, if waiting is switched off.
+    /// Requests a barrier for the requests that have arrived so far, and returns its number. If
+    /// waiting is switched off, returns 0, which always counts as passed.
     pub fn request(&mut self) -> u64 {
         if self.timeout == Duration::ZERO {
             0
         } else {
-            self.demand()
+            self.force_request()
         }
     }
 
@@ -97,8 +100,9 @@ impl Barrier {
         self.passed >= barrier
     }
 
-    /// Like [`request`](Self::request), but asks for a barrier even if waiting is switched off.
-    pub(super) fn demand(&mut self) -> u64 {
+    /// Like [`request`](Self::request), but asks for a barrier even if waiting is switched off. The
+    /// sweep needs that before it drops tombstones.
+    pub(super) fn force_request(&mut self) -> u64 {
         self.is_wanted = true;
         // The barrier in flight would miss writes that were acknowledged after it was sent.
         self.issued + 1
@@ -106,7 +110,8 @@ impl Barrier {
 
     /// Gives up on late peers, passes the current barrier if it can, and issues the next one.
     pub(super) fn advance(&mut self, now: Instant, links: &mut BTreeMap<Id, Link>) {
-        let step = now.saturating_since(core::mem::replace(&mut self.last_call, now));
+        let step = now.saturating_since(self.last_call);
+        self.last_call = now;
         self.waited = self.waited.saturating_add(step.min(STEP_MAX));
 
         let is_late = self.timeout > Duration::ZERO && self.waited > self.timeout;
@@ -125,6 +130,7 @@ impl Barrier {
         }
 
         self.is_wanted |= self.timeout > Duration::ZERO && self.waited > IDLE_MAX;
+
         // This loops because a new barrier passes at once if there is no peer to ask.
         while !links.values().any(|link| link.flush.is_awaited()) {
             self.passed = self.issued;
@@ -135,6 +141,8 @@ impl Barrier {
             self.issued += 1;
             self.waited = Duration::ZERO;
             for link in links.values_mut() {
+                // A peer of the earlier release does not know `Flush`. A stalled peer has yet to
+                // complete an older barrier.
                 if link.protocol == Protocol::Current && !link.flush.is_stalled {
                     link.flush.asked = self.issued;
                     link.send_now(&Message::Flush(self.issued));
@@ -145,11 +153,13 @@ impl Barrier {
 }
 
 impl Flush {
+    /// Handles the peer's marker for `barrier`.
     pub(super) fn handle_flushed(&mut self, barrier: u64) {
         self.answered = barrier.min(self.asked);
         self.update();
     }
 
+    /// Notes that the peer's first repair has ended.
     pub(super) fn handle_caught_up(&mut self) {
         self.is_past_repair = true;
     }
@@ -171,6 +181,8 @@ impl Flush {
         (self.complete < self.asked || is_repairing) && !self.is_stalled
     }
 
+    /// Completes the answered barrier once no whole state is missing. That ends a stall, if it is
+    /// the latest barrier that the peer was asked.
     fn update(&mut self) {
         if self.wanted.is_empty() {
             self.complete = self.answered;

@@ -2,6 +2,10 @@
 //!
 //! From it a node decides whether the sender is a valid node of the same mesh. The checks catch an
 //! id that is used twice, a wiped directory, a wrong address, and an expelled node.
+//!
+//! The *roster* lists all nodes that have ever belonged to the mesh, each with its *incarnation*:
+//! the random id of its data directory. An *expelled* node is refused for good. `peers` makes the
+//! connections, and calls `Node::hello` and `Node::handle_hello`.
 
 use node_io::Directory;
 
@@ -14,6 +18,7 @@ use crate::roster::{Entry, Id, Roster};
 pub struct Refusal {
     /// The cause and the remedy, for the operator.
     pub why: String,
+    /// Whether the other node is expelled, so that retrying cannot help.
     is_final: bool,
 }
 
@@ -31,7 +36,8 @@ impl Refusal {
         self.is_final
     }
 
-    /// The frame that answers the hello.
+    /// Encodes the frame that answers the hello. Only the current protocol has `Expelled`, which
+    /// makes the other node stop.
     pub fn frame(&self, protocol: Protocol) -> Vec<u8> {
         let mut frame = Vec::new();
         if self.is_final && protocol == Protocol::Current {
@@ -66,13 +72,14 @@ pub(super) fn expulsion(id: Id, entry: &Entry) -> Option<String> {
 /// It may have joined at the expelled node, and hold keys whose tombstones were collected without
 /// it.
 ///
-/// Both ends check this, because the node would pass once it had learned of the expulsion. The
-/// refusal is not final: a node that has joined at a member becomes known through that member.
+/// Both ends of a connection run this check. If only the member did, the new node would learn of
+/// the expulsion from a merged roster, and pass the next time. The refusal is not final: a node
+/// that has joined at a member becomes known through that member, and is then accepted.
 fn check_expulsions(mesh: &Roster, (node, roster): (Id, &Roster)) -> Result<(), Refusal> {
-    let is_missed = |(id, entry): &(&Id, &Entry)| {
+    let is_missed_expulsion = |(id, entry): &(&Id, &Entry)| {
         entry.is_expelled() && roster.0.get(id).is_some_and(|theirs| !theirs.is_expelled())
     };
-    match mesh.0.iter().find(is_missed) {
+    match mesh.0.iter().find(is_missed_expulsion) {
         Some((expelled, _)) if !mesh.0.contains_key(&node) => Err(Refusal::new(format!(
             "node {} has joined without knowing that node {} is expelled, so it may hold deleted \
              keys; if this lasts, start it with a new --id, an empty directory and --join",
@@ -143,7 +150,8 @@ impl<D: Directory> Node<D> {
         }
     }
 
-    /// Refuses a hello that was meant for another incarnation, or comes from another mesh.
+    /// Refuses a hello that was meant for another incarnation, or comes from another mesh. `from`,
+    /// `to` and `roster` are the fields of the hello.
     fn check_addressee(
         &mut self,
         from: Id,
@@ -156,9 +164,11 @@ impl<D: Directory> Node<D> {
         let known_as = roster.0.get(&self.id).map(|entry| entry.incarnation);
 
         if to.is_some_and(|to| to != own.0[&self.id].incarnation) {
-            // The sender expects this id here, but with an earlier directory. Only a lone node
-            // stops for that: a foreign node that has its address must not stop a mesh with several
-            // members, and the mesh that a backup came from may still be running.
+            // The sender expects another incarnation at this address. If it has that incarnation
+            // under this node's id, this node's directory has been replaced. Only a node without
+            // peers stops for that, because a node of another mesh must not be able to stop an
+            // established one. Nor does a restored node stop: the mesh that its backup came from
+            // may still be running.
             if is_alone && known_as == to && !self.meta.is_restored {
                 self.failure = Some(format!(
                     "the id {id} is taken: node {} expects an earlier node at this address, so the \
@@ -196,8 +206,9 @@ impl<D: Directory> Node<D> {
             return Err(Refusal { why, is_final });
         }
 
-        // If the sender knows this node's id as expelled, accept the hello: merging its roster then
-        // makes this node stop.
+        // Refuse if the rosters disagree on the incarnation of either end, or if both ends have the
+        // same id. The exception is a sender that knows this node's id as expelled: its hello is
+        // accepted, because merging its roster makes this node stop.
         let is_expelled = roster.0.get(&self.id).is_some_and(Entry::is_expelled);
         let taken = [from, self.id].into_iter().find(has_other_incarnation);
         let taken = taken.filter(|id| *id == from || !is_expelled);

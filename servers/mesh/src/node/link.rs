@@ -1,9 +1,17 @@
 //! The outgoing frames for one peer, and this node's knowledge of that peer.
 //!
-//! Records, and the messages that refer to them, keep their order and pass through three buffers:
-//! `staged` until the next sync, `held` until the sync that seals that batch, and then the outbox.
-//! Answers wait for one sync. All other frames go to the outbox at once. On a congested link, the
-//! frames of the failure detector overtake the outbox.
+//! A record, the encoded state of a key, may be sent only when its batch of the journal is
+//! *sealed*, that is, when a later batch is durable too. The parent module explains why. So frames
+//! wait in different buffers:
+//!
+//! - Records, and the messages that refer to them, keep their order. They are in `staged` until the
+//!   next sync, in `held` until the sync that seals their batch, and then in the outbox.
+//! - Answers to the peer's requests are in `answers` for one sync.
+//! - All other frames go to the outbox at once. On a congested link, the frames of the failure
+//!   detector overtake the outbox.
+//!
+//! `peers::talk` moves the frames from the outbox to the socket. The link also paces the *repair*,
+//! which is the anti-entropy with this peer.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -23,8 +31,8 @@ const BACKLOG_MAX: usize = 64 << 20;
 const BUSY_BYTES: usize = 4 << 20;
 /// With more unsent bytes than this, the repair gets only a fixed share of the link.
 const REPAIR_BACKLOG_MAX: usize = 1 << 20;
-/// That share is one byte per this many bytes of copies of writes. Without a share the repair could
-/// starve, because copies can keep the backlog high forever.
+/// On such a link, the repair may send one byte for this many bytes of copies of writes. Without a
+/// share the repair could starve, because copies can keep the backlog high forever.
 const COPY_BYTES_PER_REPAIR_BYTE: usize = 8;
 /// A link is also dropped if the peer answers no request of the repair for this long, even if the
 /// failure detector reaches the peer through other nodes.
@@ -34,12 +42,12 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// acknowledgement.
 const CONGESTED_BYTES: usize = 64 << 10;
 /// For this long after a long transfer has made progress, the peer counts as running.
-const CONTACT_TIME: Duration = Duration::from_secs(1);
+const TRANSFER_GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// The set of frames that a peer understands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Protocol {
-    /// Only the frames of release a278bbd8.
+    /// Only the frames of the earlier release a278bbd8.
     Released,
     /// All frames.
     Current,
@@ -55,7 +63,7 @@ pub struct Link {
     /// The bytes that the connection has taken and not delivered yet.
     pub(crate) in_transit: usize,
     /// When a long transfer in either direction last made progress.
-    pub(crate) contact: Option<Instant>,
+    pub(crate) progressed_at: Option<Instant>,
     /// The state of anti-entropy with the peer.
     pub repair: Repair,
     /// The set of frames that the peer understands.
@@ -64,8 +72,9 @@ pub struct Link {
     pub(super) status: Option<Status>,
     /// The roster under which the peer has sent all records that this node lacked.
     pub(super) caught_up: Option<View>,
+    /// The peer's progress in answering this node's barriers.
     pub(super) flush: Flush,
-    /// The peer's requests, each with the barrier that it waits for.
+    /// The peer's forwarded requests, oldest first: the barrier that each waits for, and its frame.
     pub(super) requests: VecDeque<(u64, Vec<u8>)>,
     /// The hashes of the keys whose records were sent ahead of a forwarded operation, during the
     /// first repair.
@@ -76,9 +85,10 @@ pub struct Link {
     held: Vec<u8>,
     /// Answers to the peer's requests, which wait for one sync.
     answers: Vec<u8>,
-    /// Whether a node waits for a frame in `staged`. No node waits for the copies of writes.
+    /// Whether a frame in `staged` is worth a sync of its own, because a node waits for it. No node
+    /// waits for the copies of writes.
     is_staged_awaited: bool,
-    /// The same for `held`.
+    /// Whether a node waits for a frame in `held`.
     is_held_awaited: bool,
     /// The hashes of the changed sets, for a peer that does not understand deltas. Each set is sent
     /// whole, once per batch.
@@ -96,7 +106,7 @@ impl Link {
             outbox: Vec::new(),
             urgent: Vec::new(),
             in_transit: 0,
-            contact: None,
+            progressed_at: None,
             repair: Repair::new(me.member(), peer.member(), protocol),
             protocol,
             status: None,
@@ -116,7 +126,7 @@ impl Link {
     }
 
     /// Whether records may be sent. They must wait until the peer's status has shown that this node
-    /// has lost none of the batches that the peer remembers.
+    /// has lost none of the batches that the peer remembers. The earlier release sends no status.
     pub(super) fn is_open(&self) -> bool {
         self.protocol == Protocol::Released || self.status.is_some()
     }
@@ -125,8 +135,8 @@ impl Link {
     pub(super) fn has_sent_all(&self, view: View) -> bool {
         match self.protocol {
             Protocol::Current => self.caught_up == Some(view),
-            // Such a peer sends no `CaughtUp`, but its first round takes about as long as a round
-            // of this node.
+            // The earlier release sends no `CaughtUp`. Its first round of repair takes about as
+            // long as a round of this node, so it is assumed to be over after two of those.
             Protocol::Released => self.repair.is_in_sync || self.repair.rounds >= 2,
         }
     }
@@ -144,17 +154,19 @@ impl Link {
     /// Whether the link should be dropped, because the peer is silent or too far behind.
     pub(super) fn is_stuck(&self, now: Instant) -> bool {
         let is_old = |at| now.saturating_since(at) > SILENCE_MAX;
-        let is_silent = self.repair.asked.is_some_and(is_old) && self.contact.is_none_or(is_old);
+        let is_silent =
+            self.repair.asked.is_some_and(is_old) && self.progressed_at.is_none_or(is_old);
         is_silent || self.backlog() > BACKLOG_MAX
     }
 
     /// Whether a long transfer is making progress, which may delay the peer's answers.
-    pub(super) fn is_in_contact(&self, now: Instant) -> bool {
-        self.contact
-            .is_some_and(|at| now.saturating_since(at) < CONTACT_TIME)
+    pub(super) fn is_transferring(&self, now: Instant) -> bool {
+        self.progressed_at
+            .is_some_and(|at| now.saturating_since(at) < TRANSFER_GRACE_TIME)
     }
 
-    /// Sends a message whose order does not matter.
+    /// Sends a message whose order does not matter. On a congested link it overtakes the other
+    /// frames.
     pub(super) fn send_urgent(&mut self, message: &Message<'_>) {
         if self.in_transit > CONGESTED_BYTES {
             message.write(&mut self.urgent);
@@ -196,6 +208,7 @@ impl Link {
     }
 
     /// Sends the copy of a change that this node has made, and credits the repair with its size.
+    /// `hash` is the hash of the changed key.
     pub(super) fn send_copy(&mut self, hash: Key, change: &Change) {
         let [records, delta] = change.compact();
         let credit = self
@@ -243,27 +256,28 @@ impl Link {
         self.repair.restart();
     }
 
-    /// Takes a step in the repair, whose pace follows that of the connection.
+    /// Lets the repair add as many frames as the backlog of the link allows.
     pub(super) fn advance(&mut self, now: Instant, store: &Store, view: View) {
         if !self.is_open() {
             return;
         }
 
-        let len = self.staged.len();
-        let rounds = self.repair.rounds;
+        let len_before = self.staged.len();
+        let rounds_before = self.repair.rounds;
         if self.backlog() <= REPAIR_BACKLOG_MAX {
             self.repair
                 .advance(now, store, &mut self.staged, REPAIR_BACKLOG_MAX);
         } else if let Ok(credit) = usize::try_from(self.repair_credit) {
-            let limit = len + credit / COPY_BYTES_PER_REPAIR_BYTE;
+            // The link is backlogged, so the repair may spend only its credit.
+            let limit = len_before + credit / COPY_BYTES_PER_REPAIR_BYTE;
             self.repair.advance(now, store, &mut self.staged, limit);
-            let spent = (self.staged.len() - len) * COPY_BYTES_PER_REPAIR_BYTE;
+            let spent = (self.staged.len() - len_before) * COPY_BYTES_PER_REPAIR_BYTE;
             self.repair_credit = self.repair_credit.saturating_sub_unsigned(spent);
         }
-        self.is_staged_awaited |= self.staged.len() > len;
+        self.is_staged_awaited |= self.staged.len() > len_before;
 
         // The first round has just ended, so every record that the peer lacked is on its way.
-        if rounds == 0 && self.repair.rounds > 0 {
+        if rounds_before == 0 && self.repair.rounds > 0 {
             self.sent_ahead.clear();
             if self.protocol == Protocol::Current {
                 self.send(&Message::CaughtUp(view));
@@ -271,8 +285,8 @@ impl Link {
         }
     }
 
-    /// Moves the frames one buffer on, because a batch is durable. The batch has a `position` if it
-    /// holds a change of this node.
+    /// Handles a sync of the journal: moves `held` to the outbox, and `staged` to `held`. The
+    /// synced batch has a `position` if it holds a change of this node.
     pub(super) fn handle_synced(&mut self, position: Option<u64>, store: &Store) {
         // This batch seals the previous one.
         self.outbox.append(&mut self.held);
@@ -306,6 +320,7 @@ impl Link {
         self.is_held_awaited = false;
     }
 
+    /// The number of bytes that the connection has not taken yet.
     fn backlog(&self) -> usize {
         self.outbox.len() + self.held.len() + self.staged.len() + self.answers.len()
     }

@@ -1,7 +1,12 @@
 //! How a change reaches the store and the journal, and when its frames may be sent.
 //!
-//! Changes collect in a pending batch. A sync makes that batch durable, which releases the answers,
-//! and seals the batch before it, which releases the records. The parent module explains why.
+//! Changes collect in a pending batch. A sync makes that batch durable, which releases the answers.
+//! It also *seals* the batch before it: recovery can drop only the last batch, so the records of
+//! the earlier one may now be sent to peers. The parent module explains why. `Server` decides when
+//! to sync.
+//!
+//! An operation or a merge writes its new records to the scratch buffer `Node::change`.
+//! `publish_change`, `keep_change` or `put_change` then consumes that buffer.
 
 use hashring::Key;
 use node_io::Directory;
@@ -50,7 +55,8 @@ impl<D: Directory> Node<D> {
         self.sync_and_compact(STEP_BYTES)
     }
 
-    /// Releases the frames that need no sync.
+    /// Moves the frames that need no further sync to the outboxes: answers if all changes of this
+    /// node are durable, and records if those changes are also sealed.
     pub fn release(&mut self) {
         if !self.is_dirty() {
             for link in self.links.values_mut() {
@@ -62,19 +68,24 @@ impl<D: Directory> Node<D> {
         }
     }
 
+    /// Syncs the pending batch. If a compaction is due or in progress, the batch is filled up to at
+    /// least about `step_bytes` with its records.
     fn sync_and_compact(&mut self, step_bytes: usize) -> anyhow::Result<()> {
         if let Some(failure) = &self.failure {
             anyhow::bail!("{failure}");
         }
 
-        // The first change since the start begins a new run of positions. See `Positions`.
-        if self.is_dirty && !core::mem::replace(&mut self.has_position, true) {
+        // A batch with a change of this node gets a journal position, by which peers can detect its
+        // loss. The first one since the start begins a new range of positions. See `Positions`.
+        if self.is_dirty && !self.has_position {
+            self.has_position = true;
             self.meta.positions.begin_run(self.id);
             self.store_meta();
         }
         let position = self.is_dirty.then(|| self.meta.positions.advance(self.id));
-        // The note also keeps a sealing batch from being empty, in which case it would not be
-        // written.
+
+        // Store the position. A batch that only seals the previous one repeats it, because an empty
+        // batch would not be written.
         if self.is_dirty || self.is_unsealed {
             let latest = self.meta.positions.latest[self.id.member().index()];
             Note::Position(self.id, latest).write(&mut self.storage.pending);
@@ -95,7 +106,8 @@ impl<D: Directory> Node<D> {
         Ok(())
     }
 
-    /// Keeps `self.change` as a change of this node, and stages its copies for the other owners.
+    /// Stores `self.change` as a change that this node has made, and stages its copies for the
+    /// other owners of the key with this `hash`.
     pub(super) fn publish_change(&mut self, hash: Key) {
         if self.change.records.is_empty() {
             return;
@@ -111,7 +123,8 @@ impl<D: Directory> Node<D> {
         self.keep_change(hash);
     }
 
-    /// Adds `self.change` to the pending batch, and puts it into the store.
+    /// Adds `self.change` to the pending batch and to the store, without asking for a sync or
+    /// sending copies.
     pub(super) fn keep_change(&mut self, hash: Key) {
         for frames in self.change.compact() {
             self.storage.pending.extend_from_slice(frames);

@@ -1,7 +1,9 @@
 //! Handles the frames that a node receives from its peers.
 //!
-//! Records and deltas are joined into the store. Messages are passed to the part of the node that
-//! they belong to: the failure detector, the repair, the barrier, the routing or the sweep.
+//! `peers::talk` passes in the bytes of each connection. Records and deltas are *joined*, that is
+//! merged as CRDTs, into the store. Messages are passed to the part of the node that they belong
+//! to: the failure detector, the repair, the barrier, the routing or the sweep. The [crate
+//! documentation](crate#terms) defines these terms.
 
 use hashring::Key;
 use node_io::Directory;
@@ -42,6 +44,7 @@ impl<D: Directory> Node<D> {
                 return Ok(());
             }
 
+            // Prefetching the stored records of many keys at once overlaps their cache misses.
             let keys = frames.iter().filter_map(|frame| match frame {
                 Frame::Record(record) => Some(Key::of(record.key)),
                 Frame::Message(_) | Frame::Delta(_) | Frame::Note(_) => None,
@@ -68,15 +71,18 @@ impl<D: Directory> Node<D> {
         }
 
         match frame {
-            // The repair brings these again when the disk has room.
+            // On a full disk, records and deltas are discarded. The repair brings them again when
+            // the disk has room.
             Frame::Record(_) | Frame::Delta(_) if self.storage.is_full() => Ok(()),
             Frame::Record(record) => self.on_record(from, record),
             Frame::Delta(delta) => self.on_delta(from, delta),
             Frame::Message(message) => self.on_message(now, from, message),
+            // Notes belong only in the journal.
             Frame::Note(_) => Err(Damaged),
         }
     }
 
+    /// The link to a peer, which must be connected.
     fn link(&mut self, peer: Id) -> &mut Link {
         self.links
             .get_mut(&peer)
@@ -85,7 +91,7 @@ impl<D: Directory> Node<D> {
 
     fn on_message(&mut self, now: Instant, from: Id, message: Message<'_>) -> Result<(), Damaged> {
         match message {
-            // These belong to the handshake, which is over.
+            // These messages belong to the handshake, which is over.
             Message::Hello { .. } | Message::Refused(_) | Message::Expelled(_) => {
                 return Err(Damaged);
             }
@@ -120,7 +126,8 @@ impl<D: Directory> Node<D> {
             ) if pattern.0.len() > PATTERN_LEN_MAX => {
                 return Err(Damaged);
             }
-            // Like a local request, it waits for a barrier. `advance_forwards` executes it.
+            // Like a local request, a forwarded one waits for a barrier. `advance_forwards` then
+            // executes it.
             Message::Forward(..) | Message::Scan(..) => {
                 let barrier = self.barrier.request();
                 let mut frame = Vec::new();
@@ -154,18 +161,19 @@ impl<D: Directory> Node<D> {
     /// Joins a peer's record with the stored one.
     pub(super) fn on_record(&mut self, from: Id, record: Record<'_>) -> Result<(), Damaged> {
         let hash = Key::of(record.key);
-        let me = (self.id.member(), self.meta.floor);
+        let own_slot = (self.id.member(), self.meta.floor);
         let held = self.store.held(hash, record.key);
-        match state::join(me, &held, record, &mut self.change.records)? {
+        match state::join(own_slot, &held, record, &mut self.change.records)? {
             Joined::Plain => self.keep_change(hash),
-            Joined::Amnesia => self.fail_with_amnesia(from),
+            Joined::Amnesia => self.fail_with_data_loss(from),
             Joined::Rescued(slot) => {
                 tracing::warn!(
                     "node {} has written two values of the key \"{}\" under one version; both are kept",
                     slot.index() + 1,
                     record.key[..record.key.len().min(64)].escape_ascii()
                 );
-                // The rescue is a change of this node, so the other owners need copies.
+                // Writing both values again is a change of this node, so the other owners need
+                // copies.
                 self.publish_change(hash);
             }
         }
@@ -176,7 +184,8 @@ impl<D: Directory> Node<D> {
     fn on_delta(&mut self, from: Id, delta: SetDelta<'_>) -> Result<(), Damaged> {
         let hash = Key::of(delta.key);
         let held = self.store.held(hash, delta.key);
-        if !state::apply(&held, delta, &mut self.change.records)? {
+        let is_applied = state::apply(&held, delta, &mut self.change.records)?;
+        if !is_applied {
             let link = self.link(from);
             if link.flush.want(delta.key) {
                 link.send_now(&Message::Want(Bytes(delta.key)));
@@ -200,14 +209,18 @@ impl<D: Directory> Node<D> {
 
     /// Checks that this node has lost no batch that the peer remembers, and learns from its status.
     fn on_status(&mut self, from: Id, status: Status) {
-        let own = self.id.member().index();
-        if self.meta.positions.is_lost(self.id, status.positions[own]) {
-            return self.fail_with_amnesia(from);
+        let own_index = self.id.member().index();
+        if self
+            .meta
+            .positions
+            .is_lost(self.id, status.positions[own_index])
+        {
+            return self.fail_with_data_loss(from);
         }
 
         // Remembering the positions of third nodes lets this node detect their losses too.
-        let others = (1..).map_while(|number| Id::try_from(number).ok());
-        for (node, position) in others.zip(status.positions) {
+        let all_ids = (1..).map_while(|number| Id::try_from(number).ok());
+        for (node, position) in all_ids.zip(status.positions) {
             self.on_position(node, position);
         }
         self.adopt_cluster(status.cluster);
@@ -221,7 +234,7 @@ impl<D: Directory> Node<D> {
 
         // The peer's first status has passed the check above, so the peer may now learn this node's
         // position.
-        let position = self.meta.positions.latest[own];
+        let position = self.meta.positions.latest[own_index];
         let link = self.link(from);
         if link.protocol == Protocol::Current && link.status.replace(status).is_none() {
             link.send(&Message::Position(position));
@@ -236,10 +249,12 @@ impl<D: Directory> Node<D> {
         }
     }
 
-    /// Answers a request of the peer's `reconcile` session.
+    /// Answers a question of the peer's `reconcile` session, which searches for the records that
+    /// differ.
     #[inline(never)]
     fn on_question(&mut self, from: Id, question: &[u8]) -> Result<(), Damaged> {
         let mut buffer = [0; FRAME_LEN];
+        // The keys that `reconcile` compares are hashes of 8 bytes.
         let frame = answer::<8, _>(self.store.shared(from.member()), question, &mut buffer);
         let message = Message::Reconcile(Bytes(frame.map_err(|_| Damaged)?));
         self.link(from).send_now(&message);

@@ -3,6 +3,14 @@
 //! The reachable nodes are ranked by how likely they are to have the latest state of the key. If
 //! the chosen node is lost, a read is routed again. A write is not, because it may have taken
 //! effect.
+//!
+//! A node is *new* until it has first caught up with all members, and may lack its keys until then.
+//! Its *settled* set holds the members that it has caught up with. It is *current* if it has also
+//! caught up since it last started or was cut off. The [crate documentation](crate#terms) defines
+//! owner, barrier and repair.
+//!
+//! `command` calls `Node::perform` and `Node::scan` for clients. This module also executes the
+//! requests that peers have forwarded.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +19,7 @@ use node_io::Directory;
 use replication_core::{Duration, Instant, MemberSet};
 use tokio::sync::oneshot;
 
-use super::{Link, Node, Protocol, reread};
+use super::{Link, Node, Protocol, decode_own_message};
 use crate::frame::{Bytes, Message};
 use crate::roster::{COPIES, Id};
 use crate::scan::{Items, Scan};
@@ -50,7 +58,9 @@ impl Outcome {
 pub(super) struct Forwards {
     /// The unanswered operations, by request number.
     pending: BTreeMap<u64, Pending>,
+    /// The request number that was used last.
     last_number: u64,
+    /// When `pending` is next checked for nodes that have stopped answering.
     next_check: Option<Instant>,
 }
 
@@ -58,15 +68,19 @@ pub(super) struct Forwards {
 #[derive(Debug)]
 struct Pending {
     node: Id,
+    /// Takes the answer to the task of the client's connection.
     client: oneshot::Sender<Answer>,
-    /// The frame of a read, which can be repeated at another node.
+    /// The frame of a read or a scan, kept so that a read can be repeated at another node. `None`
+    /// for a write.
     read: Option<Vec<u8>>,
 }
 
-/// Whether the writes that were forwarded to an unresponsive node keep waiting for its answer.
+/// What happens to the writes that were forwarded to a node that does not answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Writes {
+    /// They keep waiting, because the node is still connected.
     Await,
+    /// They fail with an uncertain outcome.
     Abandon,
 }
 
@@ -79,7 +93,7 @@ enum Rank {
     Behind,
     /// A node that has caught up once. It may be a former owner that still has the key.
     Established,
-    /// Any of the above that is slow to answer. Only a new node waits for it.
+    /// A node of any of the ranks above that is slow to answer. Only a new node waits for it.
     Slow,
     /// A new node that owns the key.
     New,
@@ -95,6 +109,7 @@ impl Forwards {
         }
     }
 
+    /// Passes another node's answer to the client that waits for request `number`.
     pub(super) fn handle_answer(&mut self, number: u64, answer: Answer) {
         if let Some(pending) = self.pending.remove(&number) {
             // The client may be gone.
@@ -131,7 +146,8 @@ impl<D: Directory> Node<D> {
         }
     }
 
-    /// Begins one step of a scan at all nodes that answer. See [`combine`](crate::scan::combine).
+    /// Begins one step of a scan at this node and at all peers that answer. Returns one outcome for
+    /// each node, for [`combine`](crate::scan::combine).
     ///
     /// # Errors
     /// The reply for the client, if keys could be missed.
@@ -141,6 +157,7 @@ impl<D: Directory> Node<D> {
         count: u32,
         items: Items<'_>,
     ) -> Result<Vec<Outcome>, String> {
+        // The earlier release does not know `Message::Scan`.
         let is_old = |(_, link): &(_, &Link)| link.protocol == Protocol::Released;
         if let Some((peer, _)) = self.links.iter().find(is_old) {
             return Err(format!(
@@ -162,15 +179,20 @@ impl<D: Directory> Node<D> {
             .collect();
 
         // A new node has not received its keys yet, so it cannot stand in for other owners.
-        let is_new = |node: &&Id| self.progress_of(**node).0.is_empty();
-        let new: MemberSet = peers
+        let is_new = |node: &&Id| {
+            let (settled, _) = self.progress_of(**node);
+            settled.is_empty()
+        };
+        let new_nodes: MemberSet = peers
             .iter()
             .chain([&self.id])
             .filter(is_new)
             .map(|node| node.member())
             .collect();
-        let members = self.view().members - new;
-        // Fewer missing members than a key has owners leave every key with an owner that is asked.
+        let members = self.view().members - new_nodes;
+
+        // As long as fewer members are missing than a key has owners, every key has an owner among
+        // the nodes that are asked.
         let missing = members - asked;
         if !missing.is_empty() && missing.len() >= COPIES.min(members.len()) {
             return Err("TRYAGAIN all owners of some keys are unreachable; see MESH.NODES".into());
@@ -210,6 +232,7 @@ impl<D: Directory> Node<D> {
             while self.answer_next(peer).is_some() {}
         }
 
+        // The check below runs once per `CHECK_INTERVAL`, while operations are in flight.
         if self.forwards.pending.is_empty() {
             self.forwards.next_check = None;
             return;
@@ -219,6 +242,8 @@ impl<D: Directory> Node<D> {
             return;
         }
 
+        // Forget the operations whose clients no longer wait, and reroute the reads at silent
+        // nodes.
         self.forwards.next_check = None;
         self.forwards
             .pending
@@ -231,8 +256,8 @@ impl<D: Directory> Node<D> {
         }
     }
 
-    /// Reroutes the reads that were forwarded to the nodes for which `is_lost` holds. `writes`
-    /// decides about the writes at those nodes.
+    /// Reroutes the reads that were forwarded to the nodes for which `is_lost` holds. `writes` says
+    /// whether the writes at those nodes are abandoned.
     pub(super) fn retry_forwards(&mut self, is_lost: impl Fn(Id) -> bool, writes: Writes) {
         let is_affected = |pending: &Pending| {
             is_lost(pending.node) && (pending.read.is_some() || writes == Writes::Abandon)
@@ -255,7 +280,7 @@ impl<D: Directory> Node<D> {
             };
             // A part of a scan is not repeated, because the other parts depend on which nodes were
             // asked.
-            let Some(Message::Forward(_, key, operation)) = reread(&frame) else {
+            let Some(Message::Forward(_, key, operation)) = decode_own_message(&frame) else {
                 continue;
             };
 
@@ -274,12 +299,13 @@ impl<D: Directory> Node<D> {
     fn answer_next(&mut self, peer: Id) -> Option<()> {
         let is_batch_full = self.is_batch_full();
         let link = self.links.get_mut(&peer)?;
-        if is_batch_full || link.is_busy() || !self.barrier.has_passed(link.requests.front()?.0) {
+        let &(barrier, _) = link.requests.front()?;
+        if is_batch_full || link.is_busy() || !self.barrier.has_passed(barrier) {
             return None;
         }
 
         let (_, frame) = link.requests.pop_front()?;
-        let answer = match reread(&frame)? {
+        let answer = match decode_own_message(&frame)? {
             Message::Forward(number, key, operation) => {
                 Message::Answer(number, self.perform_here(Key::of(key.0), key.0, &operation))
             }
@@ -298,6 +324,7 @@ impl<D: Directory> Node<D> {
                 "OOM the disk of node {id} is full; free some space"
             ));
         }
+
         // A new node has not received its keys. A read would say that the key does not exist, and a
         // deletion would have no effect.
         if self.is_new() && !operation.may_grow() {
@@ -324,8 +351,8 @@ impl<D: Directory> Node<D> {
         self.meta.settled.is_empty()
     }
 
-    /// This node's part of a scan. Of the nodes asked, it lists the keys that it would route to
-    /// itself.
+    /// Runs this node's part of a scan. It lists the keys for which it is the best of the asked
+    /// nodes.
     fn scan_here(&self, scan: &Scan<'_>) -> Answer {
         scan.run(&self.store, |hash| {
             self.route(hash, scan.asked) == Some(self.id)
@@ -366,36 +393,41 @@ impl<D: Directory> Node<D> {
             .insert(number, Pending { node, client, read });
     }
 
-    /// The `settled` and `is_current` of a node's status. `node` must be this node or a connected
-    /// peer.
+    /// Returns the members that `node` has caught up with, and whether it is current. `node` must
+    /// be this node or a connected peer.
     fn progress_of(&self, node: Id) -> (MemberSet, bool) {
         match self.links.get(&node).map(|link| link.status) {
             // This node has no link to itself.
             None => (self.meta.settled, self.is_current),
             Some(Some(status)) => (status.settled, status.is_current),
-            // A node of release a278bbd8 sends no status.
+            // A node of the earlier release a278bbd8 sends no status, and is assumed to be up to
+            // date.
             Some(None) => (self.view().members, true),
         }
     }
 
-    /// The best of the reachable `candidates` for a key.
+    /// Returns the best of the reachable `candidates` for the key with this `hash`, by [`Rank`].
     ///
     /// If no owner is reachable, the result is this node, which then keeps a write until it can
     /// hand it over. A removed node returns `None` instead.
     fn route(&self, hash: Key, candidates: MemberSet) -> Option<Id> {
         let owners = self.owners.of(hash);
         let me = self.id.member();
+        // The common case: this node is an up-to-date owner.
         if self.is_caught_up() && owners.contains(me) {
             return Some(self.id);
         }
 
-        let is_quick = |node: Id| node == self.id || self.reaches(node);
+        let is_responsive = |node: Id| node == self.id || self.reaches(node);
         // A new node cannot answer reads itself, so it also considers slow peers.
-        let is_awaited =
+        let is_worth_waiting_for =
             |node: &Id| self.is_new() && self.links.get(node).is_some_and(Link::is_open);
-        let is_reachable =
-            |node: &Id| candidates.contains(node.member()) && (is_quick(*node) || is_awaited(node));
+        let is_reachable = |node: &Id| {
+            candidates.contains(node.member())
+                && (is_responsive(*node) || is_worth_waiting_for(node))
+        };
 
+        // The best node so far with its rank, and whether any usable node owns the key.
         let mut best = None;
         let mut has_owner = false;
         for node in self.owners.in_order(hash).filter(is_reachable) {
@@ -408,7 +440,7 @@ impl<D: Directory> Node<D> {
                 && (settled == self.view().members
                     || self.owners.among(hash, settled).contains(member));
             let is_new = settled.is_empty();
-            let rank = if !is_quick(node) {
+            let rank = if !is_responsive(node) {
                 if is_new {
                     continue;
                 }
@@ -426,10 +458,12 @@ impl<D: Directory> Node<D> {
             };
 
             has_owner |= is_owner;
-            // On a tie, this node prefers itself only if it has the key. Only owners get each
-            // other's writes, so among the other nodes all must choose the same one: the first in
-            // the key's order.
-            let is_better = |(best, _)| rank < best || (rank == best && has_key && node == self.id);
+            // On a tie, this node prefers itself only if it has the key. Otherwise the first node
+            // in the key's order wins. All nodes must make that same choice, because a node that is
+            // not an owner gets no copies of the writes that others take.
+            let is_better = |(best_rank, _)| {
+                rank < best_rank || (rank == best_rank && has_key && node == self.id)
+            };
             if best.is_none_or(is_better) {
                 best = Some((rank, node));
             }

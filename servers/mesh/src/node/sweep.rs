@@ -1,10 +1,16 @@
-//! Drops the records that a node no longer needs, a bounded number in each round.
+//! The sweep: garbage collection of the records that a node no longer needs.
+//!
+//! `Node::advance` drives it. A *pass* walks through the store in bounded *steps*. A step that
+//! finds records to drop begins a *round*, in which this node asks its peers to confirm that they
+//! can go. The [crate documentation](crate#terms) defines owner, roster, sealed, barrier, floor and
+//! residue.
 //!
 //! **A stray** is a record of a key that the node does not own. The node sends it to all owners,
 //! and drops it when each has caught up and has confirmed that the record is on its disk.
 //!
 //! **A tombstone** may go only when no older state of its key exists anywhere, because that would
-//! revive the key. The first owner of the key leads three steps, which need all admitted nodes:
+//! revive the key. The first owner of the key leads a round of three phases. It needs all
+//! *admitted* nodes: the members, and the removed nodes that are not expelled.
 //!
 //! 1. `Prepare`: each node joins the tombstone with its own record, and confirms when the result is
 //!    sealed. It declines unless it has caught up with every peer under the same roster, so from
@@ -32,7 +38,7 @@ use crate::{slots, state};
 /// How long a removed node may stay away before it can no longer hand over its writes.
 pub const EXPULSION_DELAY: Duration = Duration::from_secs(600);
 /// The pause between two passes through the store.
-const REST: Duration = Duration::from_secs(2);
+const PASS_INTERVAL: Duration = Duration::from_secs(2);
 /// A round that is not confirmed within this time is abandoned.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(10);
 /// A step ends when it has examined this many records.
@@ -69,13 +75,17 @@ pub(super) struct Sweep {
     /// wait for a peer resumes there, so a peer that keeps failing does not hide the end of the
     /// store.
     cursors: [u64; 2],
+    /// When the next step is due. `None` before the first step.
     next_step: Option<Instant>,
     /// The number of the latest round.
     rounds: u64,
+    /// The round that this node leads now.
     round: Option<Round>,
-    /// For each leader, the number and the tombstones of its latest round.
+    /// For each peer that leads a round of tombstones, the number of its latest round that this
+    /// node has prepared, and the frames of the tombstones.
     prepared: BTreeMap<Id, (u64, Vec<u8>)>,
-    /// Tombstones that all nodes have prepared, each with the barrier that it waits for.
+    /// The rounds that all nodes have prepared, oldest first: the barrier that each waits for, and
+    /// the frames of its tombstones.
     collecting: VecDeque<(u64, Vec<u8>)>,
     /// Since when tombstones have waited only for removed nodes that are not connected.
     blocked_since: Option<Instant>,
@@ -103,6 +113,8 @@ impl<D: Directory> Node<D> {
                 .all(|link| link.protocol == Protocol::Current)
     }
 
+    /// Drops the tombstones that are ready, ends the current round if it is confirmed or overdue,
+    /// and takes the next step if that is due.
     pub(super) fn advance_sweep(&mut self, now: Instant) {
         if self.storage.is_full() {
             return self.sweep.abandon();
@@ -118,13 +130,14 @@ impl<D: Directory> Node<D> {
         }
     }
 
-    /// Confirms the strays that preceded this message. With a full disk they were discarded, and
-    /// under another roster this node may not own them.
+    /// Handles `Confirm`, which follows the strays that `from` hands over. This node declines if
+    /// its disk is full, because it has then discarded them, or if its roster differs, because it
+    /// may then not own them.
     pub(super) fn on_confirm(&mut self, from: Id, round: u64, view: View) {
         self.confirm(from, round, view == self.view() && !self.storage.is_full());
     }
 
-    /// Handles the first step of a round of tombstones that `from` leads.
+    /// Handles `Prepare`, the first phase of a round of tombstones that `from` leads.
     pub(super) fn on_prepare(
         &mut self,
         from: Id,
@@ -132,7 +145,7 @@ impl<D: Directory> Node<D> {
         view: View,
         records: &[u8],
     ) -> Result<(), Damaged> {
-        let is_ready = view == self.view() && self.has_all_nodes();
+        let is_ready = view == self.view() && self.can_prepare_tombstones();
         if is_ready {
             for record in frame::records(records) {
                 let hash = Key::of(record.key);
@@ -140,7 +153,8 @@ impl<D: Directory> Node<D> {
                 if is_held || self.owners.of(hash).contains(self.id.member()) {
                     self.on_record(from, record)?;
                 } else {
-                    // This only validates the tombstone, which is decoded again when it is
+                    // This node has no record to replace, and need not store the tombstone. Merging
+                    // it with itself only validates it, because it is decoded again when it is
                     // collected.
                     state::merge(record, record, &mut Vec::new())?;
                 }
@@ -151,11 +165,12 @@ impl<D: Directory> Node<D> {
         Ok(())
     }
 
-    /// Counts a peer's answer to the current round. One refusal ends the round.
+    /// Counts a peer's answer to the current round. One refusal ends the round. Answers to earlier
+    /// rounds are ignored.
     pub(super) fn on_confirmed(&mut self, from: Id, round: u64, is_done: bool) {
         match &mut self.sweep.round {
-            Some(own) if round == self.sweep.rounds && is_done => {
-                _ = own.awaited.remove(from.member())
+            Some(current) if round == self.sweep.rounds && is_done => {
+                _ = current.awaited.remove(from.member())
             }
             Some(_) if round == self.sweep.rounds => self.sweep.round = None,
             Some(_) | None => {}
@@ -165,14 +180,14 @@ impl<D: Directory> Node<D> {
     /// Queues the tombstones that this node prepared in `round`, to be dropped after a barrier.
     pub(super) fn on_collect(&mut self, from: Id, round: u64) {
         let prepared = self.sweep.prepared.remove(&from);
-        if let Some((_, records)) = prepared.filter(|prepared| prepared.0 == round) {
+        if let Some((_, records)) = prepared.filter(|(number, _)| *number == round) {
             self.sweep
                 .collecting
-                .push_back((self.barrier.demand(), records));
+                .push_back((self.barrier.force_request(), records));
         }
     }
 
-    /// Answers the leader of a round.
+    /// Tells the leader of a round whether this node confirms it.
     fn confirm(&mut self, to: Id, round: u64, is_done: bool) {
         // The leader relies on a confirmation, so it counts as a change of this node. Its batch
         // gets a position, by which peers can detect that it was lost.
@@ -205,9 +220,9 @@ impl<D: Directory> Node<D> {
         missing
     }
 
-    /// Whether all admitted nodes are ready for a round of tombstones, and the queue has room for
-    /// one.
-    fn has_all_nodes(&self) -> bool {
+    /// Whether all admitted nodes are ready for a round of tombstones, and `Sweep::collecting` has
+    /// room for one more.
+    fn can_prepare_tombstones(&self) -> bool {
         self.missing_nodes().is_empty() && self.sweep.collecting.len() < 2 * NODES_MAX
     }
 
@@ -220,12 +235,13 @@ impl<D: Directory> Node<D> {
             Job::Strays => self.store.strays() > 0 && !ready.is_empty(),
             Job::Tombstones => {
                 self.expel_absent(now);
-                self.store.tombstones() > 0 && self.has_all_nodes()
+                self.store.tombstones() > 0 && self.can_prepare_tombstones()
             }
         };
 
-        let is_due = |entry: &Entry| match job {
-            // A residue has no owners. This node is not in `ready`, so its own keys do not match.
+        let is_droppable = |entry: &Entry| match job {
+            // A stray can go if all its owners are ready. This node is not in `ready`, so the keys
+            // that it owns do not match. A residue has no owners, and stays.
             Job::Strays => !entry.owners.is_empty() && entry.owners.is_subset(ready),
             Job::Tombstones => {
                 // Only the first owner of a key leads the round for its tombstone.
@@ -235,10 +251,12 @@ impl<D: Directory> Node<D> {
                     && self.meta.floor.admits(entry.record())
             }
         };
+
         let mut records = Vec::new();
         let mut examined = 0;
+        // Returns `true` to end the step.
         let visit = |entry: &Entry| {
-            if is_due(entry) {
+            if is_droppable(entry) {
                 records.extend_from_slice(&entry.frame);
             }
             examined += 1;
@@ -254,7 +272,7 @@ impl<D: Directory> Node<D> {
         let pause = match (next, job) {
             (Some(_), _) if !records.is_empty() => Duration::ZERO,
             (Some(_), _) | (None, Job::Strays) => STEP_PAUSE,
-            (None, Job::Tombstones) => REST,
+            (None, Job::Tombstones) => PASS_INTERVAL,
         };
         self.sweep.next_step = Some(now.saturating_add(pause));
         self.sweep.job = match (next, job) {
@@ -292,7 +310,8 @@ impl<D: Directory> Node<D> {
             awaited.insert(peer.member());
         }
 
-        // The tombstones may have come from a peer, and not be synced yet.
+        // The tombstones may have come from a peer, and not be synced yet. Marking the node dirty
+        // makes them durable and sealed before `Prepare` is sent.
         self.is_dirty |= job == Job::Tombstones;
         let deadline = now.saturating_add(ROUND_TIME_MAX);
         self.sweep.round = Some(Round {
@@ -308,7 +327,7 @@ impl<D: Directory> Node<D> {
         if round.job == Job::Tombstones {
             let message = Message::Collect(self.sweep.rounds);
             self.links.values_mut().for_each(|link| link.send(&message));
-            let collecting = (self.barrier.demand(), round.records.clone());
+            let collecting = (self.barrier.force_request(), round.records.clone());
             return self.sweep.collecting.push_back(collecting);
         }
 
@@ -356,7 +375,8 @@ impl<D: Directory> Node<D> {
             for tombstone in frame::records(&records) {
                 let hash = Key::of(tombstone.key);
                 let held = self.store.held(hash, tombstone.key)[tombstone.kind as usize - 1];
-                // A record that has changed since the round began must stay.
+                // A record that has changed since the round began must stay. It is covered by the
+                // tombstone if merging it into the tombstone adds nothing.
                 let is_covered = |held: Record<'_>| {
                     held.frame == tombstone.frame
                         || state::merge(tombstone, held, &mut Vec::new()) == Ok(false)
@@ -382,12 +402,17 @@ impl<D: Directory> Node<D> {
         let missing = self.missing_nodes();
         // Members and connected nodes are never expelled. While one of them is not ready, expelling
         // others would not help.
-        let excused = self.view().members | self.connected();
-        if missing.is_empty() || !(missing & excused).is_empty() || self.store.tombstones() == 0 {
-            self.sweep.blocked_since = None;
-        } else if now.saturating_since(*self.sweep.blocked_since.get_or_insert(now))
-            >= EXPULSION_DELAY
+        let never_expelled = self.view().members | self.connected();
+        if missing.is_empty()
+            || !(missing & never_expelled).is_empty()
+            || self.store.tombstones() == 0
         {
+            self.sweep.blocked_since = None;
+            return;
+        }
+
+        let blocked_since = *self.sweep.blocked_since.get_or_insert(now);
+        if now.saturating_since(blocked_since) >= EXPULSION_DELAY {
             for (id, entry) in &mut self.meta.roster.0 {
                 if missing.contains(id.member()) {
                     tracing::info!("node {} is removed and away, and is expelled", id.number());

@@ -1,4 +1,7 @@
-//! The handshake of release a278bbd8: one [`Message::Hello`] in each direction.
+//! The handshake of the earlier release a278bbd8: one [`Message::Hello`] in each direction.
+//!
+//! `node-io` falls back to it for a peer that has not been upgraded, so that a mesh can be upgraded
+//! one node at a time.
 //!
 //! The current handshake carries the same frame as its application data, so this module only wraps
 //! and unwraps that frame.
@@ -12,10 +15,12 @@ use crate::storage::PROGRAM;
 /// The maximum length of a hello. It exceeds a roster of 16 nodes with long addresses.
 const HELLO_LEN_MAX: u32 = 8 << 10;
 
+/// Translates between that handshake and the `Greeting` of `node-io`.
 #[derive(Debug)]
 pub(super) struct Handshake;
 
-/// Parses a hello, or the text of a refusal.
+/// Parses the first frame of a connection: `Ok` for a hello, and `Err` with the reason for a
+/// refusal.
 fn read(bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
     if bytes
         .first_chunk()
@@ -46,6 +51,7 @@ impl Legacy for Handshake {
     fn hello(&self, own: &Greeting) -> Vec<u8> {
         let mut bytes = Vec::new();
         if let Ok(Some(Frame::Message(mut hello))) = frame::take(&mut &own.application[..]) {
+            // The earlier release would refuse a roster in which two nodes were given one id.
             if let Message::Hello { roster, .. } = &mut hello {
                 *roster = roster.without_conflicts();
             }
@@ -58,6 +64,7 @@ impl Legacy for Handshake {
         match read(bytes) {
             Parsed::Incomplete => Parsed::Incomplete,
             Parsed::Done(Ok(hello), len) => Parsed::Done(hello, len),
+            // The node that dials cannot begin with a refusal.
             Parsed::Done(Err(_), _) | Parsed::Invalid => Parsed::Invalid,
         }
     }

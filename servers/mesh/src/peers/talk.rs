@@ -1,4 +1,8 @@
 //! The exchange of frames with a peer that is connected in both directions.
+//!
+//! `keep_connected` in the parent module calls `talk` for each pair of connections. One loop passes
+//! the frames of the incoming connection to the node. Another moves the frames that the node has
+//! released for this peer to the outgoing connection.
 
 use node_io::peer::{self, Closed};
 use tokio::select;
@@ -25,7 +29,7 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
         .borrow_mut()
         .handle_connected(server.now(), peer, protocol(&outgoing));
 
-    let handle = |mut frames: &[u8]| {
+    let handle_frames = |mut frames: &[u8]| {
         let handled = server
             .node
             .borrow_mut()
@@ -35,18 +39,21 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
             .inspect_err(|why| warn!("node {}: {why}", peer.number()))
             .or(Err(peer::Refusal::Frame))
     };
-    let note_contact = || {
+    // A long frame can delay the answers to the failure detector. Its progress shows that the peer
+    // is still running.
+    let note_progress = || {
         if let Some(link) = server.node.borrow_mut().links.get_mut(&peer) {
-            link.contact = Some(server.now());
+            link.progressed_at = Some(server.now());
         }
     };
 
     let receiving = async {
-        handle(&early)?;
+        handle_frames(&early)?;
         loop {
             match incoming.receive_or_contact().await? {
-                Some(frames) => handle(frames)?,
-                None => note_contact(),
+                Some(frames) => handle_frames(frames)?,
+                // More of an unfinished frame has arrived.
+                None => note_progress(),
             }
             // A peer that sends a lot must not keep clients and the journal waiting.
             let is_batch_full = server.node.borrow().is_batch_full();
@@ -64,11 +71,12 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
             select! {
                 biased;
                 () = task.wake.notified() => {}
-                contact = outgoing.advance() => if contact?.is_some() {
-                    note_contact();
+                progress = outgoing.advance() => if progress?.is_some() {
+                    note_progress();
                 },
             }
             let is_flushed = outgoing.is_flushed();
+            // The connection has sent everything, so let the repair produce more frames.
             if is_flushed && !was_flushed {
                 server.advance();
             }
@@ -87,6 +95,7 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
         }
     };
 
+    // Both loops end only with an error, which says why the connection has closed.
     let Err::<core::convert::Infallible, _>(closed) = select! {
         ended = receiving => ended,
         ended = sending => ended,

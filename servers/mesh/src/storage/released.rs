@@ -1,16 +1,23 @@
-//! Reads the journal of release a278bbd8: the files `journal-1`, `journal-2` and so on.
+//! Reads the journal of the earlier release a278bbd8, so that `Storage::open` can migrate it. The
+//! journal consists of the files `journal-1`, `journal-2` and so on.
 //!
-//! A file is a line with the version, followed by batches. The header of a batch has its length, a
-//! checksum of its frames, and a checksum of these two and of its position. Only the last batch can
-//! be torn by a crash, so a bad batch before a good one means corruption.
+//! A file is a line with the version, followed by batches. A batch is a header and then frames. The
+//! header has three little-endian numbers of 4 bytes each:
+//!
+//! - the length of the frames,
+//! - the CRC-32 of the frames,
+//! - the CRC-32 of the batch's offset in the file and of the first two numbers.
+//!
+//! Only the last batch can be torn by a crash, so a bad batch before a good one means corruption.
 
 use node_io::{Directory, Error, file};
 
+/// The first line of each file.
 const MAGIC: &[u8] = b"mesh journal 1\n";
 const HEADER_LEN: usize = 12;
 
-/// The file that locks release a278bbd8 out of a migrated directory. That release reads it first,
-/// and refuses it before changing anything.
+/// The file that locks release a278bbd8 out of a migrated directory. That release takes it for its
+/// oldest journal file, and refuses it before changing anything.
 pub(super) const GUARD: &str = "journal-0";
 pub(super) const GUARD_TEXT: &[u8] =
     b"This file keeps older releases of mesh from using this directory. Do not delete it.\n";
@@ -24,13 +31,15 @@ pub(super) fn names(directory: &mut dyn Directory) -> Result<Vec<String>, Error>
     Ok(names)
 }
 
-/// Passes the frames of each batch in a file to `replay`, which returns whether it can read them.
+/// Passes the frames of each batch in the file `name` to `replay`, which returns whether it can
+/// read them. A torn last batch is skipped, and any other damage is an error.
 pub(super) fn read(
     directory: &mut dyn Directory,
     name: &str,
     mut replay: impl FnMut(&[u8]) -> bool,
 ) -> Result<(), Error> {
     let file = file::read(directory, name)?.unwrap_or_default();
+    // The file is too short to hold a batch.
     if file.len() <= MAGIC.len() {
         return Ok(());
     }
@@ -38,6 +47,7 @@ pub(super) fn read(
         return Err(Error::damaged(name, 0, "it is not a mesh journal"));
     }
 
+    // The offset after the last good batch.
     let mut end = MAGIC.len();
     while let Some(frames) = batch(&file, end) {
         if !replay(frames) {
@@ -66,8 +76,8 @@ fn header(position: u64, frames: &[u8]) -> Option<[u8; HEADER_LEN]> {
     Some(header)
 }
 
-/// The checksum includes the position, so that a stored value that looks like a batch is not taken
-/// for one.
+/// The last field of a header. It covers the position, so that a stored value that looks like a
+/// batch is not taken for one.
 fn header_checksum(position: u64, header: &[u8]) -> [u8; 4] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&position.to_le_bytes());
