@@ -1,7 +1,8 @@
 //! Answers that may have to wait for other nodes.
 //!
-//! A request consists of one or more tasks. Each task gets an [`Answer`], and [`Answers`] combines
-//! them into the single reply that the client expects.
+//! A request is split into one *task* for each of its keys. The [node](crate::node) returns an
+//! [`Answer`] for each task, and the [connection](crate::connection) keeps them in [`Answers`],
+//! which combines them into the single reply that the client expects.
 
 use core::fmt;
 use core::future::Future;
@@ -64,6 +65,7 @@ pub enum Answers {
 }
 
 impl Answers {
+    /// The answers that the reply depends on. An encoded reply has none.
     fn parts(&self) -> &[Answer] {
         match self {
             Self::One(answer) => core::slice::from_ref(answer),
@@ -86,7 +88,8 @@ impl Answers {
             Self::Encoded(_) => &mut [],
         };
 
-        // The tasks run by themselves, so the later ones lose nothing by not being polled.
+        // Stopping at the first pending answer delays nothing: the connection has spawned each
+        // pending task, so the later ones make progress without being polled here.
         for part in parts {
             ready!(part.poll(context));
         }

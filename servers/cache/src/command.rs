@@ -1,4 +1,7 @@
-//! Parsed requests.
+//! Parses a request, which `resp` has split into arguments, into a [`Command`].
+//!
+//! The [connection](crate::connection) calls [`parse`], which looks the name up in the command
+//! [`table`], checks the number of arguments, and calls the parser of that command.
 //!
 //! Commands on keys are split into [`Task`]s of one key each, since each key may live on a
 //! different node. An [`Operation`] is what a command does to its key. A node that forwards a task
@@ -32,12 +35,12 @@ pub struct Task<'a> {
     pub operation: Operation<'a>,
     /// The key.
     pub key: &'a [u8],
-    words: Words<'a>,
+    forward_args: ForwardArgs<'a>,
 }
 
 /// The arguments with which a task is forwarded to another node.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Words<'a> {
+enum ForwardArgs<'a> {
     /// The whole request of a single-key command.
     All(Args<'a>),
     /// A command name and one key of a multi-key command.
@@ -47,16 +50,16 @@ enum Words<'a> {
 }
 
 impl Task<'_> {
-    /// The request that forwards this task to another node.
+    /// Encodes the `CACHE.DO` request that forwards this task to another node.
     pub fn request(&self) -> Vec<u8> {
-        let mut words = vec![DO];
-        match &self.words {
-            Words::All(args) => words.extend(args.iter()),
-            Words::One(args) => words.extend(args),
-            Words::Pair(args) => words.extend(args),
+        let mut request_args = vec![DO];
+        match &self.forward_args {
+            ForwardArgs::All(args) => request_args.extend(args.iter()),
+            ForwardArgs::One(args) => request_args.extend(args),
+            ForwardArgs::Pair(args) => request_args.extend(args),
         }
         let mut request = Vec::new();
-        encode::request(&mut request, words.into_iter());
+        encode::request(&mut request, request_args.into_iter());
         request
     }
 }
@@ -66,7 +69,7 @@ impl Task<'_> {
 pub enum Gather {
     /// An array of all answers, in order.
     Array,
-    /// Their sum.
+    /// The sum of all answers.
     Sum,
     /// `OK`, unless a task failed.
     Ok,
@@ -100,7 +103,7 @@ pub enum Session<'a> {
     Ping(Option<&'a [u8]>),
     /// Reply with the argument.
     Echo(&'a [u8]),
-    /// Switch to this protocol version, and describe the server.
+    /// Switch to this protocol version, if one is given, and describe the server.
     Hello(Option<Protocol>),
     /// Return the connection's id.
     Id,

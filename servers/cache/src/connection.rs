@@ -1,8 +1,10 @@
 //! One connection, of a client or of another node: requests in, replies out, in the same order.
 //!
-//! All requests that have arrived are started together, except that a client's commands on one key
-//! take turns, and replies are sent together. Reading pauses while [`WAITING_MAX`] requests are
-//! unanswered, or more than [`KEPT_BYTES_MAX`] of replies are unread.
+//! [`server`](crate::server) calls [`run`] for each accepted connection. It parses requests with
+//! [`command`], and passes them to the [`Node`]. All requests that have arrived are started
+//! together, except that a client's commands on one key take turns. Their replies are sent
+//! together. Reading pauses while [`WAITING_MAX`] requests are unanswered, or more than
+//! [`KEPT_BYTES_MAX`] of replies are unread.
 
 mod order;
 mod unproven;
@@ -36,6 +38,7 @@ pub use unproven::{Budget, Unproven};
 pub const WAITING_MAX: usize = 256;
 /// Reading pauses while more than this many bytes are buffered for a connection.
 pub const KEPT_BYTES_MAX: usize = 1024 * 1024;
+/// The initial size of the input buffer, to which it shrinks whenever it is empty.
 const BUFFER_BYTES: usize = 16 * 1024;
 /// A client that accepts no reply bytes for this long is disconnected, which frees its slot.
 const SEND_TIME_MAX: Duration = Duration::from_secs(30);
@@ -43,18 +46,22 @@ const SEND_TIME_MAX: Duration = Duration::from_secs(30);
 /// The Redis version that `HELLO` reports.
 const REDIS_VERSION: &str = "7.0.0";
 
+/// The state of one connection, apart from its socket and its input buffer.
 struct Connection {
     node: Rc<Node>,
     /// The id that `CLIENT ID` and `HELLO` report.
     number: u64,
+    /// The remote address.
     from: SocketAddr,
-    /// `Some` until the first valid command arrives.
+    /// `Some` until the first valid command arrives. Until then the connection may be evicted, and
+    /// its memory counts against a shared budget.
     unproven: Option<Unproven>,
-    /// Whether the other end has passed the `CACHE.MEET` handshake.
+    /// Whether the other end is a node that has passed the `CACHE.MEET` handshake.
     has_met: bool,
     protocol: Protocol,
     /// The started requests whose replies are not in `out` yet, oldest first.
     waiting: VecDeque<Waiting>,
+    /// Keeps this connection's commands on each key in order.
     order: Order,
     /// Encoded replies. The buffer is cleared only when all of it has been sent.
     out: Vec<u8>,
@@ -62,7 +69,7 @@ struct Connection {
     is_closing: bool,
 }
 
-/// Serves a connection until it ends.
+/// Serves a connection until it ends. `number` is the id that `CLIENT ID` reports.
 ///
 /// # Errors
 /// The connection failed, so no reply can be sent.
@@ -89,9 +96,11 @@ pub async fn run(
     let (mut reader, mut writer) = stream.split();
     let mut decoder = Decoder::new(Limits::TRUSTED);
     let mut arrived: Vec<u8> = Vec::with_capacity(BUFFER_BYTES);
+    // The number of bytes of `connection.out` that have been sent.
     let mut sent = 0;
     loop {
-        // This comes first, because it may make room for requests that are already buffered.
+        // Free the sent replies first, because that may make room for requests that are already
+        // buffered.
         if sent == connection.out.len() {
             connection.out.clear();
             connection.out.shrink_to(KEPT_BYTES_MAX);
@@ -104,8 +113,8 @@ pub async fn run(
             arrived.shrink_to(BUFFER_BYTES);
         }
 
-        let has_written = connection.encode_ready_replies();
-        if has_written && !arrived.is_empty() {
+        let has_encoded = connection.encode_ready_replies();
+        if has_encoded && !arrived.is_empty() {
             // Finished requests may have made room for those that are still buffered.
             continue;
         }
@@ -146,7 +155,8 @@ struct Waiting {
     /// The protocol version of the reply. A later `HELLO` must not change it.
     protocol: Protocol,
     answers: Answers,
-    /// Whether it concerns all keys, so that no later request may start before it is answered.
+    /// Whether the request concerns all keys, so that no later request may start before it is
+    /// answered.
     is_barrier: bool,
 }
 
@@ -160,8 +170,8 @@ async fn wait_for_answers(first: Option<&mut Waiting>) {
 impl Connection {
     /// Whether another request may be started.
     fn has_room(&self) -> bool {
-        let is_barred = self.waiting.back().is_some_and(|last| last.is_barrier);
-        !is_barred && self.waiting.len() < WAITING_MAX && self.out.len() < KEPT_BYTES_MAX
+        let is_behind_barrier = self.waiting.back().is_some_and(|last| last.is_barrier);
+        !is_behind_barrier && self.waiting.len() < WAITING_MAX && self.out.len() < KEPT_BYTES_MAX
     }
 
     /// Encodes the replies that are ready, in request order. Returns whether there were any.
@@ -222,7 +232,9 @@ impl Connection {
         consumed
     }
 
-    /// Whether `command` comes from a node of another cluster that has not sent `CACHE.MEET`.
+    /// Whether `command` comes from a node of another cluster that has not sent `CACHE.MEET`. Only
+    /// a heartbeat carries a member list. Other requests between nodes are checked with an empty
+    /// one.
     fn is_foreign(&self, command: &Command<'_>) -> bool {
         let members = match command {
             _ if self.has_met => return false,
@@ -245,6 +257,7 @@ impl Connection {
         }
     }
 
+    /// Starts one parsed request, and returns the answers that make up its reply.
     fn start(&mut self, command: Result<Command<'_>, CommandError>) -> Answers {
         if command.is_ok() {
             self.unproven = None;
@@ -269,7 +282,8 @@ impl Connection {
         }
     }
 
-    /// Runs a command on all keys after the earlier requests: only the oldest one is polled.
+    /// Defers `run` until all earlier requests are answered. That works because a future does
+    /// nothing until it is polled, and only the oldest request is polled.
     fn after_earlier(&self, run: fn(&Rc<Node>) -> Answer) -> Answers {
         let node = Rc::clone(&self.node);
         Answers::One(Answer::Later(Box::pin(
@@ -284,6 +298,7 @@ impl Connection {
         Answers::Encoded(out)
     }
 
+    /// Handles `CACHE.JOIN`. `host` has the form `HOST:PORT`.
     fn join(&self, host: String) -> Answers {
         let node = Rc::clone(&self.node);
         Answers::One(Answer::Later(Box::pin(async move {

@@ -1,7 +1,11 @@
-//! Shows what happens to a cache and its clients when nodes fail, return, join and leave.
+//! `cache demo`: shows what happens to a cache and its clients when nodes fail, return, join and
+//! leave.
 //!
 //! Four local processes hold less than the clients' working set. The scenario runs under load. Each
 //! change prints one row for the time until the nodes have settled, and one for the time after.
+//!
+//! [`cluster`] runs the processes and reads their `INFO` counters, called *facts*. [`load`] runs
+//! the clients, and `table` prints the results.
 
 pub mod client;
 pub mod cluster;
@@ -57,7 +61,8 @@ impl Scale {
     };
 }
 
-/// Runs the demo, and returns whether all guarantees held.
+/// Runs the demo, and returns whether all guarantees held. `program` is the `cache` executable that
+/// runs the nodes.
 ///
 /// # Errors
 /// The nodes could not be run.
@@ -98,9 +103,9 @@ async fn run_scenario(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
     )?;
 
     // Warm the cache with as many of the most popular keys as fit.
-    let room = 4 * ((scale.memory as usize) << 20);
-    let filling = (room / REPLICAS / RECORD_BYTES).min(scale.keys);
-    let load = Load::start(CLIENTS, scale.keys, filling, cluster.addresses(None));
+    let total_bytes = 4 * ((scale.memory as usize) << 20);
+    let warm_keys = (total_bytes / REPLICAS / RECORD_BYTES).min(scale.keys);
+    let load = Load::start(CLIENTS, scale.keys, warm_keys, cluster.addresses(None));
     load.fill().await;
     sleep(scale.watching / 2).await;
 
@@ -112,35 +117,39 @@ async fn run_scenario(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
         rows: Vec::new(),
     };
     table::head()?;
-    scenario.watch("steady").await?;
+    scenario.measure_steady("steady").await?;
 
     let before = scenario.begin().await?;
     scenario.cluster.kill(2).await?;
-    scenario.settle("node 2 is killed", before, 3).await?;
-    scenario.watch("it stays away").await?;
+    scenario
+        .measure_change("node 2 is killed", before, 3)
+        .await?;
+    scenario.measure_steady("it stays away").await?;
 
     let before = scenario.begin().await?;
     scenario.cluster.start(2).await?;
-    scenario.settle("it comes back, empty", before, 4).await?;
-    scenario.watch("four again").await?;
+    scenario
+        .measure_change("it comes back, empty", before, 4)
+        .await?;
+    scenario.measure_steady("four again").await?;
 
     let before = scenario.begin().await?;
     scenario.cluster.start(5).await?;
-    scenario.settle("node 5 joins", before, 5).await?;
-    scenario.watch("five").await?;
+    scenario.measure_change("node 5 joins", before, 5).await?;
+    scenario.measure_steady("five").await?;
 
     let before = scenario.begin().await?;
     scenario.leaving = Some(3);
     scenario.cluster.ask(3, &["CACHE.LEAVE"]).await?;
-    scenario.settle("node 3 leaves", before, 4).await?;
+    scenario.measure_change("node 3 leaves", before, 4).await?;
     // By now its clients have moved to other nodes.
     scenario.cluster.kill(3).await?;
     scenario.leaving = None;
-    scenario.watch("it is switched off").await?;
+    scenario.measure_steady("it is switched off").await?;
 
     scenario.load.set_hot_share(0.5);
     let leases = scenario.wait_for_leases().await;
-    scenario.watch("half want one key").await?;
+    scenario.measure_steady("half want one key").await?;
     let has_held = table::conclude(&scenario.rows, &scenario.load.tally())?;
     // The table is worth reading even if the hot key did not spread.
     leases.map(|()| has_held)
@@ -150,9 +159,11 @@ async fn run_scenario(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
 const ATTEMPTS_MAX: usize = 60;
 
 /// The state at the start of a phase, against which its row is measured.
-struct Before {
+struct Baseline {
     since: Instant,
+    /// The clients' counts.
     tally: Tally,
+    /// The `INFO` counters of each node.
     facts: BTreeMap<u16, Facts>,
     view: View,
 }
@@ -170,8 +181,9 @@ impl Scenario {
         View::new(&members, |_| true, REPLICAS)
     }
 
-    async fn begin(&self) -> anyhow::Result<Before> {
-        Ok(Before {
+    /// Records the baseline for the phase that begins now.
+    async fn begin(&self) -> anyhow::Result<Baseline> {
+        Ok(Baseline {
             since: Instant::now(),
             tally: self.load.tally(),
             facts: self.cluster.facts().await?,
@@ -181,7 +193,7 @@ impl Scenario {
 
     /// Measures a phase in which the cluster does not change. If the hit rate takes longer to
     /// recover, as on a busy machine, that time gets rows of its own.
-    async fn watch(&mut self, name: &'static str) -> anyhow::Result<()> {
+    async fn measure_steady(&mut self, name: &'static str) -> anyhow::Result<()> {
         self.load.set_nodes(self.cluster.addresses(self.leaving));
         for attempt in 1..=ATTEMPTS_MAX {
             let before = self.begin().await?;
@@ -215,12 +227,12 @@ impl Scenario {
         anyhow::bail!("the hot key was not copied to all nodes; is this machine overloaded?")
     }
 
-    /// Measures the phase from `before` a change until all nodes have acted on it, and see `up`
-    /// nodes.
-    async fn settle(
+    /// Waits until all nodes have acted on a change and see `up` live nodes, and prints the row for
+    /// the time since `before`.
+    async fn measure_change(
         &mut self,
         name: &'static str,
-        before: Before,
+        before: Baseline,
         up: usize,
     ) -> anyhow::Result<()> {
         self.load.set_nodes(self.cluster.addresses(self.leaving));
@@ -248,7 +260,7 @@ impl Scenario {
     async fn row(
         &self,
         name: &'static str,
-        before: &Before,
+        before: &Baseline,
         planned: Option<f64>,
     ) -> anyhow::Result<Row> {
         let facts = self.cluster.facts().await.context("a node is gone")?;
@@ -264,6 +276,8 @@ impl Scenario {
             numbers.collect::<Vec<u64>>()
         };
 
+        // A node's work is the tasks that it executed, and the reads that it answered under a
+        // lease.
         let done = increases("cache_done")
             .into_iter()
             .zip(increases("cache_lent_reads"));

@@ -1,4 +1,7 @@
 //! A node's status report on itself and its peers: `INFO` and `CACHE.NODES`.
+//!
+//! The [connection](crate::connection) sends these texts to clients, and the demo reads its
+//! measurements from `INFO`. A *task* is the part of a request that concerns one key.
 
 use std::fmt::Write;
 
@@ -10,6 +13,7 @@ pub fn text(node: &Node) -> String {
     let counters = &node.counters;
     let settings = node.settings();
     let mut text = String::from("# Server\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n");
+    // The first field of each section carries the section's heading in its name.
     let fields = [
         ("# Memory\r\nused_memory", node.bytes() as u64),
         ("maxmemory", settings.memory as u64),
@@ -27,6 +31,7 @@ pub fn text(node: &Node) -> String {
         // Reads answered under a lease from another node, and keys leased to other nodes.
         ("cache_lent_reads", counters.lent.get()),
         ("cache_lent_keys", node.leased_keys() as u64),
+        // Values fetched after a change of the ring, and whether such a transfer is in progress.
         ("cache_moved_keys", counters.moved.get()),
         ("cache_is_moving", node.is_moving().into()),
     ];

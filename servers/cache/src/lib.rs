@@ -10,12 +10,18 @@
 //!                                   placement ─┘  link ── RESP ──▶ the owner of the key, and its copies
 //! ```
 //!
-//! The *owners* of a key are the nodes that hold a copy of it. The first owner orders all
-//! operations on the key.
+//! Some terms are used throughout:
 //!
-//! [`store`], [`operation`], [`command`], [`members`] and [`placement`] are sans-IO: they have no
-//! sockets, and the caller passes the time. [`demo`] starts nodes, kills some, and shows the effect
-//! on clients.
+//! - The *owners* of a key are the nodes that hold a copy of it. The first owner orders all
+//!   operations on the key.
+//! - A *task* is the part of a client's request that concerns one key.
+//! - A *record* is a key's value or tombstone, with its version and expiry.
+//! - A node's *view* is the set of members that it considers up, and the placement that follows.
+//! - A *transfer* fetches ranges of the ring that a node has gained from their former owners.
+//!
+//! [`store`], [`operation`], [`members`] and [`placement`] are sans-IO: they have no sockets, and
+//! the caller passes the time. [`command`] reads the clock only to turn a time to live into an
+//! expiry. [`demo`] starts nodes, kills some, and shows the effect on clients.
 
 #![forbid(unsafe_code)]
 

@@ -3,6 +3,10 @@
 //! Replies arrive in request order. After a timeout they can no longer be matched to requests, so
 //! the link reconnects. While it is down, requests fail immediately, so that the caller can try
 //! another node.
+//!
+//! A [`Link`] is shared between its callers and one task. Callers queue requests with
+//! [`Link::ask`], and the task, [`Link::run`], sends them and delivers the replies. The
+//! [node](crate::node) keeps two links to each peer.
 
 use core::cell::{Cell, RefCell};
 use core::fmt;
@@ -26,7 +30,9 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// With more unsent bytes than this, the node counts as overloaded, and new requests fail.
 const UNSENT_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// With more unanswered requests than this, new requests fail too.
 const UNANSWERED_MAX: usize = 64 * 1024;
+/// The size to which idle buffers shrink, and the limit on the reply to a handshake.
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// Why a request will get no answer.
@@ -50,7 +56,7 @@ pub trait Handshake {
     fn check(&self, address: SocketAddr, reply: &Outcome) -> Result<(), String>;
 }
 
-/// A pending answer.
+/// The channel on which the answer to a request arrives. Wait for it with [`answer`].
 pub type PendingAnswer = oneshot::Receiver<Result<Outcome, Lost>>;
 
 /// Waits for an answer.
@@ -71,6 +77,7 @@ struct Waiting {
 enum State {
     /// The first connection attempt is running. Requests are queued until it ends.
     Connecting,
+    /// The handshake has succeeded.
     Open,
     /// The link is down or reconnecting. Requests fail immediately.
     Closed,
@@ -85,7 +92,7 @@ pub struct Link {
     heard_at: Cell<Instant>,
     /// Whether a request was lost since the last call of `take_lost`.
     has_lost: Cell<bool>,
-    /// Why the handshake has failed, if it has.
+    /// Why the latest failed handshake was refused, until `take_refusal` takes it.
     refusal: Cell<Option<String>>,
     state: Cell<State>,
     /// Encoded requests that the connection's task has not picked up yet.
@@ -133,7 +140,8 @@ impl Link {
         self.refusal.take()
     }
 
-    /// Sends a request, which is already encoded as RESP.
+    /// Queues a request, which is already encoded as RESP. If the link is down or overloaded, the
+    /// answer is [`Lost::Unsent`] at once.
     pub fn ask(&self, request: &[u8]) -> PendingAnswer {
         let (answer, pending) = oneshot::channel();
         let mut unsent = self.unsent.borrow_mut();
@@ -254,12 +262,14 @@ impl Link {
             match self.waiting.borrow_mut().pop_front() {
                 // The caller may have stopped waiting.
                 Some(waiting) => drop(waiting.answer.send(Ok(outcome(&reply)))),
+                // A reply without a request violates the protocol.
                 None => return Err(io::ErrorKind::InvalidData.into()),
             }
         }
     }
 }
 
+/// Copies a reply into an `Outcome`. Any simple string counts as `OK`.
 fn outcome(reply: &Reply<'_>) -> Outcome {
     match reply {
         Reply::Simple(_) => Outcome::Ok,

@@ -1,4 +1,7 @@
 //! The `cache` command: runs a node of a distributed cache, and demonstrates one.
+//!
+//! This file parses the command line, resolves host names and sets up the log. The subcommands are
+//! in the library: `cache::server` and `cache::demo`.
 
 #![forbid(unsafe_code)]
 
@@ -94,6 +97,7 @@ fn host(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+/// Resolves `HOST:PORT`, preferring an address with the same IP version as `own`.
 fn resolve(host: &str, own: SocketAddr) -> anyhow::Result<SocketAddr> {
     parse::resolve(host, own).map_err(anyhow::Error::msg)
 }
@@ -101,6 +105,7 @@ fn resolve(host: &str, own: SocketAddr) -> anyhow::Result<SocketAddr> {
 fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     match arguments.command {
         Command::Serve(serve) => {
+            // For the listening address, IPv4 is preferred.
             let listen = resolve(&serve.listen, (Ipv4Addr::LOCALHOST, 0).into())?;
             let nodes = serve
                 .node

@@ -4,6 +4,10 @@
 //! a node the later epoch wins, so lists merge in any order and converge after a few heartbeats. A
 //! list's epoch is its highest. A departed node's entry stays as a tombstone, or an old list would
 //! bring the node back.
+//!
+//! The list says which nodes belong to the cluster, not which are up: each node judges that by
+//! itself. An entry is *declared* if a node has written it with an epoch, and *assumed* if it was
+//! only taken from `--node` on the command line.
 
 use core::fmt::Write;
 use core::net::SocketAddr;
@@ -67,7 +71,8 @@ impl Members {
         self.nodes.iter().map(|(id, member)| (*id, member))
     }
 
-    /// Writes a node's entry in a new epoch.
+    /// Writes a node's entry in a new epoch, so that it wins over all entries that this list has
+    /// seen. `memory` is in MiB, and `is_in` is `false` for a node that has left.
     pub fn declare(&mut self, id: u16, address: SocketAddr, memory: u32, is_in: bool) {
         let epoch = self.epoch().saturating_add(1);
         let member = Member {
@@ -79,7 +84,8 @@ impl Members {
         self.nodes.insert(id, member);
     }
 
-    /// Adds a provisional entry for a node, which any declared entry replaces.
+    /// Adds a provisional entry with epoch 0 for a node that has none. Any declared entry replaces
+    /// it.
     pub fn assume(&mut self, id: u16, address: SocketAddr, memory: u32) {
         self.nodes.entry(id).or_insert(Member {
             epoch: 0,
@@ -114,7 +120,8 @@ impl Members {
         }
     }
 
-    /// Merges the newer entries of `others`.
+    /// Merges the newer entries and the flush version of `others`. Unknown nodes are ignored once
+    /// the list has [`MEMBERS_MAX`] entries.
     pub fn merge(&mut self, others: &Self) {
         self.flush(others.flushed);
         for (id, member) in &others.nodes {
@@ -146,12 +153,15 @@ impl Members {
                 .find(id)
                 .is_some_and(|other| other.address == member.address)
         };
+
         // An entry with epoch 0 was only assumed, from the command line.
-        let is_declared =
-            |member: &Member, is_own| member.epoch > 0 && (member.address == own) == is_own;
-        others.iter().any(|(_, member)| is_declared(member, true))
-            && self.iter().any(|(_, member)| is_declared(member, false))
-            && !elsewhere.any(is_shared)
+        let claims_own_address = others
+            .iter()
+            .any(|(_, member)| member.epoch > 0 && member.address == own);
+        let has_peer = self
+            .iter()
+            .any(|(_, member)| member.epoch > 0 && member.address != own);
+        claims_own_address && has_peer && !elsewhere.any(is_shared)
     }
 
     /// Encodes the list: a line for the flush version, then one for each node with its id, epoch,
@@ -173,7 +183,8 @@ impl Members {
         text
     }
 
-    /// Parses the output of [`text`](Self::text).
+    /// Parses the output of [`text`](Self::text). Returns `None` if it is malformed or exceeds the
+    /// limits.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(text).ok()?.lines();
         let (time, id) = lines.next()?.split_once(' ')?;
@@ -181,16 +192,16 @@ impl Members {
 
         let mut nodes = BTreeMap::new();
         for line in lines {
-            let mut words = line.split(' ');
-            let id = words.next()?.parse().ok()?;
-            let epoch = words.next()?.parse().ok()?;
-            let is_in = match words.next()? {
+            let mut fields = line.split(' ');
+            let id = fields.next()?.parse().ok()?;
+            let epoch = fields.next()?.parse().ok()?;
+            let is_in = match fields.next()? {
                 "in" => true,
                 "out" => false,
                 _ => return None,
             };
-            let address = words.next()?.parse().ok()?;
-            let memory = words.next()?.parse().ok()?;
+            let address = fields.next()?.parse().ok()?;
+            let memory = fields.next()?.parse().ok()?;
             if !(1..=MEMORY_MAX).contains(&memory) || nodes.len() == MEMBERS_MAX {
                 return None;
             }

@@ -4,6 +4,17 @@
 //! owner, and try the next one if it does not answer. The owner executes the request and replicates
 //! it to the other owners. The client is answered when all live owners have it.
 //!
+//! A [connection](crate::connection) calls [`Node::execute`] for each *task*, the part of a
+//! client's request that concerns one key, and [`Node::serve`] for the requests of other nodes. The
+//! submodules hold the rest:
+//!
+//! - `perform` executes a task on this node, and replicates it.
+//! - `peers` serves the requests of other nodes.
+//! - `watch` does heartbeats and membership.
+//! - `transfer` fetches the ranges that this node has gained.
+//! - `lend` spreads the reads of hot keys by leases.
+//! - `cluster` refuses the nodes of other clusters, and `twin` detects a duplicate id.
+//!
 //! Everything runs on one thread, and no borrow is held across an await.
 
 mod cluster;
@@ -74,6 +85,7 @@ pub struct Counters {
     pub moved: Cell<u64>,
 }
 
+/// Increments one of the [`Counters`].
 pub(crate) fn count(counter: &Cell<u64>) {
     counter.set(counter.get().saturating_add(1));
 }
@@ -83,11 +95,12 @@ pub struct Node {
     settings: Settings,
     /// The name of its cluster, which may be empty.
     cluster: String,
-    /// The ids and addresses in the member lists of admitted nodes, the latest first. A node that
-    /// has moved appears here before `members` has its new address.
-    met: RefCell<Vec<(u16, SocketAddr)>>,
+    /// The ids and addresses in the member lists of the nodes that have passed the handshake, the
+    /// latest first. A node that has moved appears here before `members` has its new address.
+    recently_admitted: RefCell<Vec<(u16, SocketAddr)>>,
     /// Rate-limits the warnings about nodes of other clusters.
     complaints: Complaints,
+    /// The hybrid logical clock that gives writes their versions.
     clock: RefCell<Clock>,
     store: RefCell<Store>,
     members: RefCell<Members>,
@@ -96,24 +109,27 @@ pub struct Node {
     peers: RefCell<BTreeMap<u16, Peer>>,
     /// The ranges that are still to be fetched.
     transfers: RefCell<Vec<Transfer>>,
-    /// Wakes the task that fetches them.
+    /// Wakes the background task that works through `transfers`.
     transfers_added: Notify,
     leases: RefCell<Leases>,
     /// The version of the latest `FLUSHALL` that this node has applied.
     flushed: Cell<Version>,
     /// When the latest refetch of all ranges starts, or started.
     refetch_from: Cell<WallTime>,
-    /// Whether it has merged another node's member list since it started.
+    /// Whether this node has merged another node's member list since it started.
     has_merged_members: Cell<bool>,
     /// When the view last changed.
     changed_at: Cell<Instant>,
+    /// The evidence that another running node has this node's id.
     displacements: Displacements,
-    /// Its statistics.
+    /// The statistics that `INFO` reports.
     pub counters: Counters,
 }
 
 impl Node {
-    /// A node that knows of these members, itself among them.
+    /// Creates a node that knows of these members, itself among them. `cluster` is the name of its
+    /// cluster. Call it on a `LocalSet`, because it spawns the tasks that connect to the other
+    /// members.
     pub fn new(settings: Settings, cluster: &str, members: Members) -> Rc<Self> {
         // Writes from a node whose clock is more than `accept_ahead` ahead are refused. This node's
         // own clock may be set back by up to `mint_ahead` without harm.
@@ -126,7 +142,7 @@ impl Node {
         let node = Rc::new(Self {
             settings,
             cluster: cluster.to_owned(),
-            met: RefCell::default(),
+            recently_admitted: RefCell::default(),
             complaints: Complaints::default(),
             clock: RefCell::new(Clock::new(limits)),
             store: RefCell::new(Store::new(settings.memory)),
@@ -150,7 +166,7 @@ impl Node {
         node
     }
 
-    /// Its settings.
+    /// The settings that the node was started with.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
@@ -184,7 +200,7 @@ impl Node {
         count(&self.counters.asked);
         let key = Key::of(task.key);
         let view = self.view();
-        let Some(first) = view.owners(key).first() else {
+        let Some(first_owner) = view.owners(key).first() else {
             return Answer::Now(no_owner());
         };
 
@@ -193,7 +209,7 @@ impl Node {
             // Count the read, to detect hot keys.
             self.leases.borrow_mut().count(key);
         }
-        if first == self.settings.id {
+        if first_owner == self.settings.id {
             return self.perform(task, key);
         }
 
@@ -206,21 +222,21 @@ impl Node {
                 return Answer::Now(Outcome::Value(value));
             }
             if leases.is_hot(key, view.up().count()) {
-                return self.lease_or_forward(first, task.key, request);
+                return self.lease_or_forward(first_owner, task.key, request);
             }
         }
 
-        let pending = self.forward(first, &request);
+        let pending = self.forward(first_owner, &request);
         let is_repeatable = task.operation.is_repeatable();
         let node = Rc::clone(self);
         Answer::Later(Box::pin(async move {
-            node.await_with_failover(key, &request, is_repeatable, pending, vec![first])
+            node.await_with_failover(key, &request, is_repeatable, pending, vec![first_owner])
                 .await
         }))
     }
 
-    /// Reads a hot key by leasing it from `owner`. If that yields no value, forwards `request` as
-    /// usual.
+    /// Reads the hot key `name` by leasing it from `owner`. If that yields no value, forwards
+    /// `request` as usual.
     fn lease_or_forward(self: &Rc<Self>, owner: u16, name: &[u8], request: Vec<u8>) -> Answer {
         let node = Rc::clone(self);
         let name = name.to_vec();
@@ -234,8 +250,9 @@ impl Node {
         }))
     }
 
-    /// Waits for the answer to a forwarded request. If the request is lost, tries the key's next
-    /// owner that is not in `tried`, which may be this node.
+    /// Waits for the `pending` answer to a forwarded request. If the request is lost, tries the
+    /// key's next owner that is not in `tried`, which may be this node. A request that may have
+    /// been executed is retried only if it `is_repeatable`.
     async fn await_with_failover(
         self: &Rc<Self>,
         key: Key,
@@ -284,8 +301,8 @@ impl Node {
         }
     }
 
-    /// A version later than all that this node has seen, or `None` if its clock was set back too
-    /// far to issue one.
+    /// Returns a version later than all that this node has seen, or `None` if its clock was set
+    /// back too far to issue one.
     fn stamp(&self) -> Option<Version> {
         let time = self.clock.borrow_mut().tick(wall()).ok()?;
         let id = self.settings.id;
@@ -308,6 +325,7 @@ fn clock_is_wrong() -> Outcome {
     Outcome::Error("ERR the clock of this node was set back by more than an hour".into())
 }
 
+/// The wall clock time, in the type that the hybrid clock takes.
 fn wall() -> WallTime {
     WallTime::from_micros(now().saturating_mul(1000))
 }

@@ -1,4 +1,8 @@
 //! Operations on one key, as pure functions of the key's current value and expiry.
+//!
+//! [`command`](crate::command) parses a request into an [`Operation`]. The node that executes it
+//! calls [`Operation::apply`], sends the [`Outcome`] to the client, and stores and replicates the
+//! [`Change`], if there is one.
 
 use core::str;
 
@@ -11,7 +15,7 @@ pub enum Operation<'a> {
     Get,
     /// Return whether there is a value.
     Exists,
-    /// Return the value's time to live.
+    /// Return the value's time to live, as `TTL` and `PTTL` do.
     Lifetime(Unit),
     /// Write a value.
     Set {
@@ -123,7 +127,8 @@ pub enum Change {
 pub type Held<'a> = Option<(&'a Bytes, Option<Millis>)>;
 
 impl Operation<'_> {
-    /// Whether it is a blind write: neither its effect nor its reply depends on the current value.
+    /// Whether the operation is a blind write: neither its effect nor its reply depends on the
+    /// current value.
     pub fn is_blind(&self) -> bool {
         let Self::Set {
             expiry, condition, ..
@@ -134,7 +139,8 @@ impl Operation<'_> {
         *condition == Condition::Always && *expiry != Expiry::Keep
     }
 
-    /// Whether it is idempotent, including its reply.
+    /// Whether the operation is idempotent, including its reply. Such an operation can be retried
+    /// at another node if its answer is lost.
     pub fn is_repeatable(&self) -> bool {
         match self {
             Self::Get | Self::Exists | Self::Lifetime(_) | Self::ExpireAt(_) => true,
@@ -143,7 +149,8 @@ impl Operation<'_> {
         }
     }
 
-    /// Returns the reply, and the change that the caller must make to the key, if any.
+    /// Applies the operation to a key's current value and expiry, `held`. Returns the reply, and
+    /// the change that the caller must make to the key, if any.
     pub fn apply(&self, held: Held<'_>, now: Millis) -> (Outcome, Option<Change>) {
         match *self {
             Self::Get => (
@@ -173,6 +180,8 @@ impl Operation<'_> {
                 ),
             },
             Self::ExpireAtIf(at, condition) => {
+                // If the condition fails, treat the key as absent, which answers 0 and changes
+                // nothing.
                 let held = held.filter(|(_, before)| condition.allows(*before, at));
                 Self::ExpireAt(at).apply(held, now)
             }
@@ -202,6 +211,7 @@ fn lifetime(held: Held<'_>, unit: Unit, now: Millis) -> i64 {
     }
 }
 
+/// Applies `SET`. The reply is null if the condition does not hold.
 fn set(
     held: Held<'_>,
     value: &[u8],
@@ -222,6 +232,7 @@ fn set(
     (Outcome::Ok, Some(Change::Value(value.into(), expires_at)))
 }
 
+/// Applies `INCR`, `DECR` or `INCRBY`. A missing value counts as 0, and the expiry is kept.
 fn add(held: Held<'_>, step: i64) -> (Outcome, Option<Change>) {
     let number = match held {
         None => Some(0),

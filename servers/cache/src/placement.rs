@@ -3,6 +3,9 @@
 //! Live members are on a hash ring, with virtual nodes in proportion to their memory. A key is held
 //! by the first few members that follow it on the ring. When a node fails, the next one takes over
 //! and no other key moves. When it returns, it gets the same keys back.
+//!
+//! The [node](crate::node) builds a new [`View`] whenever the live members change. It routes
+//! requests by [`View::owners`], and learns from [`View::gains`] which ranges it has to fetch.
 
 use core::num::NonZeroU16;
 use std::collections::BTreeMap;
@@ -19,8 +22,9 @@ use crate::ranges::Ranges;
 pub const REPLICAS_MAX: usize = 4;
 /// The virtual nodes on the ring for each MiB. With 8 MiB or more, the busiest of equal nodes gets
 /// about 1.15 times the average share.
-const POINTS: NonZeroU16 = NonZeroU16::new(16).unwrap();
+const POINTS_PER_MIB: NonZeroU16 = NonZeroU16::new(16).unwrap();
 
+/// A hash ring of node ids, whose points are stored in a `Vec`.
 type Ring = ring::Ring<u16, Vec<Point<u16>>>;
 
 /// A short list of nodes, in order of preference.
@@ -83,17 +87,20 @@ impl View {
         Self::of(up, replicas.clamp(1, REPLICAS_MAX))
     }
 
-    /// Whether this view is still current. The check is cheap.
+    /// Whether `members` and `is_up` still give the live members of this view. The check is cheap,
+    /// because it builds no ring.
     pub fn is_current(&self, members: &Members, is_up: impl Fn(u16) -> bool) -> bool {
         live_members(members, is_up).eq(self.up.iter().copied())
     }
 
+    /// Builds the ring for the live members `up`, each with its memory in MiB.
     fn of(up: Vec<(u16, u32)>, replicas: usize) -> Self {
-        let shares = up.iter().map(|(_, memory)| *memory as usize).sum::<usize>();
-        let slots = ring::slots(shares * usize::from(POINTS.get()));
+        let total_mib = up.iter().map(|(_, memory)| *memory as usize).sum::<usize>();
+        let slots = ring::slots(total_mib * usize::from(POINTS_PER_MIB.get()));
         let nodes = up.iter().map(|(id, memory)| Weighted::new(*id, *memory));
         Self {
-            ring: Ring::new(vec![Point::new(0, 0); slots], POINTS, nodes).ok(),
+            // The vector is only storage for the ring, which overwrites its contents.
+            ring: Ring::new(vec![Point::new(0, 0); slots], POINTS_PER_MIB, nodes).ok(),
             up,
             replicas,
         }
@@ -126,6 +133,7 @@ impl View {
             return Nodes::default();
         };
 
+        // The closure gives the failure domains of a node. The cache has none.
         let candidates = Candidates::new(ring, key, |_| []);
         let mut slots = [0; REPLICAS_MAX];
         // A search for more nodes than there are would go all round the ring.
@@ -136,14 +144,16 @@ impl View {
             return preferred.iter().copied().collect();
         }
 
+        // Replace each silent owner with a node that follows it on the ring.
         let mut acting = [None; REPLICAS_MAX];
         let is_up = |node| !silent.contains(&node);
         candidates.acting(preferred, is_up, &mut acting);
+
         // Substitutes come last, because the remaining owners already have the key.
         let acting = acting.iter().take(preferred.len()).flatten().copied();
-        let (held, substitutes): (Vec<u16>, Vec<u16>) =
+        let (remaining, substitutes): (Vec<u16>, Vec<u16>) =
             acting.partition(|id| preferred.contains(id));
-        held.into_iter().chain(substitutes).collect()
+        remaining.into_iter().chain(substitutes).collect()
     }
 
     /// The ranges that `node` has gained since the view `before`, grouped by their former holders.
@@ -156,6 +166,7 @@ impl View {
         }
     }
 
+    /// Does the work of `gains`. The plan of `hashring` takes the number of copies as a constant.
     fn gains_of<const COPIES: usize>(&self, before: &Self, node: u16) -> BTreeMap<Nodes, Ranges> {
         let mut gains = BTreeMap::<Nodes, Ranges>::new();
         let (Some(new), Some(old)) = (&self.ring, &before.ring) else {

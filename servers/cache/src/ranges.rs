@@ -1,11 +1,15 @@
 //! Sets of keys, represented as ranges of positions on the hash ring.
+//!
+//! A position is a `u32` that is derived from a key's hash. After a change of the ring,
+//! [`placement`](crate::placement) computes the [`Ranges`] that a node has gained, and the node
+//! sends them to their former holder in `CACHE.PULL`.
 
 use hashring::Key;
 
 /// The most ranges that one node asks another for at once.
 pub const RANGES_MAX: usize = 64 * 1024;
 
-/// Sorted, non-adjacent, inclusive ranges of ring positions.
+/// Sorted, non-adjacent ranges of ring positions. Each is its first and its last position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranges(Vec<(u32, u32)>);
 
@@ -49,6 +53,7 @@ impl Ranges {
             .0
             .iter()
             .map(|(first, last)| f64::from(last - first) + 1.0);
+        // The ring has 2^32 positions.
         lens.sum::<f64>() / 4_294_967_296.0
     }
 
@@ -60,10 +65,10 @@ impl Ranges {
 
     /// Decodes the output of [`to_bytes`](Self::to_bytes), if the ranges are valid.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (words, []) = bytes.as_chunks::<4>() else {
+        let (positions, []) = bytes.as_chunks::<4>() else {
             return None;
         };
-        let (pairs, []) = words.as_chunks::<2>() else {
+        let (pairs, []) = positions.as_chunks::<2>() else {
             return None;
         };
         if pairs.len() > RANGES_MAX {
@@ -74,6 +79,7 @@ impl Ranges {
         let ranges =
             pairs.map(|[first, last]| (u32::from_be_bytes(*first), u32::from_be_bytes(*last)));
         let ranges: Vec<(u32, u32)> = ranges.collect();
+
         // `contains` does a binary search, which needs sorted and disjoint ranges.
         let is_ordered = ranges.iter().all(|(first, last)| first <= last)
             && ranges.windows(2).all(|pair| pair[0].1 < pair[1].0);

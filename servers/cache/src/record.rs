@@ -1,4 +1,7 @@
 //! A key's versioned record: a value or a tombstone.
+//!
+//! Records are the unit that the [store](crate::store) holds, and that nodes send each other.
+//! Conflicts are resolved by last-writer-wins, on versions from a hybrid logical clock.
 
 use std::rc::Rc;
 
@@ -10,7 +13,8 @@ pub type Bytes = Rc<[u8]>;
 /// Milliseconds since 1970, the time base of expiry.
 pub type Millis = u64;
 
-/// When and where a record was written. On all nodes, the later version of a key wins.
+/// The hybrid logical time of a write, and the id of the node that made it. On all nodes, the later
+/// version of a key wins.
 pub type Version = Stamp<u16>;
 
 /// A version that is earlier than any that a clock issues.

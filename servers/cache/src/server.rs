@@ -1,4 +1,8 @@
 //! A running node: its port, its tasks and its shutdown.
+//!
+//! `cache serve` calls [`serve`]. It opens one port for both clients and other nodes, creates the
+//! [`Node`], joins the cluster, and then runs a [`connection`] for each accepted socket, all on one
+//! thread.
 
 use core::cell::Cell;
 use core::net::SocketAddr;
@@ -23,7 +27,9 @@ pub const CONNECTIONS_MAX: usize = 4096;
 /// The file descriptors that the node reserves for itself: two connections to each other node, and
 /// a few more.
 const OWN_FILES: usize = 2 * MEMBERS_MAX + 32;
+/// How often a starting node tries to reach the node that it joins through.
 const JOIN_TRIES: usize = 20;
+/// The pause between two such attempts.
 const JOIN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How to run a node.
@@ -39,13 +45,14 @@ pub struct Options {
     pub join: Option<SocketAddr>,
     /// The ids and addresses of other nodes that are known from the start.
     pub nodes: Vec<(u16, SocketAddr)>,
-    /// Whether other machines may reach it, although it has no authentication.
+    /// Whether it may listen outside loopback, although it has no authentication (`--insecure`).
     pub is_open: bool,
     /// Whether it exits when its standard input is closed.
     pub exits_with_stdin: bool,
 }
 
 impl Options {
+    /// Refuses options that are invalid, or that would expose the node by accident.
     fn check(&self) -> anyhow::Result<()> {
         ensure!(
             self.listen.ip().is_loopback() || self.is_open,
@@ -83,13 +90,15 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
         .enable_all()
         .build()?;
     LocalSet::new().block_on(&runtime, async {
+        // Without a handler, SIGHUP would end the node.
         server_kit::process::on_hangup(|| {
             tracing::info!("SIGHUP: there is nothing to read again")
         })?;
-        let mut end = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
+        let mut terminate =
+            tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
         tokio::select! {
             ended = run(options) => ended,
-            _ = end.recv() => Ok(()),
+            _ = terminate.recv() => Ok(()),
             _ = tokio::signal::ctrl_c() => Ok(()),
             () = input_ends(), if options.exits_with_stdin => Ok(()),
         }
@@ -98,16 +107,18 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
 
 /// Waits until the standard input is closed.
 async fn input_ends() {
-    let (end, ended) = oneshot::channel::<()>();
+    let (sender, closed) = oneshot::channel::<()>();
     // A plain thread, because the runtime would wait for a blocking task when it shuts down.
     std::thread::spawn(move || {
         // A read error counts as the end of the input.
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
-        drop(end);
+        drop(sender);
     });
-    let _ = ended.await;
+    let _ = closed.await;
 }
 
+/// Starts the node, and serves connections. Fails if the node cannot start, or finds that another
+/// node has its id.
 async fn run(options: &Options) -> anyhow::Result<()> {
     let refusal = b"-ERR max number of clients reached\r\n";
     let port = Port::open(
@@ -120,6 +131,7 @@ async fn run(options: &Options) -> anyhow::Result<()> {
     let address = port.address()?;
 
     let settings = options.settings;
+    // The member list counts memory in MiB.
     let memory = u32::try_from(settings.memory >> 20)?;
     let mut members = Members::default();
     // The memory of the other nodes is unknown until they gossip, so assume that it equals ours.
@@ -179,13 +191,14 @@ fn connections_max() -> usize {
     available.min(CONNECTIONS_MAX)
 }
 
+/// Accepts connections for ever, and numbers them from 1.
 async fn accept(node: Rc<Node>, port: Port) {
-    let count = Cell::new(0);
+    let last_id = Cell::new(0);
     let budget = Budget::default();
     let serve = move |stream, peer, ticket| {
-        count.set(count.get() + 1);
+        last_id.set(last_id.get() + 1);
         let unproven = budget.admit(ticket);
-        let serving = connection::run(Rc::clone(&node), stream, count.get(), unproven);
+        let serving = connection::run(Rc::clone(&node), stream, last_id.get(), unproven);
         async move {
             if let Err(error) = serving.await {
                 debug!("{peer}: {error}");

@@ -5,6 +5,9 @@
 //! incremental.
 //!
 //! Expired records are never returned. Their memory is freed by [`Store::sweep`] or by eviction.
+//!
+//! A record is a key's value or tombstone, with a version. The store keeps the later of two
+//! versions, so replicated writes may arrive in any order. Each [node](crate::node) has one store.
 
 use std::collections::HashMap;
 
@@ -47,13 +50,16 @@ pub struct Removals {
 #[derive(Debug)]
 pub struct Store {
     bytes_max: usize,
+    /// The bytes of the budget that are in use. See [`size`].
     bytes: usize,
     /// The slot index of each key.
     indices: HashMap<Bytes, u32>,
     slots: Vec<Option<Slot>>,
     /// The indices of the empty slots.
     free: Vec<u32>,
+    /// The most recently used slot, or `NONE`.
     newest: u32,
+    /// The least recently used slot, or `NONE`.
     oldest: u32,
     /// The number of records that are not tombstones.
     values: usize,
@@ -123,8 +129,9 @@ impl Store {
         Some(&slot.record)
     }
 
-    /// Stores a record unless a later one is known, and returns whether it did. `used_at` is its
-    /// last use, so that a transferred record does not evict more recently used ones.
+    /// Stores a record, and returns whether it did. It is refused if a later version is known, or
+    /// if it does not fit. `used_at` is its last use, so that a record from another node does not
+    /// evict more recently used ones.
     pub fn put(&mut self, key: &[u8], record: Record, used_at: Millis) -> bool {
         let known = self.indices.get(key).copied();
         let latest = known
@@ -137,7 +144,9 @@ impl Store {
         let needed = size(key, &record);
         if needed > self.bytes_max {
             // The new record can never fit, but it still makes the old one stale.
-            known.map(|index| self.remove(index));
+            if let Some(index) = known {
+                self.remove(index);
+            }
             return false;
         }
 
@@ -148,11 +157,8 @@ impl Store {
         }
 
         // Reuse the allocation of a known key, which the map and the slot share.
-        let key = match known {
-            Some(index) => match self.remove(index) {
-                Some(slot) => slot.key,
-                None => key.into(),
-            },
+        let key = match known.and_then(|index| self.remove(index)) {
+            Some(slot) => slot.key,
             None => key.into(),
         };
         self.insert(key, record, used_at);
@@ -178,9 +184,11 @@ impl Store {
         self.removals = removals;
     }
 
-    /// Passes the records in `count` slots from `cursor` on to `visit`, with their key and last
-    /// use, while it returns `true`. Returns the next cursor, or `None` at the end. A record that
-    /// exists throughout the scan is visited exactly once.
+    /// Visits the records in up to `count` slots, starting at the slot `cursor`. `visit` gets the
+    /// key, the record and the time of its last use, and returns `false` to stop.
+    ///
+    /// Returns the next cursor, or `None` at the end. A record that exists throughout the scan is
+    /// visited exactly once.
     pub fn scan(
         &self,
         cursor: u32,
@@ -199,8 +207,9 @@ impl Store {
         Some(next).filter(|next| (*next as usize) < self.slots.len())
     }
 
-    /// Frees the records in `count` slots from `cursor` on that have expired or that `keep`
-    /// rejects. Returns the next cursor, which is 0 after the last slot.
+    /// Examines `count` slots, starting at the slot `cursor`, and frees the records that have
+    /// expired or whose key `keep` rejects. Returns the next cursor, which is 0 after the last
+    /// slot.
     pub fn sweep(
         &mut self,
         cursor: u32,
@@ -236,6 +245,7 @@ impl Store {
         }
     }
 
+    /// Adds a record for a key that has none, as the most recently used.
     fn insert(&mut self, key: Bytes, record: Record, used_at: Millis) {
         self.bytes += size(&key, &record);
         self.values += usize::from(record.value.is_some());
@@ -263,6 +273,8 @@ impl Store {
         self.link_newest(index);
     }
 
+    /// Empties a slot, and returns its contents. Returns `None` if it is empty, or `index` is
+    /// `NONE`.
     fn remove(&mut self, index: u32) -> Option<Slot> {
         self.slot(index)?;
         self.unlink(index);

@@ -1,4 +1,15 @@
-//! The encoding of records between nodes: a line of numbers, then the value.
+//! The encoding of records between nodes.
+//!
+//! A record travels as two RESP strings: a header of five decimal numbers that are separated by
+//! spaces, and the value, which is empty for a tombstone. The numbers are:
+//!
+//! - the hybrid logical time of the version,
+//! - the id of the node that wrote the record,
+//! - the expiry in milliseconds since 1970, or 0 for none,
+//! - the *idle time*: the milliseconds since the record was last used, which eviction goes by,
+//! - 1 for a value, or 0 for a tombstone.
+//!
+//! Earlier releases use the same format, so it must not change.
 
 use core::str;
 
@@ -7,8 +18,7 @@ use clocks::hybrid::Time;
 use crate::operation::Outcome;
 use crate::record::{Bytes, Millis, Record, Version};
 
-/// Encodes a record's header: version, expiry (0 for none), idle time, and whether there is a
-/// value.
+/// Encodes a record's header. `idle` is the time since its last use.
 pub fn header(record: &Record, idle: Millis) -> String {
     let Version { time, id } = record.version;
     let expires_at = record.expires_at.unwrap_or(0);
@@ -16,7 +26,8 @@ pub fn header(record: &Record, idle: Millis) -> String {
     format!("{} {id} {expires_at} {idle} {has_value}", time.bits())
 }
 
-/// Decodes a record and its idle time from its header and value.
+/// Decodes a record and its idle time from its header and value. Returns `None` if the header is
+/// malformed.
 pub fn record(header: &[u8], value: &[u8]) -> Option<(Record, Millis)> {
     let mut numbers = str::from_utf8(header).ok()?.split(' ');
     let mut next = || numbers.next()?.parse::<u64>().ok();
@@ -53,7 +64,8 @@ pub fn encode_record(record: Option<&Record>) -> Outcome {
     ])
 }
 
-/// Decodes the output of [`encode_record`].
+/// Decodes the output of [`encode_record`]. Returns `None` if there is no record, or it is
+/// malformed.
 pub fn decode_record(outcome: &Outcome) -> Option<Record> {
     match outcome {
         Outcome::Array(items) => match items.as_slice() {
@@ -66,10 +78,11 @@ pub fn decode_record(outcome: &Outcome) -> Option<Record> {
     }
 }
 
-/// One record of a range transfer, with its key and idle time.
+/// One item of the answer to `CACHE.PULL`: a key, its record, and its idle time.
 pub type Moved = (Bytes, Record, Millis);
 
-/// Encodes the answer to `CACHE.PULL`: the next cursor, or 0 at the end, and the records.
+/// Encodes the answer to `CACHE.PULL` as a flat array: the next cursor, or 0 at the end, and then
+/// the key, the header and the value of each record.
 pub fn encode_batch(next: u32, moved: &[Moved]) -> Outcome {
     let mut items = Vec::with_capacity(1 + 3 * moved.len());
     items.push(Outcome::Integer(next.into()));
@@ -81,7 +94,7 @@ pub fn encode_batch(next: u32, moved: &[Moved]) -> Outcome {
     Outcome::Array(items)
 }
 
-/// Decodes the output of [`encode_batch`].
+/// Decodes the output of [`encode_batch`] into the next cursor and the records.
 pub fn decode_batch(outcome: Outcome) -> Option<(u32, Vec<Moved>)> {
     let Outcome::Array(items) = outcome else {
         return None;

@@ -3,6 +3,8 @@
 //! A [`Connection`] sends what was queued, and receives the next reply. Every failure is the one
 //! error [`Lost`], after which the outcome of all unanswered requests is unknown. The caller
 //! decides how to handle that.
+//!
+//! RESP is the Redis protocol. The servers' demos, tools and tests use this client.
 
 use core::fmt;
 use core::net::SocketAddr;
@@ -125,7 +127,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    /// Passes the next reply to `read_reply` if it has already arrived.
+    /// Passes the next reply to `read_reply` if it is already in the input buffer. Otherwise
+    /// returns `None`, without reading from the stream.
     ///
     /// # Errors
     /// The reply is malformed.

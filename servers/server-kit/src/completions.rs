@@ -1,4 +1,6 @@
-//! The subcommand `completions SHELL` of the servers.
+//! The subcommand `completions SHELL` of the servers, which prints a script for tab completion.
+//!
+//! A server adds [`Completions`] to its `clap` subcommands, and calls [`Completions::print`].
 
 use std::io::{self, Write as _};
 
@@ -13,14 +15,15 @@ pub struct Completions {
 }
 
 impl Completions {
-    /// Prints the completion script for the command line `Arguments`.
+    /// Prints the completion script of a program. `Arguments` is the type of its whole command
+    /// line.
     ///
     /// # Errors
     /// The standard output cannot be written.
     pub fn print<Arguments: CommandFactory>(&self) -> io::Result<()> {
         let mut command = Arguments::command();
         let name = command.get_name().to_owned();
-        // Into memory first, because the generator panics on a closed pipe.
+        // Generate the script into memory first, because the generator panics on a closed pipe.
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut command, name, &mut script);
         io::stdout().write_all(&script)

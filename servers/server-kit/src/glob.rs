@@ -9,7 +9,8 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     matches_within(pattern, text, usize::MAX).is_some_and(|(is_match, _)| is_match)
 }
 
-/// Whether `text` matches `pattern`, and the number of steps that took. `None` if it takes more
+/// Matches with a limit on the work, so that a pattern from a client cannot block a server. Returns
+/// whether `text` matches `pattern`, and the number of steps that took, or `None` if it takes more
 /// than `steps_max`. A step examines one byte of the pattern.
 pub fn matches_within(pattern: &[u8], text: &[u8], steps_max: usize) -> Option<(bool, usize)> {
     let mut pattern = pattern;
@@ -98,7 +99,7 @@ mod tests {
 
     #[test]
     fn patterns_mean_what_they_mean_to_redis() {
-        for (pattern, yes, no) in [
+        for (pattern, matching, other) in [
             ("", "", "a"),
             ("*", "", "\0"),
             ("a*", "a", "ba"),
@@ -113,10 +114,14 @@ mod tests {
             ("\\*", "*", "a"),
             ("a\\", "a\\", "a"),
         ] {
-            assert!(matches(pattern.as_bytes(), yes.as_bytes()), "{pattern}");
+            assert!(
+                matches(pattern.as_bytes(), matching.as_bytes()),
+                "{pattern}"
+            );
+            // The second text must not match, except that `*` matches everything.
             let is_all = pattern == "*";
             assert_eq!(
-                matches(pattern.as_bytes(), no.as_bytes()),
+                matches(pattern.as_bytes(), other.as_bytes()),
                 is_all,
                 "{pattern}"
             );

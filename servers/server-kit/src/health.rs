@@ -1,5 +1,9 @@
 //! The option `allow-outage` of the `ok-to-stop` check, as a command-line flag and as an HTTP
 //! query.
+//!
+//! `ok-to-stop` tells an operator whether a node can be stopped without its Raft or Paxos group
+//! losing its majority. In a group of one or two voters that is never the case. With
+//! `allow-outage`, the operator accepts that such a group is unavailable meanwhile.
 
 use node_io::health::SmallGroups;
 
@@ -23,10 +27,11 @@ impl Outage {
     }
 }
 
-/// Reads the same policy from the query of `/ok-to-stop`.
+/// Reads the policy for groups of one or two nodes from the query string of `/ok-to-stop`.
 ///
 /// # Errors
-/// The query has any other parameter. Ignoring an `id` would approve stopping the wrong node.
+/// The query has any other parameter. A caller that passes an `id` expects an answer about that
+/// node, so ignoring it could approve stopping the wrong one.
 pub fn small_groups(query: Option<&str>) -> Result<SmallGroups, &'static str> {
     match query {
         None | Some("" | "allow-outage=false") => Ok(SmallGroups::Protect),

@@ -1,7 +1,10 @@
-//! Keeps HTTP requests away from a RESP port.
+//! Keeps HTTP requests away from a port that speaks RESP, the Redis protocol.
 //!
 //! A web page can make a browser send a request to a loopback port, and the server would execute
 //! the lines of its body as commands.
+//!
+//! So a server calls [`must_close`] for each request that it decodes. As in Redis, a request counts
+//! as HTTP if it begins with `POST` or `Host:`.
 
 use std::sync::Once;
 

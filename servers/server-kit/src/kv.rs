@@ -1,8 +1,9 @@
-//! A local kv cluster for demos and fault injection.
+//! A local cluster of kv, this workspace's replicated key-value server, for demos and fault
+//! injection.
 //!
-//! [`group`] runs the processes, [`view`] reads their replication state, and [`network`] partitions
-//! them. They use only kv's command line and wire protocols, so a caller needs the program `kv` but
-//! not the crate.
+//! [`locate`] finds the program, [`group`] runs the processes, [`view`] reads their replication
+//! state, and [`network`] partitions them. They use only the command line and wire protocols of kv,
+//! so a caller needs the program `kv` but not the crate.
 
 pub mod group;
 pub mod locate;

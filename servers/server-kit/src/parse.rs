@@ -1,8 +1,11 @@
 //! Parses the sizes, times and addresses on the servers' command lines.
 //!
-//! Libraries for sizes read `1GB` as a power of 1,000, and `humantime` reads `1M` as a month. kv
-//! has released `1GB` as a power of 1,024, and a month in place of a minute is better refused.
-//! Released flags also differ in the unit of a bare number, so each flag names its own.
+//! The usual crates do not fit. They read `1GB` as a power of 1,000, whereas released versions of
+//! kv read it as a power of 1,024. `humantime` reads `1M` as a month, which is too easily typed for
+//! a minute, so it is refused here.
+//!
+//! Released flags differ in the unit of a *bare* number, one without a unit, so each caller passes
+//! its own as `bare_unit`. With `None`, a unit is required.
 
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
@@ -13,7 +16,7 @@ pub const MIB: u64 = 1 << 20;
 
 /// Splits `1.5 GB` into the number and the unit.
 fn split_unit(text: &str) -> (&str, &str) {
-    let unit = text.trim_start_matches(|letter| matches!(letter, '0'..='9' | '.' | '+'));
+    let unit = text.trim_start_matches(|symbol| matches!(symbol, '0'..='9' | '.' | '+'));
     (&text[..text.len() - unit.len()], unit.trim())
 }
 
@@ -21,6 +24,7 @@ fn split_unit(text: &str) -> (&str, &str) {
 /// rounding would give 0, which some flags read as "no limit".
 fn multiply(number: &str, unit: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    // Compute in integers, to stay exact: 1.5 is 15 divided by 10.
     let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
     let divisor = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
     let product = digits.checked_mul(unit.into())? / divisor;
@@ -32,11 +36,13 @@ fn multiply(number: &str, unit: u64) -> Option<u64> {
 /// `bare_unit` is the unit of a whole number that has none, in bytes.
 ///
 /// # Errors
-/// The text is no size, is ambiguous, or overflows. The message says how to write it.
+/// The text is not a size, is ambiguous, or overflows. The message says how to write it.
 pub fn size(text: &str, bare_unit: Option<u64>) -> Result<u64, String> {
     const ADVICE: &str = "write a size as 512MiB, 2gb or 1.5Gi, below 16 EiB";
     let (number, unit) = split_unit(text);
     let unit = match unit.to_ascii_lowercase().as_str() {
+        // A number without a unit. The guard tells a number, which may get the advice to add a
+        // unit, from other text.
         "" if multiply(number, MIB).is_some() || number.parse::<u64>().is_ok() => bare_unit
             .filter(|_| !number.contains('.'))
             .ok_or_else(|| format!("add a unit, as in {number}MiB or {number}GiB"))?,
@@ -54,7 +60,7 @@ pub fn size(text: &str, bare_unit: Option<u64>) -> Result<u64, String> {
 /// of a whole number that has none, in milliseconds.
 ///
 /// # Errors
-/// The text is no time, is ambiguous, or overflows. The message says how to write it.
+/// The text is not a time, is ambiguous, or overflows. The message says how to write it.
 pub fn time(text: &str, bare_unit: Option<u64>) -> Result<Duration, String> {
     const ADVICE: &str = "write a time as 500ms, 30s, 10m, 1.5h or 14d";
     let (number, unit) = split_unit(text);
@@ -76,12 +82,12 @@ pub fn time(text: &str, bare_unit: Option<u64>) -> Result<Duration, String> {
     Ok(Duration::from_millis(millis))
 }
 
-/// The message for a text that is no address.
+/// The error message for a text that is not an address.
 pub const ADDRESS_ADVICE: &str =
     "it has to be HOST:PORT, as node-1.example:7001, 10.0.0.1:7001 or [::1]:7001";
 
-/// Splits `HOST:PORT` at the last colon, and leaves the host to the resolver. So `::1:7001` is port
-/// 7001 of `::1`, as cache and mesh have released it. New flags use [`address`].
+/// Splits `HOST:PORT` at the last colon, and does not check the host. So `::1:7001` is port 7001 of
+/// `::1`, which released versions of cache and mesh accept. New flags use the stricter [`address`].
 ///
 /// # Errors
 /// There is no port.
@@ -126,7 +132,7 @@ pub fn address(text: &str) -> Result<Address, &'static str> {
 /// Parses an [`address`] to listen at. A name is looked up now, and IPv4 is preferred.
 ///
 /// # Errors
-/// The text is no address, or the name has none.
+/// The text is not an address, or its host cannot be resolved.
 pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
     address(text)?;
     resolve(text, (Ipv4Addr::LOCALHOST, 0).into())
@@ -146,6 +152,7 @@ pub fn choose_address(
     addresses: impl IntoIterator<Item = SocketAddr>,
     own: SocketAddr,
 ) -> Option<SocketAddr> {
+    // `false` sorts first, so this takes the first address of the same version, if there is one.
     addresses
         .into_iter()
         .min_by_key(|address| address.is_ipv4() != own.is_ipv4())

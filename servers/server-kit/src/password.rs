@@ -1,4 +1,8 @@
 //! A server's client password: reads it from a file, and checks `AUTH` against it.
+//!
+//! A server calls [`Password::read`] at its start, and [`check`] for each `AUTH` or `HELLO`. Client
+//! tools read the same file. Editors can add invisible characters to it, so a password may have two
+//! accepted forms, called *spellings*.
 
 use core::fmt;
 use std::path::Path;
@@ -8,7 +12,9 @@ use node_io::text;
 use subtle::{Choice, ConstantTimeEq as _};
 use tracing::warn;
 
+/// Redis's reply to a wrong user or password.
 const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+/// Redis's reply to `AUTH` if no password is configured.
 const UNEXPECTED: &str = "ERR AUTH <password> called without any password configured for the \
                           default user. Are you sure your configuration is correct?";
 
@@ -39,6 +45,7 @@ impl Password {
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let bytes = text::read_unchanged(path).context("cannot read the password")?;
+        // `clean` is the text without the byte order mark and the trailing blanks.
         let (Ok(clean), Ok(unchanged)) = (
             String::from_utf8(text::clean(&bytes)),
             String::from_utf8(bytes),
@@ -48,6 +55,7 @@ impl Password {
 
         let doubt = reason_for_doubt(&clean);
         let [clean, unchanged] = [&clean, &unchanged].map(|text| text.lines().next().unwrap_or(""));
+        // U+FEFF is the byte order mark.
         if matches!(unchanged, "" | "\u{feff}") {
             bail!("there is no password in {shown}: write it on the first line");
         }
@@ -113,6 +121,7 @@ impl fmt::Debug for Password {
 }
 
 /// Checks the credentials of `AUTH` or `HELLO` against the server's `password`, if it has one.
+/// `guess` is the password that the client has sent. The only valid `user` is `default`.
 ///
 /// # Errors
 ///

@@ -1,7 +1,9 @@
 //! A listening port with a limit on concurrent connections, each served by its own task.
 //!
 //! At the limit, a new connection evicts the oldest unauthenticated one. If there is none, it is
-//! refused.
+//! refused. A connection counts as unauthenticated until the server drops its [`Ticket`].
+//!
+//! A server calls [`Port::open`], and then [`Port::accept`] on a `LocalSet`.
 
 mod unproven;
 
@@ -74,6 +76,7 @@ impl Port {
     {
         // Each connection holds a clone, so the reference count is one more than their number.
         let count = Rc::new(());
+        // Rate-limits the warnings.
         let complaints = Complaints::default();
         let audience = self.audience;
         let unproven = Unproven::default();
@@ -111,6 +114,8 @@ impl Port {
                 tokio::select! {
                     biased;
                     () = serving => {}
+                    // Once the ticket is dropped, `evicted` yields an error, which disables this
+                    // branch.
                     Ok(()) = evicted => debug!("a connection made room for another"),
                 }
                 drop(slot);

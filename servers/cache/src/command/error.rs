@@ -1,4 +1,7 @@
-//! Request errors, in Redis's exact wording, which clients and their tests compare.
+//! The errors of parsing a request.
+//!
+//! `Display` gives the text of the error reply. Where Redis has the same error, the wording follows
+//! it, because clients and their tests compare the text.
 
 use core::error::Error;
 use core::fmt;
@@ -23,7 +26,7 @@ pub enum CommandError {
     ExpireTime(&'static str),
     /// `EXPIRE` with an option that it does not know.
     ExpireOption(Box<str>),
-    /// `EXPIRE` with these options, which exclude each other.
+    /// `EXPIRE` with options that exclude each other. The text lists them.
     ExpireOptions(&'static str),
     /// `SELECT` of a database other than 0.
     Database,
@@ -51,6 +54,7 @@ impl CommandError {
     }
 }
 
+/// Shortens a client's argument and makes it valid UTF-8, so that an error can quote it.
 fn printable(word: &[u8]) -> Box<str> {
     let word = word.get(..SHOWN_LEN_MAX).unwrap_or(word);
     String::from_utf8_lossy(word).into()

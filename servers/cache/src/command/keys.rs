@@ -1,9 +1,13 @@
-//! Parsers for the commands on keys. The command table has already checked the number of arguments.
+//! Parsers for the commands on keys, such as `GET`, `SET` and `EXPIRE`.
+//!
+//! The command table in `table` says which command uses which parser, and has already checked the
+//! number of arguments. Argument 0 is the command's name. Each parser returns one `Task` for each
+//! key, so that each key can be routed to its own node.
 
 use resp::decode::Args;
 
 use super::table::KEY_LEN_MAX;
-use super::{Command, CommandError, Gather, Task, Words};
+use super::{Command, CommandError, ForwardArgs, Gather, Task};
 use crate::now;
 use crate::operation::{Condition, ExpireCondition, Expiry, Operation, Unit, number};
 use crate::record::Millis;
@@ -11,7 +15,7 @@ use crate::record::Millis;
 type Parsed<'a> = Result<Command<'a>, CommandError>;
 
 /// A time to live of this many milliseconds or more, about 8,900 years, is refused.
-const EXPIRES_AT_MAX: i64 = 1 << 48;
+const TTL_MILLIS_MAX: i64 = 1 << 48;
 
 fn checked_key(key: &[u8]) -> Result<&[u8], CommandError> {
     match key.len() {
@@ -25,23 +29,23 @@ fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
     Ok(Command::One(Task {
         operation,
         key: checked_key(args.at(1).unwrap_or_default())?,
-        words: Words::All(args),
+        forward_args: ForwardArgs::All(args),
     }))
 }
 
 /// A command whose arguments are all keys. Each key becomes a task, which is forwarded as the
-/// single-key command `word`.
+/// single-key command `name`.
 fn multi_key<'a>(
     args: Args<'a>,
     gather: Gather,
-    word: &'static [u8],
+    name: &'static [u8],
     operation: Operation<'a>,
 ) -> Parsed<'a> {
     let tasks = args.iter().skip(1).map(|key| {
         Ok(Task {
             operation,
             key: checked_key(key)?,
-            words: Words::One([word, key]),
+            forward_args: ForwardArgs::One([name, key]),
         })
     });
     Ok(Command::Many(gather, tasks.collect::<Result<_, _>>()?))
@@ -69,19 +73,20 @@ pub(super) fn exists(args: Args<'_>) -> Parsed<'_> {
     }
 }
 
+/// Parses `SET key value [NX | XX] [EX seconds | PX milliseconds | KEEPTTL]`.
 pub(super) fn set(args: Args<'_>) -> Parsed<'_> {
     let mut expiry = Expiry::Never;
     let mut condition = Condition::Always;
-    let mut words = args.iter().skip(3);
-    while let Some(word) = words.next() {
-        let word = word.to_ascii_uppercase();
+    let mut options = args.iter().skip(3);
+    while let Some(option) = options.next() {
+        let option = option.to_ascii_uppercase();
         // An option is valid only if no other option of its kind came before it.
-        match (word.as_slice(), expiry, condition) {
+        match (option.as_slice(), expiry, condition) {
             (b"NX", _, Condition::Always) => condition = Condition::IfAbsent,
             (b"XX", _, Condition::Always) => condition = Condition::IfPresent,
             (b"KEEPTTL", Expiry::Never, _) => expiry = Expiry::Keep,
-            (b"EX", Expiry::Never, _) => expiry = parse_expiry(words.next(), 1000, "set")?,
-            (b"PX", Expiry::Never, _) => expiry = parse_expiry(words.next(), 1, "set")?,
+            (b"EX", Expiry::Never, _) => expiry = parse_expiry(options.next(), 1000, "set")?,
+            (b"PX", Expiry::Never, _) => expiry = parse_expiry(options.next(), 1, "set")?,
             _ => return Err(CommandError::Syntax),
         }
     }
@@ -95,11 +100,12 @@ pub(super) fn set(args: Args<'_>) -> Parsed<'_> {
     single_key(args, operation)
 }
 
+/// Parses `MSET`, which becomes one `SET` for each key.
 pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
     let mut tasks = Vec::with_capacity(args.len() / 2);
-    let mut words = args.iter().skip(1);
-    while let Some(key) = words.next() {
-        let value = words.next().ok_or(CommandError::Arity("mset"))?;
+    let mut rest = args.iter().skip(1);
+    while let Some(key) = rest.next() {
+        let value = rest.next().ok_or(CommandError::Arity("mset"))?;
         tasks.push(Task {
             operation: Operation::Set {
                 value,
@@ -107,7 +113,7 @@ pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
                 condition: Condition::Always,
             },
             key: checked_key(key)?,
-            words: Words::Pair([b"SET", key, value]),
+            forward_args: ForwardArgs::Pair([b"SET", key, value]),
         });
     }
     Ok(Command::Many(Gather::Ok, tasks))
@@ -133,12 +139,8 @@ fn set_for<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
 }
 
 /// Parses a time to live, which must be positive, in units of `unit` milliseconds.
-fn parse_expiry(
-    word: Option<&[u8]>,
-    unit: i64,
-    name: &'static str,
-) -> Result<Expiry, CommandError> {
-    let span = number(word.ok_or(CommandError::Syntax)?).ok_or(CommandError::NotAnInteger)?;
+fn parse_expiry(arg: Option<&[u8]>, unit: i64, name: &'static str) -> Result<Expiry, CommandError> {
+    let span = number(arg.ok_or(CommandError::Syntax)?).ok_or(CommandError::NotAnInteger)?;
     match span {
         1.. => Ok(Expiry::At(time_from_now(span, unit, name)?)),
         _ => Err(CommandError::ExpireTime(name)),
@@ -147,7 +149,7 @@ fn parse_expiry(
 
 /// The time that is `span` units of `unit` milliseconds from now. A negative span is in the past.
 fn time_from_now(span: i64, unit: i64, name: &'static str) -> Result<Millis, CommandError> {
-    let span = span.checked_mul(unit).filter(|span| *span < EXPIRES_AT_MAX);
+    let span = span.checked_mul(unit).filter(|span| *span < TTL_MILLIS_MAX);
     let span = span.ok_or(CommandError::ExpireTime(name))?;
     Ok(now().saturating_add_signed(span))
 }
@@ -160,18 +162,20 @@ pub(super) fn expire_millis(args: Args<'_>) -> Parsed<'_> {
     expire(args, 1, "pexpire")
 }
 
+/// Parses `EXPIRE` or `PEXPIRE`, with the options `NX`, `XX`, `GT` and `LT`. `unit` is in
+/// milliseconds, and `name` is for error messages.
 fn expire<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
     let span = number(args.at(2).unwrap_or_default()).ok_or(CommandError::NotAnInteger)?;
     let at = time_from_now(span, unit, name)?;
 
     let mut condition = ExpireCondition::default();
-    for word in args.iter().skip(3) {
-        match word.to_ascii_uppercase().as_slice() {
+    for option in args.iter().skip(3) {
+        match option.to_ascii_uppercase().as_slice() {
             b"NX" => condition.if_persistent = true,
             b"XX" => condition.if_expiring = true,
             b"GT" => condition.if_later = true,
             b"LT" => condition.if_earlier = true,
-            _ => return Err(CommandError::expire_option(word)),
+            _ => return Err(CommandError::expire_option(option)),
         }
     }
 
@@ -195,10 +199,12 @@ pub(super) fn persist(args: Args<'_>) -> Parsed<'_> {
     single_key(args, Operation::Persist)
 }
 
+/// Parses `TTL`.
 pub(super) fn lifetime_seconds(args: Args<'_>) -> Parsed<'_> {
     single_key(args, Operation::Lifetime(Unit::Seconds))
 }
 
+/// Parses `PTTL`.
 pub(super) fn lifetime_millis(args: Args<'_>) -> Parsed<'_> {
     single_key(args, Operation::Lifetime(Unit::Millis))
 }

@@ -1,4 +1,9 @@
-//! The requests that nodes send each other.
+//! The requests that nodes send each other, and their parsers.
+//!
+//! Nodes speak RESP to each other on the clients' port, with commands named `CACHE.*`. The command
+//! table has already checked the number of arguments, and `Node::serve` executes the result. A
+//! *record* is a key's value or tombstone with its version. It travels as the two arguments that
+//! [`wire`] encodes: a header and the value.
 
 use core::str;
 
@@ -14,11 +19,11 @@ use crate::wire;
 /// except for [`Peer::Do`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Peer<'a> {
-    /// Execute a forwarded task.
+    /// `CACHE.DO command…`: execute a client's command on one key, which the sender forwards.
     Do(Task<'a>),
-    /// Return the record of a key.
+    /// `CACHE.READ key`: return this node's record of a key.
     Read(&'a [u8]),
-    /// Store this record unless a later one is known.
+    /// `CACHE.PUT key header value`: store this record unless a later one is known.
     Put {
         /// The key.
         key: &'a [u8],
@@ -27,30 +32,30 @@ pub enum Peer<'a> {
         /// The time since its last use, in milliseconds.
         idle: u64,
     },
-    /// Mark this key as recently used.
+    /// `CACHE.TOUCH key`: mark this key as recently used.
     Touch(&'a [u8]),
-    /// Grant the sender a read lease on this key.
+    /// `CACHE.BORROW key id`: grant the sender a read lease on this hot key.
     Borrow {
         /// The key.
         key: &'a [u8],
         /// The requesting node.
         by: u16,
     },
-    /// Update a leased key with its new record.
+    /// `CACHE.LEND key header value`: update a key on which the receiver holds a lease.
     Lend {
         /// The key.
         key: &'a [u8],
         /// The new record.
         record: Record,
     },
-    /// Return the records in these ranges.
+    /// `CACHE.PULL cursor ranges`: return the next batch of records in these ranges.
     Pull {
         /// The cursor from the previous reply, or 0 in the first request.
         cursor: u32,
         /// The ring positions of the wanted keys.
         ranges: Ranges,
     },
-    /// A heartbeat.
+    /// `CACHE.BEAT id is_heard members`: a heartbeat.
     Beat {
         /// The sender.
         from: u16,
@@ -68,8 +73,8 @@ fn argument(args: Args<'_>, index: usize) -> &[u8] {
     args.at(index).unwrap_or_default()
 }
 
-fn number<T: str::FromStr>(word: &[u8]) -> Result<T, CommandError> {
-    let text = str::from_utf8(word).ok();
+fn number<T: str::FromStr>(arg: &[u8]) -> Result<T, CommandError> {
+    let text = str::from_utf8(arg).ok();
     let number = text.and_then(|text| text.parse().ok());
     number.ok_or(CommandError::NotAnInteger)
 }
@@ -127,6 +132,7 @@ pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
     }))
 }
 
+/// Parses `CACHE.MEET cluster members`, the handshake that begins each connection between nodes.
 pub(super) fn meet(args: Args<'_>) -> Parsed<'_> {
     let members = Members::parse(argument(args, 2)).ok_or(CommandError::Syntax)?;
     Ok(Command::Meet(argument(args, 1), members))

@@ -1,4 +1,8 @@
 //! Parsers for the commands about the connection, the server and the cluster.
+//!
+//! The command table in `table` says which command uses which parser, and has already checked the
+//! number of arguments. Argument 0 is the command's name. Several commands are accepted only
+//! because Redis clients send them when they connect.
 
 use core::str;
 
@@ -23,6 +27,7 @@ pub(super) fn echo(args: Args<'_>) -> Parsed<'_> {
     Ok(Command::Session(Session::Echo(text)))
 }
 
+/// `HELLO [version [SETNAME name]]`. The name is ignored, and `AUTH` is refused.
 pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
     let protocol = match args.at(1) {
         None => None,
@@ -41,6 +46,7 @@ pub(super) fn auth(_: Args<'_>) -> Parsed<'_> {
     Err(CommandError::NoPassword)
 }
 
+/// `SELECT`. Database 0 is the only one.
 pub(super) fn select(args: Args<'_>) -> Parsed<'_> {
     match args.at(1) {
         Some(b"0") => Ok(Command::Session(Session::Ignored)),
@@ -63,6 +69,7 @@ pub(super) fn client(args: Args<'_>) -> Parsed<'_> {
     Ok(Command::Session(session))
 }
 
+/// `COMMAND`, alone or with `INFO`, `DOCS` or `COUNT`.
 pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
     let question = match (args.len(), keyword(args, 1).as_slice()) {
         (1, _) => Describe::Rows(args.skip(1)),
@@ -90,6 +97,7 @@ pub(super) fn database_size(_: Args<'_>) -> Parsed<'_> {
     Ok(Command::Server(Server::DbSize))
 }
 
+/// `FLUSHALL` and `FLUSHDB`. Options are ignored.
 pub(super) fn clear(_: Args<'_>) -> Parsed<'_> {
     Ok(Command::Server(Server::FlushAll))
 }
@@ -98,6 +106,7 @@ pub(super) fn nodes(_: Args<'_>) -> Parsed<'_> {
     Ok(Command::Server(Server::Nodes))
 }
 
+/// `CACHE.JOIN HOST:PORT`. A host that is not an IP address is resolved later, by the connection.
 pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
     let text = str::from_utf8(args.at(1).unwrap_or_default()).ok();
     let text = text
@@ -109,11 +118,12 @@ pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
     })
 }
 
+/// `CACHE.LEAVE [id]`. Without an id, this node leaves.
 pub(super) fn leave(args: Args<'_>) -> Parsed<'_> {
     let id = match args.at(1) {
         None => None,
-        Some(word) => {
-            let id = str::from_utf8(word).ok().and_then(|text| text.parse().ok());
+        Some(arg) => {
+            let id = str::from_utf8(arg).ok().and_then(|text| text.parse().ok());
             Some(id.ok_or(CommandError::Node)?)
         }
     };

@@ -1,4 +1,7 @@
 //! The command table: each command's name, arity and parser, and its description for `COMMAND`.
+//!
+//! [`parse`](super::parse) looks up each request here, and [`answer`] replies to `COMMAND`. To add
+//! a command, add a row to the `commands!` invocation below.
 
 use resp::decode::Args;
 use resp::encode::Encoder;
@@ -38,9 +41,9 @@ const EVERY_OTHER: Keys = (1, -1, 2);
 
 /// One row of the command table.
 pub struct Specification {
-    /// Its name in lower case.
+    /// The command's name in lower case.
     pub name: &'static str,
-    /// The number of arguments, including the name. A negative value is a minimum.
+    /// The number of arguments, including the name. As in Redis, `-n` means at least `n`.
     arity: i64,
     access: Access,
     keys: Keys,
@@ -70,6 +73,7 @@ impl Specification {
         encoder.integer(first);
         encoder.integer(last);
         encoder.integer(step);
+        // The ACL categories, tips, key specifications and subcommands.
         encoder.set(0);
         encoder.array(0);
         encoder.array(0);
@@ -107,6 +111,7 @@ macro_rules! commands {
     };
 }
 
+// Each row has the name, the arity, the flag, the positions of the keys, the parser and a summary.
 commands! {
     "get" 2 ReadOnly FIRST keys::get, "Returns the value of a key.";
     "set" -3 Write FIRST keys::set, "Sets the value of a key.";
@@ -159,8 +164,8 @@ pub fn find(name: &[u8]) -> Option<&'static Specification> {
 }
 
 /// Writes the reply to `COMMAND`.
-pub fn answer(question: Describe<'_>, encoder: &mut Encoder<'_>) {
-    match question {
+pub fn answer(request: Describe<'_>, encoder: &mut Encoder<'_>) {
+    match request {
         Describe::Count => encoder.count(COMMANDS.len()),
         Describe::Rows(names) if names.is_empty() => {
             encoder.array(COMMANDS.len());

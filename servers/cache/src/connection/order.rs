@@ -1,8 +1,9 @@
 //! The order of one connection's tasks on each key.
 //!
-//! Tasks take different paths: one waits for a fetch, a lease or a failover, while the next needs
-//! none and would overtake it. So a task starts only when the previous one on its key has finished.
-//! Tasks on different keys run concurrently.
+//! A *task* is the part of a request that concerns one key. Tasks take different paths: one may
+//! wait for a fetch, a lease or a failover, while the next needs none and would overtake it. So the
+//! connection starts a task only when the previous one on its key has finished. Tasks on different
+//! keys run concurrently.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -16,7 +17,7 @@ use crate::command::Task;
 use crate::node::Node;
 use crate::operation::Outcome;
 
-/// For each busy key, a channel that closes when its latest task has finished.
+/// For the hash of each busy key, a channel that closes when its latest task has finished.
 #[derive(Default)]
 pub(super) struct Order(HashMap<Key, oneshot::Receiver<()>>);
 
@@ -27,7 +28,9 @@ impl Order {
         let answer = match self.0.remove(&key) {
             None => node.execute(task),
             Some(previous) => {
-                let (node, request) = (Rc::clone(node), task.request());
+                // The task borrows the connection's buffer, so it waits in encoded form.
+                let node = Rc::clone(node);
+                let request = task.request();
                 Answer::Later(Box::pin(async move {
                     let _ = previous.await;
                     node.execute_request(&request).await
@@ -38,11 +41,14 @@ impl Order {
             return answer;
         };
 
-        let (unfinished, finished) = oneshot::channel();
+        // Nothing is ever sent. Dropping the guard closes the channel, which starts the next task.
+        let (guard, finished) = oneshot::channel();
         self.0.insert(key, finished);
-        // The connection polls only its oldest request, and this one must not wait for other keys.
+
+        // Spawn the task, because the connection polls only its oldest request, and this task must
+        // not wait for requests on other keys.
         let running = spawn_local(async move {
-            let _unfinished = unfinished;
+            let _guard = guard;
             outcome.await
         });
         Answer::Later(Box::pin(async move {

@@ -1,6 +1,9 @@
 //! Unproven connections: those that have not sent a valid command yet.
 //!
-//! They are evicted for new connections when the port is full, and share one memory budget.
+//! They are evicted for new connections when the port is full, and share one memory budget. So a
+//! flood of connections that send nothing useful can neither lock out clients nor exhaust the
+//! memory. The server calls `Budget::admit` for each new connection, and the connection drops its
+//! `Unproven` at its first valid command.
 
 use core::cell::Cell;
 use std::rc::Rc;
@@ -18,6 +21,7 @@ pub struct Budget(Rc<Cell<usize>>);
 #[derive(Debug)]
 pub struct Unproven {
     budget: Budget,
+    /// This connection's part of the budget's total.
     bytes: usize,
     /// The port may evict the connection while this ticket exists.
     _ticket: Ticket,

@@ -1,4 +1,7 @@
 //! A pipelining client: it can send many requests before it reads their replies.
+//!
+//! The demo's load generator uses it. It wraps the client of `server_kit`, and reports all failures
+//! as `io::Error`.
 
 use core::net::SocketAddr;
 use std::io;
@@ -22,9 +25,9 @@ impl Client {
         Ok(Self(Connection::new(stream)))
     }
 
-    /// Queues a request.
-    pub fn push(&mut self, words: &[&[u8]]) {
-        self.0.push(words.iter().copied());
+    /// Queues a request, given as the name of the command and its arguments.
+    pub fn push(&mut self, args: &[&[u8]]) {
+        self.0.push(args.iter().copied());
     }
 
     /// Sends the queued requests.
@@ -47,9 +50,9 @@ impl Client {
     ///
     /// # Errors
     /// The connection broke, or the answer is an error.
-    pub async fn ask(&mut self, words: &[&str]) -> io::Result<String> {
-        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        self.push(&words);
+    pub async fn ask(&mut self, args: &[&str]) -> io::Result<String> {
+        let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
+        self.push(&args);
         self.send().await?;
         self.receive(|reply| match reply {
             Reply::Simple(text) | Reply::Bulk(text) => Ok(String::from_utf8_lossy(text).into()),

@@ -1,4 +1,7 @@
-//! The popularity of keys, and their expected values.
+//! The keys of the demo's workload: their popularity, and their expected values.
+//!
+//! The clients in [`load`](super::load) share one [`Keys`]. A key is identified by its rank, from 0
+//! for the most popular.
 //!
 //! Popularity follows Zipf's distribution: the key of rank r is requested in proportion to 1 / r. A
 //! table stands in for the database behind the cache, and also checks reads: a value that was never
@@ -9,7 +12,8 @@ use hashring::hash::mix64;
 /// The padding in each value, which makes the working set larger than the cache.
 const VALUE_LEN: usize = 256;
 
-/// A deterministic pseudo-random number generator.
+/// A deterministic pseudo-random number generator: a counter that is passed through a hash
+/// function.
 #[derive(Debug)]
 pub struct Rng(u64);
 
@@ -21,6 +25,7 @@ impl Rng {
 
     /// A uniformly distributed number, at least 0 and below 1.
     pub fn next_f64(&mut self) -> f64 {
+        // The step is 2^64 divided by the golden ratio, as in SplitMix64.
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         // An `f64` has 53 bits of precision.
         (mix64(self.0) >> 11) as f64 / (1u64 << 53) as f64
@@ -39,7 +44,8 @@ pub enum Verdict {
     Wrong,
 }
 
-/// The versions of one key. Each change increments the version, and a value contains its own.
+/// The versions of one key. Each change increments the version, and each value contains the version
+/// that wrote it.
 #[derive(Clone, Copy, Debug, Default)]
 struct Versions {
     /// The version that the database holds.
@@ -121,11 +127,11 @@ impl Keys {
     pub fn check(&self, key: usize, oldest: u32, value: &[u8]) -> Verdict {
         let text = String::from_utf8_lossy(value);
         let mut parts = text.split(':');
-        let is_own = parts.next() == Some(&key.to_string());
-        let number: Option<u32> = parts.next().and_then(|number| number.parse().ok());
-        match number {
-            Some(number) if is_own && number <= self.versions[key].written => {
-                if number < oldest {
+        let is_same_key = parts.next() == Some(&key.to_string());
+        let version: Option<u32> = parts.next().and_then(|digits| digits.parse().ok());
+        match version {
+            Some(version) if is_same_key && version <= self.versions[key].written => {
+                if version < oldest {
                     Verdict::Old
                 } else {
                     Verdict::Right

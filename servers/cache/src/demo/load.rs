@@ -1,4 +1,8 @@
-//! Cache-aside clients: they read, and on a miss fetch the value from the database and cache it.
+//! The demo's load generator.
+//!
+//! Its clients use the cache-aside pattern: they read a key, and on a miss fetch the value from the
+//! database and cache it. A few requests change a value instead. [`Keys`] stands in for the
+//! database, and checks every value that a read returns. The demo reads the results as a [`Tally`].
 
 use core::cell::{Cell, RefCell};
 use core::net::SocketAddr;
@@ -16,7 +20,7 @@ use super::keys::{Keys, Rng, Verdict};
 /// How many requests a client sends before it reads answers.
 const BATCH: usize = 16;
 /// The fraction of requests that change a value.
-const WRITES: f64 = 0.05;
+const WRITE_SHARE: f64 = 0.05;
 /// How long a client whose node has failed waits before it tries another.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The key that gets the extra reads in the hot-key phase.
@@ -65,6 +69,7 @@ pub struct Load {
     clients: Vec<JoinHandle<()>>,
 }
 
+/// The state that all clients and the demo share.
 #[derive(Debug)]
 struct Shared {
     keys: RefCell<Keys>,
@@ -72,6 +77,7 @@ struct Shared {
     nodes: RefCell<Vec<SocketAddr>>,
     /// The share of all reads that is directed at `HOT_KEY`.
     hot_share: Cell<f64>,
+    /// The number of clients.
     clients: usize,
     /// The number of clients that have finished warming the cache.
     filled: Cell<usize>,
@@ -79,8 +85,8 @@ struct Shared {
 
 impl Load {
     /// Starts `clients` clients, spread over `nodes`, which request `keys` keys. They first warm
-    /// the cache with the `filling` most popular ones.
-    pub fn start(clients: usize, keys: usize, filling: usize, nodes: Vec<SocketAddr>) -> Self {
+    /// the cache with the `warm_keys` most popular ones.
+    pub fn start(clients: usize, keys: usize, warm_keys: usize, nodes: Vec<SocketAddr>) -> Self {
         let shared = Rc::new(Shared {
             keys: RefCell::new(Keys::new(keys)),
             tally: Cell::default(),
@@ -89,7 +95,7 @@ impl Load {
             clients,
             filled: Cell::new(0),
         });
-        let start = |number| spawn_local(client(Rc::clone(&shared), number, filling));
+        let start = |number| spawn_local(client(Rc::clone(&shared), number, warm_keys));
         let clients = (0..clients).map(start).collect();
         Self { shared, clients }
     }
@@ -131,12 +137,13 @@ impl Shared {
     }
 }
 
-/// Runs client `number` for ever. It first writes its share of the `filling` most popular keys.
-async fn client(shared: Rc<Shared>, number: usize, filling: usize) {
+/// Runs client `number` for ever. It first writes its share of the `warm_keys` most popular keys.
+async fn client(shared: Rc<Shared>, number: usize, warm_keys: usize) {
     let mut rng = Rng::new(number as u64);
+    // The index of the next node to connect to, modulo the number of nodes.
     let mut turn = number;
     // `fill` starts at the end, so the most popular keys are written last, and evicted last.
-    let mut missing: Vec<usize> = (number..filling).step_by(shared.clients).collect();
+    let mut missing: Vec<usize> = (number..warm_keys).step_by(shared.clients).collect();
     loop {
         let nodes = shared.nodes.borrow().clone();
         let node = nodes[turn % nodes.len()];
@@ -188,7 +195,9 @@ async fn fill(shared: &Shared, client: &mut Client, missing: &mut Vec<usize>) ->
 
 /// One request of a batch.
 enum Request {
+    /// A `GET`, which must return version `oldest` of the key or a later one.
     Read { key: usize, oldest: u32 },
+    /// A `SET` of a new version.
     Write { key: usize },
 }
 
@@ -249,12 +258,13 @@ fn count_refused(tally: &mut Tally) {
     tally.failed += 1;
 }
 
-/// Queues a random read or write.
+/// Queues a random read or write for client `number`, and returns which it is.
 fn queue_request(shared: &Shared, number: usize, rng: &mut Rng, client: &mut Client) -> Request {
     let mut keys = shared.keys.borrow_mut();
     let drawn = keys.draw(rng);
-    if rng.next_f64() < WRITES {
-        // Each key is changed by one client, so that the changes come in order.
+    if rng.next_f64() < WRITE_SHARE {
+        // Each key is changed by only one client, so that its changes come in order. Take the key
+        // next to the drawn one that is congruent to this client's number.
         let key = drawn / shared.clients * shared.clients + number;
         if key < keys.len() {
             keys.change(key);

@@ -1,4 +1,7 @@
 //! The rows of the demo's table, and its conclusions.
+//!
+//! The scenario in the parent module measures one `Row` for each phase, and prints it at once. At
+//! the end, `conclude` checks the rows against the guarantees that the demo shows.
 
 use std::io::{self, Write as _, stdout};
 
@@ -8,12 +11,14 @@ use super::load::Tally;
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     pub(super) name: &'static str,
+    /// The duration of the phase.
     pub(super) seconds: f64,
+    /// The results of the clients' requests during the phase.
     pub(super) tally: Tally,
     /// The number of requests that each node has executed.
     pub(super) work: Vec<u64>,
-    /// The share of all copies that moved, and the share that was planned. `None` in a steady
-    /// phase.
+    /// The share of all copies that moved between nodes, and the share that had to move according
+    /// to the ring, both from 0 to 1. `None` in a steady phase.
     pub(super) moved: Option<(f64, f64)>,
 }
 
@@ -81,7 +86,8 @@ impl Row {
     }
 }
 
-/// Whether the hit rate of `tally` is less than 15 points below that of the first row.
+/// Whether the hit rate of `tally` is less than 15 percentage points below that of the first row,
+/// which was measured before any change.
 pub(super) fn has_recovered(rows: &[Row], tally: &Tally) -> bool {
     let steady = rows.first().map_or(0.0, |row| row.tally.hit_rate());
     tally.hit_rate() > steady - 0.15
@@ -89,16 +95,17 @@ pub(super) fn has_recovered(rows: &[Row], tally: &Tally) -> bool {
 
 /// Prints whether each guarantee held, and the lessons. Returns whether all of them held.
 pub(super) fn conclude(rows: &[Row], total: &Tally) -> io::Result<bool> {
-    let mut settled = rows.iter().filter(|row| row.moved.is_none());
-    let has_recovered = settled.all(|row| has_recovered(rows, &row.tally));
+    let mut steady_rows = rows.iter().filter(|row| row.moved.is_none());
+    let has_recovered = steady_rows.all(|row| has_recovered(rows, &row.tally));
     let moves = rows.iter().filter_map(|row| row.moved);
+    // The largest share of copies that moved beyond the plan in any phase.
     let excess = moves
         .map(|(moved, planned)| moved - planned)
         .fold(0.0, f64::max);
-    // The last row is the hot-key phase.
+    // The busiest node's share of the work in the last row, which is the hot-key phase.
     let busiest = rows.last().map_or(0.0, |row| row.load()[2]);
 
-    let promises = [
+    let guarantees = [
         (
             total.wrong == 0,
             "no read returned a value that was never written to its key",
@@ -119,14 +126,15 @@ pub(super) fn conclude(rows: &[Row], total: &Tally) -> io::Result<bool> {
 
     let mut out = stdout();
     writeln!(out)?;
-    for (is_kept, promise) in promises {
+    for (is_kept, promise) in guarantees {
         let word = if is_kept { "held:  " } else { "BROKEN:" };
         writeln!(out, "{word} {promise}")?;
     }
     writeln!(out, "{LESSONS}")?;
-    Ok(promises.iter().all(|(is_kept, _)| *is_kept))
+    Ok(guarantees.iter().all(|(is_kept, _)| *is_kept))
 }
 
+/// The explanation that is printed after the table.
 const LESSONS: &str = "
 What happens when a node fails? Requests to it fail until the clients turn to another node. No node waits for it: the second
 owner of each of its keys answers in its place, and after 2 seconds the next node on the ring makes a new second copy.

@@ -5,6 +5,8 @@
 //! and its member list. It is refused if the names differ, or if there are no names and the list
 //! shows that the sender expects another node at this address, see [`Members::is_other_cluster`].
 //! Earlier releases do not know the command, and count as nodes without a name.
+//!
+//! The receiving connection calls `Node::admit`. The connecting `Link` uses the `Handshake` below.
 
 use core::error::Error;
 use core::fmt;
@@ -35,15 +37,19 @@ impl fmt::Display for OtherCluster {
 impl Error for OtherCluster {}
 
 impl Node {
-    /// Checks that a node with this cluster name and member list belongs to this cluster.
+    /// Checks that the node at `from`, which has sent this cluster name and member list, belongs to
+    /// this cluster.
     ///
     /// # Errors
     /// The error reply for a node of another cluster. The refusal is also logged.
     pub fn admit(&self, from: SocketAddr, name: &[u8], members: &Members) -> Result<(), String> {
-        let mut met = self.met.borrow_mut();
+        let mut recently_admitted = self.recently_admitted.borrow_mut();
         let own = self.address();
+        // The nodes in the sender's list, apart from the one at this node's address.
         let others = members.iter().map(|(id, member)| (id, member.address));
-        let others: Vec<_> = others.filter(|(_, at)| Some(*at) != own).collect();
+        let others: Vec<_> = others
+            .filter(|(_, address)| Some(*address) != own)
+            .collect();
         let is_other_cluster = |own| self.members.borrow().is_other_cluster(members, own);
 
         // Without names, the member lists decide. A list that shares a node with one that was
@@ -53,15 +59,15 @@ impl Node {
             "its --cluster differs; correct that, or the address"
         } else if name.is_empty()
             && own.is_some_and(is_other_cluster)
-            && !others.iter().any(|node| met.contains(node))
+            && !others.iter().any(|node| recently_admitted.contains(node))
         {
             "it has taken over the address of a member; remove that member with CACHE.LEAVE, or, if \
              both are one cluster, send it CACHE.JOIN with this node's address"
         } else {
             // Move these nodes to the front, so that truncating drops those not seen for longest.
-            met.retain(|node| !others.contains(node));
-            met.splice(..0, others);
-            met.truncate(4 * MEMBERS_MAX);
+            recently_admitted.retain(|node| !others.contains(node));
+            recently_admitted.splice(..0, others);
+            recently_admitted.truncate(4 * MEMBERS_MAX);
             return Ok(());
         };
 
@@ -75,8 +81,8 @@ impl Handshake for Rc<Node> {
     fn request(&self) -> Vec<u8> {
         let members = self.member_list().text();
         let mut request = Vec::new();
-        let words = ["CACHE.MEET", &self.cluster, &members];
-        encode::request(&mut request, words.iter().map(|word| word.as_bytes()));
+        let args = ["CACHE.MEET", &self.cluster, &members];
+        encode::request(&mut request, args.iter().map(|arg| arg.as_bytes()));
         request
     }
 

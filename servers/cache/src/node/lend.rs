@@ -1,13 +1,16 @@
 //! Hot keys: serving a key that another node owns, under a lease.
 //!
-//! Each key has one deciding owner, so a key that half of the clients want sends half of all
-//! requests to one node. Every node therefore counts its clients' requests. When one key exceeds a
-//! node's fair share of the load, the node leases it from the owner for [`LEASE_TIME`] and answers
-//! locally.
+//! All requests for a key go to its first owner, so a key that half of the clients want sends half
+//! of all requests to one node. Every node therefore counts its clients' reads. When one key
+//! exceeds a node's fair share of the load, the node leases it from the owner for [`LEASE_TIME`]
+//! and answers locally.
 //!
 //! The owner tracks the leases, and acknowledges a write only when every holder has the new value
 //! or its lease has expired. The holder times the lease from before its request and the owner from
 //! after it, so it expires for the holder first.
+//!
+//! The holder asks for a lease with `CACHE.BORROW`, and the owner sends updates with `CACHE.LEND`.
+//! In this file, `name` is a key's bytes, and `key` is their hash.
 
 use core::time::Duration;
 use std::collections::HashMap;
@@ -46,9 +49,11 @@ struct Lease {
 /// The leases that this node holds and has granted.
 #[derive(Debug)]
 pub(super) struct Leases {
-    /// Estimates how often this node's clients read the most popular keys.
+    /// Estimates how often this node's clients read the 64 most popular keys.
     hot_keys: HotKeys<64>,
+    /// When the counts in `hot_keys` were last halved.
     faded_at: Instant,
+    /// The leases that this node holds, by key.
     held: HashMap<Bytes, Lease>,
     /// For each leased key, the nodes that hold a lease and when their leases end.
     granted: HashMap<Bytes, HashMap<u16, Instant>>,
@@ -78,8 +83,10 @@ impl Leases {
         lease.record.value_at(now).filter(|_| is_valid).cloned()
     }
 
-    /// Whether this key is hot enough for `nodes` nodes to serve it.
+    /// Whether this key gets more than one node's fair share of the reads, in a cluster of `nodes`
+    /// nodes.
     pub(super) fn is_hot(&self, key: Key, nodes: usize) -> bool {
+        // `width` is the number of nodes that should serve the key, given that one does now.
         self.hot_keys.requests(key).requests_min >= HOT_REQUESTS_MIN
             && self.hot_keys.width(key, nodes, 1) > 1
     }
@@ -130,8 +137,8 @@ impl Node {
         let end = Instant::now() + LEASE_TIME;
         let mut request = Vec::new();
         let id = self.settings.id.to_string();
-        let words = [b"CACHE.BORROW", name, id.as_bytes()];
-        encode::request(&mut request, words.into_iter());
+        let args = [b"CACHE.BORROW", name, id.as_bytes()];
+        encode::request(&mut request, args.into_iter());
 
         let view = self.view();
         let outcome = link::answer(self.ask(owner, &request)).await.ok()?;
@@ -150,6 +157,8 @@ impl Node {
     pub(super) fn grant_lease(&self, name: &[u8], by: u16) -> Outcome {
         let key = Key::of(name);
         let is_owner = self.view().owners(key).first() == Some(self.settings.id);
+        // While another node may have a later record, as during a transfer, the local one is not
+        // leased.
         if !is_owner || !self.sources(name, key).is_empty() {
             return Outcome::Null;
         }
@@ -189,8 +198,8 @@ impl Node {
         let header = wire::header(record, 0);
         let value = record.value.as_deref().unwrap_or_default();
         let mut request = Vec::new();
-        let words = [b"CACHE.LEND", name, header.as_bytes(), value];
-        encode::request(&mut request, words.into_iter());
+        let args = [b"CACHE.LEND", name, header.as_bytes(), value];
+        encode::request(&mut request, args.into_iter());
         let answers = holders.map(|(id, _)| self.ask(*id, &request)).collect();
         Some(LeaseUpdates { answers, end })
     }

@@ -1,4 +1,8 @@
 //! Serves the requests of other nodes, and spreads `FLUSHALL` to them.
+//!
+//! A connection passes each parsed `Peer` request to `Node::serve`, which dispatches it. `FLUSHALL`
+//! has no request of its own: its version is part of the gossiped member list, and each node clears
+//! its store when it learns of a later one.
 
 use std::rc::Rc;
 
@@ -24,13 +28,14 @@ impl Node {
                 Outcome::Ok
             }
             Peer::Put { key, record, idle } => {
+                // `idle` is the time since the record's last use, which orders it for eviction.
                 if self.accept_record(key, record, now().saturating_sub(idle)) {
                     Outcome::Ok
                 } else {
                     Outcome::Error("ERR your clock is far ahead of mine".into())
                 }
             }
-            Peer::Borrow { key, by } => return Answer::Now(self.grant_lease(key, by)),
+            Peer::Borrow { key, by } => self.grant_lease(key, by),
             Peer::Lend { key, record } => self.on_lease_update(key, record),
             Peer::Pull { cursor, ranges } => self.serve_pull(cursor, &ranges),
             Peer::Beat {
@@ -42,7 +47,8 @@ impl Node {
         Answer::Now(outcome)
     }
 
-    /// Removes all values from all nodes.
+    /// Removes all values from all nodes. The answer arrives when each live node has acknowledged
+    /// the flush, or has failed to.
     pub fn flush(self: &Rc<Self>) -> Answer {
         let Some(version) = self.stamp() else {
             return Answer::Now(clock_is_wrong());
@@ -55,12 +61,12 @@ impl Node {
         let others = peers
             .iter()
             .filter(|(id, _)| self.view().up().any(|up| up == **id));
-        let beats = others.map(|(id, peer)| peer.link.ask(&self.heartbeat_for(*id)));
-        let beats: Vec<_> = beats.collect();
+        let heartbeats = others.map(|(id, peer)| peer.link.ask(&self.heartbeat_for(*id)));
+        let heartbeats: Vec<_> = heartbeats.collect();
         Answer::Later(Box::pin(async move {
-            for beat in beats {
+            for heartbeat_answer in heartbeats {
                 // A node that does not answer learns of the flush from a later heartbeat.
-                let _ = link::answer(beat).await;
+                let _ = link::answer(heartbeat_answer).await;
             }
             Outcome::Ok
         }))

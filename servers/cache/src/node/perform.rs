@@ -3,6 +3,11 @@
 //! If the local copy may be stale, as during a transfer, the record is first read from the nodes
 //! that held the key. A write is then replicated to the other owners, to those former holders, and
 //! to the nodes that hold a lease on the key.
+//!
+//! A *transfer* fetches the ranges that this node has gained after a change of the ring. Its
+//! *sources* are the former holders. In this file, `name` is a key's bytes, and `key` is their
+//! hash. A task that has to wait is kept as an encoded `request`, because it borrows the
+//! connection's buffer.
 
 use std::rc::Rc;
 
@@ -27,6 +32,7 @@ impl Node {
     /// Executes a task locally, regardless of which node owns the key.
     pub(super) fn perform(self: &Rc<Self>, task: &Task<'_>, key: Key) -> Answer {
         let sources = self.sources(task.key, key);
+        // A blind write does not depend on the current value, so a stale copy does not matter.
         if sources.is_empty() || task.operation.is_blind() {
             return self.perform_here(task, key);
         }
@@ -72,7 +78,8 @@ impl Node {
     pub(super) fn sources(&self, name: &[u8], key: Key) -> Vec<u16> {
         let id = self.settings.id;
         let owners = self.view().owners(key);
-        // The sender has another view, or could not reach the owners.
+        // This node is no owner. It got the task because the sender has another view, or could not
+        // reach the owners.
         if !owners.contains(id) {
             return owners.as_slice().to_vec();
         }
@@ -85,12 +92,12 @@ impl Node {
             return Vec::new();
         };
 
-        let known = self
+        let written_at = self
             .store
             .borrow()
             .peek(name)
             .map(|record| record.version.time);
-        match known {
+        match written_at {
             // Written after all nodes knew that this node owns the key, so no other copy is later.
             Some(time) if time >= transfer.since => Vec::new(),
             _ => transfer.sources.as_slice().to_vec(),
@@ -122,8 +129,8 @@ impl Node {
         }
     }
 
-    /// Stores a record from another node, unless a later one is here. Returns `false` if its
-    /// version is too far ahead to be trusted.
+    /// Stores a record from another node, unless a later one is here. `used_at` is the time of its
+    /// last use. Returns `false` if its version is too far ahead to be trusted.
     pub(super) fn accept_record(&self, name: &[u8], record: Record, used_at: Millis) -> bool {
         let is_trusted = self.observe(record.version);
         if is_trusted {
@@ -234,16 +241,19 @@ impl Node {
     }
 }
 
+/// Encodes the `CACHE.PUT` that replicates a record.
 fn put_request(name: &[u8], record: &Record) -> Vec<u8> {
     let header = wire::header(record, 0);
     let value = record.value.as_deref().unwrap_or_default();
+    // The extra 100 bytes are for the header and the framing.
     let mut request = Vec::with_capacity(name.len() + value.len() + 100);
-    let words = [b"CACHE.PUT", name, header.as_bytes(), value];
-    encode::request(&mut request, words.into_iter());
+    let args = [b"CACHE.PUT", name, header.as_bytes(), value];
+    encode::request(&mut request, args.into_iter());
     request
 }
 
-/// Parses a request that [`Task::request`] has encoded, and passes its task to `run`.
+/// Parses a request that [`Task::request`] has encoded, and passes its task to `run`. Returns
+/// `None` for any other request.
 fn with_task<T>(request: &[u8], run: impl FnOnce(&Task<'_>) -> T) -> Option<T> {
     let mut decoder = Decoder::new(Limits::TRUSTED);
     let request = decoder.decode(request).ok()??;

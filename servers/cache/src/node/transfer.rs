@@ -1,9 +1,9 @@
 //! Fetches the key ranges that this node has become responsible for.
 //!
-//! When the view changes, a node works out which ranges it has gained, and which nodes held them.
-//! It serves them immediately: until a range has arrived, it asks the former holder for each key
-//! that it is unsure of (`perform`), and sends it each write. Meanwhile it fetches the range
-//! incrementally in the background.
+//! When the *view*, the set of live members, changes, a node works out which ranges of the hash
+//! ring it has gained, and which nodes held them. It serves them immediately: until a range has
+//! arrived, it asks the former holder for each key that it is unsure of (see `perform`), and sends
+//! it each write. Meanwhile `run` fetches the range in the background, in batches of `CACHE.PULL`.
 //!
 //! Nodes see a change at different moments, and some still write only to the former holder. So for
 //! one second every key is read from the former holder, and only then does the transfer begin.
@@ -34,6 +34,7 @@ const BATCH_SLOTS: usize = 16 * 1024;
 
 /// The time after which all nodes are assumed to have seen a membership change.
 const AGREED_AFTER_MICROS: u64 = 1_000_000;
+/// How often a transfer that may not start yet is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Ranges that have to be fetched, and the nodes to fetch them from.
@@ -76,7 +77,8 @@ impl Node {
         }
     }
 
-    /// Schedules the transfer of `gains`, for when all nodes have seen the change.
+    /// Schedules the transfer of `gains`, for when all nodes have seen the change. `gains` holds
+    /// the new ranges, grouped by their former holders.
     pub(super) fn fetch_later(&self, gains: BTreeMap<Nodes, Ranges>) {
         let Some(version) = self.stamp() else {
             return;
@@ -113,21 +115,23 @@ impl Node {
                     bytes += crate::store::size(name, record);
                     moved.push((Rc::clone(name), record.clone(), now.saturating_sub(used_at)));
                 }
+                // Returning `false` ends the scan.
                 bytes < BATCH_BYTES
             });
         wire::encode_batch(next.unwrap_or(0), &moved)
     }
 
-    /// Fetches the records in `ranges` from `source`, batch by batch. Returns `false` if the source
-    /// failed before the end.
+    /// Fetches the records in `ranges` from `source`, batch by batch. `since` identifies the
+    /// transfer. Returns `false` if the source failed before the end, and `true` if the transfer is
+    /// complete or has been superseded.
     async fn pull(&self, source: u16, since: Time, ranges: &Ranges) -> bool {
         let ranges = ranges.to_bytes();
         let mut cursor = 0;
         loop {
             let mut request = Vec::new();
             let cursor_text = cursor.to_string();
-            let words = [b"CACHE.PULL", cursor_text.as_bytes(), &ranges];
-            encode::request(&mut request, words.into_iter());
+            let args = [b"CACHE.PULL", cursor_text.as_bytes(), &ranges];
+            encode::request(&mut request, args.into_iter());
             let Ok(outcome) = link::answer(self.ask(source, &request)).await else {
                 return false;
             };
@@ -142,16 +146,14 @@ impl Node {
                 self.store_transferred(&name, record, now.saturating_sub(idle));
             }
 
-            // Stop if the transfer was restarted in the meantime.
-            if !self
+            // Stop if the transfer was restarted in the meantime, or if this was the last batch,
+            // which has the cursor 0.
+            let is_pending = self
                 .transfers
                 .borrow()
                 .iter()
-                .any(|transfer| transfer.since == since)
-            {
-                return true;
-            }
-            if next == 0 {
+                .any(|transfer| transfer.since == since);
+            if !is_pending || next == 0 {
                 return true;
             }
             cursor = next;
@@ -181,6 +183,7 @@ pub(super) async fn run(node: Rc<Node>) {
             node.transfers_added.notified().await;
             continue;
         };
+
         // Give up on ranges whose sources have all failed.
         let Some(source) = sources.first() else {
             node.transfers
@@ -188,7 +191,8 @@ pub(super) async fn run(node: Rc<Node>) {
                 .retain(|transfer| transfer.sources != sources);
             continue;
         };
-        // Until then, some nodes may still write only to the former holder.
+
+        // Until `since`, some nodes may still write only to the former holder.
         if wall() < since.wall() {
             sleep(CHECK_INTERVAL).await;
             continue;

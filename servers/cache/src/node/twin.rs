@@ -4,6 +4,9 @@
 //! nothing. A joining node therefore probes that address, and does not join if a node with its id
 //! answers. Twins that meet in another way keep displacing each other's entry in the member list.
 //! Both notice, and the one with the greater address exits.
+//!
+//! `Node::join` calls `find_twin`, `Node::merge_members` calls `note_displacement`, and the server
+//! exits when `Node::displaced` returns.
 
 use core::cell::Cell;
 use core::error::Error;
@@ -26,7 +29,9 @@ const DISPLACEMENTS_MAX: u8 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Twin {
     id: u16,
+    /// This node's address.
     own: SocketAddr,
+    /// The address of the other node.
     other: SocketAddr,
 }
 
@@ -47,6 +52,7 @@ impl Error for Twin {}
 pub(super) struct Displacements {
     /// The latest suspected twin, and how many times in a row it has displaced this node.
     latest: Cell<Option<(Twin, u8)>>,
+    /// Wakes `Node::displaced`.
     must_exit: Notify,
 }
 
@@ -57,8 +63,8 @@ impl Node {
         let own = self.address()?;
 
         // Each line of the reply begins with a node's id and address.
-        let known = self.nodes_at(seed).await?;
-        let line = known
+        let listing = self.nodes_at(seed).await?;
+        let line = listing
             .lines()
             .find_map(|line| line.strip_prefix(&format!("{id} ")))?;
         let other = line
@@ -68,7 +74,8 @@ impl Node {
             .ok()
             .filter(|other| *other != own)?;
 
-        // The entry may be stale, so ask the node at that address for its id.
+        // The entry may be stale, so ask the node at that address. The heading of its reply has its
+        // id.
         let is_twin = self
             .nodes_at(other)
             .await?
@@ -92,13 +99,15 @@ impl Node {
         self.displacements.latest.set(Some((twin, count)));
 
         // Both twins compare the same two addresses, so only one of them exits.
-        match (count == DISPLACEMENTS_MAX, own > other) {
-            (true, true) => self.displacements.must_exit.notify_one(),
-            (true, false) => warn!(
-                "node {} runs both here, at {own}, and at {other}, which has to end",
-                twin.id
-            ),
-            (false, _) => {}
+        if count == DISPLACEMENTS_MAX {
+            if own > other {
+                self.displacements.must_exit.notify_one();
+            } else {
+                warn!(
+                    "node {} runs both here, at {own}, and at {other}, which has to end",
+                    twin.id
+                );
+            }
         }
     }
 

@@ -4,6 +4,10 @@
 //! has not answered for [`DOWN_AFTER`] is skipped, but still gets heartbeats so that its return is
 //! noticed. If it was marked down, or a single request to it was lost, the next heartbeat says so:
 //! it may have missed a write, and fetches all its data from the others again.
+//!
+//! The members that are up form this node's *view*, from which the placement of keys follows. A
+//! node is *moving* while it fetches the ranges that a new view has given it. `Node::watch` is the
+//! periodic task that updates the view and sweeps the store.
 
 use core::cell::Cell;
 use core::net::SocketAddr;
@@ -33,13 +37,15 @@ pub const DOWN_AFTER: Duration = Duration::from_secs(2);
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// The timeout of a forwarded task, for which the node may have to wait for others.
 const FORWARD_TIME_MAX: Duration = Duration::from_secs(3);
-const BEAT_INTERVAL: Duration = Duration::from_millis(200);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
+/// How often the view, the leases and a part of the store are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// This long after the last change of the view, no node is expected to ask the former owners any
 /// more.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
 /// Each periodic check sweeps about one in this many of the store's slots.
 const SWEEP_PARTS: usize = 64;
+/// The fewest slots that one periodic check sweeps.
 const SWEEP_SLOTS_MIN: usize = 1024;
 
 /// The connections to another node, and the tasks that run them.
@@ -86,11 +92,8 @@ impl Node {
     /// Whether `id` is this node, or a peer that has answered within `DOWN_AFTER`.
     pub(super) fn is_up(&self, id: u16) -> bool {
         let peers = self.peers.borrow();
-        let is_heard = |id| {
-            let peer = peers.get(&id);
-            peer.is_some_and(|peer| peer.link.silence() < DOWN_AFTER)
-        };
-        id == self.settings.id || is_heard(id)
+        let has_answered = |peer: &Peer| peer.link.silence() < DOWN_AFTER;
+        id == self.settings.id || peers.get(&id).is_some_and(has_answered)
     }
 
     /// The status of each node, as this one sees it.
@@ -119,22 +122,24 @@ impl Node {
         self.members.borrow().clone()
     }
 
-    /// Merges another node's member list.
+    /// Merges another node's member list, and applies the resulting flush and change of the view.
     pub fn merge_members(self: &Rc<Self>, others: &Members) {
         let id = self.settings.id;
         {
             let mut members = self.members.borrow_mut();
             let before = members.find(id).copied();
             members.merge(others);
-            let is_first = !self.has_merged_members.replace(true);
+            let is_first_merge = !self.has_merged_members.replace(true);
             let after = members.find(id).copied();
+
             // The merge may have replaced this node's own entry with that of a previous
-            // incarnation, or with a guess. Declare the right entry again, in a later epoch. An
-            // entry that says that this node has left is overruled only in the first merge: after
-            // that, the removal is meant for this incarnation.
+            // incarnation, or with one that another node assumed from its command line. Declare the
+            // right entry again, in a later epoch. An entry that says that this node has left is
+            // overruled only in the first merge: after that, the removal is meant for this
+            // incarnation.
             if let (Some(before), Some(after)) = (before, after)
                 && before != after
-                && (is_first || after.is_in)
+                && (is_first_merge || after.is_in)
             {
                 members.declare(id, before.address, self.memory(), true);
                 if after.address != before.address {
@@ -147,7 +152,7 @@ impl Node {
         self.update_view();
     }
 
-    /// Exchanges member lists with the node at this address.
+    /// Joins the cluster of the node at `address`, by exchanging member lists with it.
     ///
     /// # Errors
     /// That node does not answer, is not in this cluster, or knows a [`Twin`](super::Twin) of this
@@ -279,7 +284,7 @@ impl Node {
                 }
                 self.merge_members(&members);
             }
-            sleep(BEAT_INTERVAL).await;
+            sleep(HEARTBEAT_INTERVAL).await;
         }
     }
 
@@ -291,14 +296,15 @@ impl Node {
         self.encode_heartbeat(self.is_up(id) && !has_missed)
     }
 
-    /// Encodes `CACHE.BEAT` with this node's id, `is_heard`, and the member list.
+    /// Encodes `CACHE.BEAT` with this node's id and member list. If `is_heard` is `false`, the
+    /// receiver may have missed a write, and refetches its ranges.
     fn encode_heartbeat(&self, is_heard: bool) -> Vec<u8> {
         let is_heard = if is_heard { "1" } else { "0" };
         let id = self.settings.id.to_string();
         let members = self.member_list().text();
-        let words = ["CACHE.BEAT", &id, is_heard, &members];
+        let args = ["CACHE.BEAT", &id, is_heard, &members];
         let mut request = Vec::new();
-        encode::request(&mut request, words.iter().map(|word| word.as_bytes()));
+        encode::request(&mut request, args.iter().map(|arg| arg.as_bytes()));
         request
     }
 
@@ -350,16 +356,16 @@ impl Node {
                 .borrow()
                 .values()
                 .any(|peer| peer.is_moving.get());
-        let is_held =
+        let should_keep =
             |name: &[u8]| !is_settled || view.owners(Key::of(name)).contains(self.settings.id);
 
         let mut store = self.store.borrow_mut();
         let count = (store.len() / SWEEP_PARTS).max(SWEEP_SLOTS_MIN);
         let count = u32::try_from(count).unwrap_or(u32::MAX);
-        store.sweep(cursor, count, now(), is_held)
+        store.sweep(cursor, count, now(), should_keep)
     }
 
-    /// Sends one request to `address` over a temporary link.
+    /// Sends one request to `address` over a temporary link, and returns its answer.
     pub(super) async fn ask_once(
         self: &Rc<Self>,
         address: SocketAddr,

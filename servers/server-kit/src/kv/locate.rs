@@ -1,4 +1,7 @@
 //! Finds the program `kv` for the demos of other packages.
+//!
+//! A demo such as `mesh demo` starts kv as a separate process, but cargo builds only the package
+//! that is being run. So this module searches for the executable, and builds it if it can.
 
 use core::time::Duration;
 use std::env;
@@ -12,7 +15,8 @@ use tokio::time::timeout;
 /// How long a program on `PATH` may take to print its help.
 const HELP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns `explicit`, else the `kv` beside `program`, else the one on `PATH`, else `None`.
+/// Returns the path of `kv`, or `None` if there is none. It tries in order `explicit`, which the
+/// user has given, the folder of the running executable `program`, and `PATH`.
 ///
 /// Under `cargo run`, a `kv` that is missing beside `program` is built first. `package` is the
 /// folder of the caller's manifest, two levels below the workspace.
@@ -66,9 +70,9 @@ fn build_command(program: &Path, package: &Path) -> Option<Command> {
     }
 
     let workspace = package.parent()?.parent()?;
-    let output = program.parent()?;
+    let output_dir = program.parent()?;
     // Cargo names the output folder after the profile, except that `dev` builds into `debug`.
-    let profile = match output.file_name()?.to_str()? {
+    let profile = match output_dir.file_name()?.to_str()? {
         "debug" => "dev",
         name => name,
     };
@@ -76,11 +80,13 @@ fn build_command(program: &Path, package: &Path) -> Option<Command> {
     let mut command = Command::new(cargo);
     command
         .args(["build", "--bin", "kv", "--profile", profile, "--target-dir"])
-        .arg(output.parent()?)
+        .arg(output_dir.parent()?)
         .arg("--manifest-path")
         .arg(workspace.join("Cargo.toml"))
         .stdin(Stdio::null())
         .kill_on_drop(true);
+    // Build scripts watch the variables that cargo has set for the running package. Passing them on
+    // would cause needless rebuilds.
     for name in loopback::process::package_variables() {
         command.env_remove(name);
     }

@@ -1,4 +1,6 @@
-//! A node's Raft state, as it reports it in the `# Raft` section of `INFO`.
+//! A kv node's Raft state, as it reports it in the `# Raft` section of `INFO`.
+//!
+//! Demos query it to find the leader, and to see how far a follower lags behind.
 
 use core::net::SocketAddr;
 
@@ -39,11 +41,13 @@ impl View {
         self.role == "leader"
     }
 
-    /// How far its applied index is behind another node's commit index.
+    /// The number of entries that this node has yet to apply to reach `commit`, another node's
+    /// commit index.
     pub fn behind(&self, commit: u64) -> u64 {
         commit.saturating_sub(self.applied)
     }
 
+    /// Parses the `name:value` lines of `INFO`. Returns `None` if a field is missing or malformed.
     fn parse(text: &str) -> Option<Self> {
         let field = |name: &str| {
             let mut pairs = text.lines().filter_map(|line| line.split_once(':'));

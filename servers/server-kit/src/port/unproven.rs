@@ -1,4 +1,7 @@
-//! Unauthenticated connections, oldest first.
+//! The *unproven* connections of a port, oldest first: those that have not authenticated yet.
+//!
+//! `Port::accept` registers each new connection here, and the server drops the connection's
+//! `Ticket` when the client has authenticated.
 //!
 //! Any host that reaches a port can fill it with silent connections. If new ones were then refused,
 //! a few connections a second would lock out all clients. So the oldest unauthenticated connection
@@ -63,11 +66,14 @@ mod tests {
     fn evicts_the_oldest_unauthenticated_connection() {
         let unproven = Unproven::default();
         assert!(!unproven.evict());
-        let [(first, mut proven), (second, mut old), (third, mut young)] =
-            [(); 3].map(|()| unproven.add());
+        let [
+            (first, mut authenticated),
+            (second, mut old),
+            (third, mut young),
+        ] = [(); 3].map(|()| unproven.add());
         drop(first);
         assert!(unproven.evict());
-        assert_eq!(proven.try_recv(), Err(TryRecvError::Closed));
+        assert_eq!(authenticated.try_recv(), Err(TryRecvError::Closed));
         assert_eq!(old.try_recv(), Ok(()));
         assert_eq!(young.try_recv(), Err(TryRecvError::Empty));
         drop((second, third));
