@@ -1,14 +1,15 @@
-//! Addresses for hardware that only carries frames.
+//! Turns hardware that only carries frames, such as a radio or a serial line, into a [`Link`].
 //!
 //! Each frame begins with the ids of its sender and its receiver, one byte each, as the frames of
-//! `transports::station` do. A node ignores the frames for others.
+//! `transports::station` do. A node ignores the frames for other nodes. The UDP links use the same
+//! header, through `encode` and `decode`.
 
 use quorum::NodeId;
 
 use crate::link::{copy, deliver};
 use crate::{Error, Link};
 
-/// The bytes that addresses take of each frame.
+/// The length of the address header at the front of each frame.
 pub const ADDRESS_BYTES: usize = 2;
 /// The highest node id. 255 is reserved for broadcasts.
 const ID_MAX: u8 = 254;
@@ -46,7 +47,9 @@ pub trait Transceiver {
 /// `FRAME` is the length of the longest frame, with its [`ADDRESS_BYTES`].
 pub struct Addressed<T, const FRAME: usize> {
     transceiver: T,
+    /// This node's id, as it appears in frames.
     address: u8,
+    /// The buffer for the frame that is being sent or received.
     frame: [u8; FRAME],
 }
 
@@ -104,14 +107,14 @@ impl<T: Transceiver, const FRAME: usize> Link for Addressed<T, FRAME> {
     }
 }
 
-/// The one-byte address of a node, which is its id.
+/// Returns the one-byte address of a node, which is its id, or an error if the id is too large.
 pub(crate) fn address<E>(node: NodeId) -> Result<u8, Error<E>> {
     let address = u8::try_from(node.value()).ok().filter(|id| *id <= ID_MAX);
     let id_max = ID_MAX.into();
     address.ok_or(Error::IdOutOfRange { id_max })
 }
 
-/// Writes a message with its addresses to the front of `frame`.
+/// Writes the two addresses and the message to the front of `frame`, and returns the written part.
 pub(crate) fn encode<'f, E>(
     from: u8,
     to: NodeId,
@@ -128,8 +131,9 @@ pub(crate) fn encode<'f, E>(
     Ok(frame)
 }
 
-/// The sender and the message, if the frame is for the node with this address.
-pub(crate) fn decode(own: u8, frame: &[u8]) -> Option<(NodeId, &[u8])> {
+/// Splits a frame into its sender and its message. Returns `None` if the frame is malformed or is
+/// not addressed to `own_address`.
+pub(crate) fn decode(own_address: u8, frame: &[u8]) -> Option<(NodeId, &[u8])> {
     let (&[from, to], message) = frame.split_first_chunk()?;
-    (to == own && from <= ID_MAX).then_some((NodeId::new(from.into()), message))
+    (to == own_address && from <= ID_MAX).then_some((NodeId::new(from.into()), message))
 }

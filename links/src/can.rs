@@ -1,8 +1,8 @@
 //! A link over classic CAN or CAN FD.
 //!
-//! Messages are cut into [fragments], one in each data frame. The 29-bit identifier has a prefix,
-//! the receiver and the sender, so no two nodes send the same identifier, and arbitration always
-//! has a winner. Other traffic can share the bus.
+//! Messages are cut into [fragments], one in each data frame. The 29-bit identifier holds a prefix
+//! (bits 28 to 16), the receiver's id (15 to 8) and the sender's id (7 to 0), so no two nodes send
+//! the same identifier, and arbitration always has a winner. Other traffic can share the bus.
 //!
 //! A controller's receive queue holds only a few frames, and a node that loses arbitration receives
 //! many while it waits. So the link goes on reassembling while it sends.
@@ -41,8 +41,11 @@ pub trait Controller {
     /// The controller's error type.
     type Error: core::fmt::Debug;
 
-    /// Queues a frame, or wakes the task when there may be room. Returns the queued frame that it
-    /// has displaced, if any. It must not drop a queued frame.
+    /// Queues a frame, or returns `Pending` and wakes the task when there may be room.
+    ///
+    /// A full controller may *displace* a queued frame, usually one of lower priority, to make
+    /// room. It must return that frame, so that the link can queue it again, and must never drop
+    /// it.
     fn poll_transmit(
         &mut self,
         context: &mut Context<'_>,
@@ -57,6 +60,7 @@ pub trait Controller {
 /// A [`Controller`] over an [`embedded_can::nb::Can`].
 pub struct Nb<C, R> {
     can: C,
+    /// Stores the task's waker for the controller's interrupts.
     register: R,
 }
 
@@ -90,6 +94,7 @@ impl<C: embedded_can::nb::Can, R: FnMut(&Waker)> Controller for Nb<C, R> {
     }
 }
 
+/// Converts `nb`'s `WouldBlock` to `Poll::Pending`.
 fn to_poll<T, E>(result: nb::Result<T, E>) -> Poll<Result<T, E>> {
     match result {
         Ok(value) => Poll::Ready(Ok(value)),
@@ -137,7 +142,7 @@ pub struct Can<C: Controller, T, const FRAME: usize, const BYTES: usize, const S
     timer: T,
     frame_timeout: Duration,
     /// The number of the latest message that was sent.
-    number: u8,
+    message_number: u8,
 }
 
 opaque!(
@@ -145,15 +150,18 @@ opaque!(
     Can<C, T, FRAME, BYTES, SLOTS>, "Can"
 );
 
-/// The controller, and the frames on their way to and from it.
+/// The controller, and the frames on their way to and from it. It is separate from the timer, so
+/// that `flush` can borrow both at once.
 struct Port<C: Controller, const FRAME: usize, const BYTES: usize, const SLOTS: usize> {
     controller: C,
     prefix: u16,
+    /// This node's id, as it appears in identifiers.
     address: u8,
     /// The next frame for the controller. It may be a displaced frame, of an earlier message or of
     /// another protocol, so it has to outlive a cancelled `send`.
     pending: Option<C::Frame>,
     reassembler: Reassembler<FRAME, BYTES, SLOTS>,
+    /// The number of errors that the controller has reported.
     errors: u32,
 }
 
@@ -190,7 +198,7 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
             },
             timer,
             frame_timeout: settings.frame_timeout,
-            number: 0,
+            message_number: 0,
         })
     }
 
@@ -209,7 +217,8 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
         &mut self.port.controller
     }
 
-    /// Waits until the controller has taken the pending frame.
+    /// Waits until the controller has taken the pending frame, or fails with [`Error::Busy`] after
+    /// the frame timeout.
     async fn flush(&mut self) -> Result<(), Error<C::Error>> {
         let deadline = self.timer.now().saturating_add(self.frame_timeout);
         let flushed = poll_fn(|context| {
@@ -288,7 +297,7 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
     async fn send(&mut self, to: NodeId, message: &[u8]) -> Result<(), Error<C::Error>> {
         let [high, low] = self.port.prefix.to_be_bytes();
         let id = u32::from_be_bytes([high, low, address(to)?, self.port.address]);
-        let splitter = fragments::split::<FRAME, BYTES>(&mut self.number, message);
+        let splitter = fragments::split::<FRAME, BYTES>(&mut self.message_number, message);
         let mut splitter = splitter.map_err(Error::widen)?;
 
         let mut bytes = [0; FRAME];
@@ -300,7 +309,7 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
                 return Ok(());
             };
             // The splitter has filled the rest of `bytes` with zeros, which serve as padding.
-            let len = padded(fragment.len());
+            let len = padded_len(fragment.len());
             let parts = ExtendedId::new(id).zip(bytes.get(..len));
             let frame = parts.and_then(|(id, data)| C::Frame::new(id, data));
             self.port.pending = Some(frame.ok_or(Error::TooLong { bytes_max: 8 })?);
@@ -330,8 +339,8 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
     }
 }
 
-/// The length of the shortest frame that holds `len` bytes.
-fn padded(len: usize) -> usize {
+/// Rounds `len` up to a valid length of a CAN frame. Up to 8, every length is valid.
+fn padded_len(len: usize) -> usize {
     let longer = FD_LENGTHS.into_iter().find(|length| *length >= len);
     longer.filter(|_| len > 8).unwrap_or(len)
 }

@@ -1,4 +1,8 @@
 //! The error of all links.
+//!
+//! Several variants concern only a *sealed* link, which encrypts its messages (module `sealed`).
+//! Its *start number* is a stored counter that grows at each restart and is part of every nonce
+//! (module `start`).
 
 use core::convert::Infallible;
 use core::fmt;
@@ -68,7 +72,7 @@ pub enum Error<E = Infallible> {
 }
 
 impl<E> Error<E> {
-    /// The same error, with the driver's error converted.
+    /// Converts the driver's error with `convert`, and leaves every other variant as it is.
     pub fn map_driver<T>(self, convert: impl FnOnce(E) -> T) -> Error<T> {
         match self {
             Self::TooLong { bytes_max } => Error::TooLong { bytes_max },
@@ -139,7 +143,7 @@ impl<E: fmt::Debug> core::error::Error for Error<E> {}
 
 #[cfg(any(feature = "fragments", feature = "sealed"))]
 impl Error {
-    /// The same error for a link that has a driver.
+    /// Converts an error of a sans-IO part, which has no driver, to the error type of a link.
     pub(crate) fn widen<E>(self) -> Error<E> {
         self.map_driver(|never| match never {})
     }

@@ -8,6 +8,12 @@
 //! Nothing is retransmitted: a message is lost with any of its fragments.
 //!
 //! A message has at most 256 fragments, and all nodes must use the same frame length.
+//!
+//! # Format
+//!
+//! The message is followed by its checksum and an end marker, and these bytes are cut into chunks.
+//! Each chunk gets a header of two bytes. The first has the message number in bits 0 to 6, and bit
+//! 7 set in the last fragment. The second is the fragment's index.
 
 mod reassembler;
 
@@ -17,13 +23,14 @@ use quorum::NodeId;
 use crate::{Error, Link};
 pub use reassembler::{Counters, Reassembler};
 
-/// The bytes in front of each fragment.
+/// The length of the header in front of each fragment.
 pub const HEADER_BYTES: usize = 2;
-/// The bytes that the checksum takes of a [`Reassembler`]'s `BYTES`.
+/// The length of a message's checksum. It counts towards a [`Reassembler`]'s `BYTES`.
 pub const CHECKSUM_BYTES: usize = 4;
 
+/// The most fragments of one message. A fragment's index is one byte.
 const FRAGMENTS_MAX: usize = 256;
-/// Marks the last fragment in the first byte, beside the message number.
+/// The bit of a header's first byte that marks the last fragment.
 const LAST: u8 = 0x80;
 /// The byte that follows the checksum. CAN FD pads its frames with zeros, and this byte tells the
 /// receiver where the padding begins.
@@ -40,10 +47,10 @@ fn checksum(message: &[u8]) -> [u8; CHECKSUM_BYTES] {
 #[must_use]
 pub const fn message_bytes_max(frame_bytes: usize, slot_bytes: usize) -> usize {
     let chunk = frame_bytes.saturating_sub(HEADER_BYTES);
-    // The most that all fragments carry, less one byte for `END`.
-    let carried = chunk.saturating_mul(FRAGMENTS_MAX).saturating_sub(1);
-    let bytes = if carried < slot_bytes {
-        carried
+    // The capacity of all fragments together, less one byte for `END`.
+    let capacity = chunk.saturating_mul(FRAGMENTS_MAX).saturating_sub(1);
+    let bytes = if capacity < slot_bytes {
+        capacity
     } else {
         slot_bytes
     };
@@ -56,6 +63,7 @@ pub const fn message_bytes_max(frame_bytes: usize, slot_bytes: usize) -> usize {
 pub struct Splitter<'m, const FRAME: usize> {
     message: &'m [u8],
     checksum: [u8; CHECKSUM_BYTES],
+    /// The message number, in the lower seven bits.
     number: u8,
     /// The index of the next fragment, or `None` after the last one.
     index: Option<u8>,
@@ -88,23 +96,23 @@ impl<'m, const FRAME: usize> Splitter<'m, FRAME> {
         let index = self.index?;
         let (header, body) = frame.split_first_chunk_mut()?;
         let offset = usize::from(index) * body.len();
-        let left = (self.message.len() + CHECKSUM_BYTES).saturating_sub(offset);
+        let remaining = (self.message.len() + CHECKSUM_BYTES).saturating_sub(offset);
         // The last fragment needs room for `END` too.
-        let is_last = left < body.len();
+        let is_last = remaining < body.len();
         *header = [self.number | if is_last { LAST } else { 0 }, index];
 
         // The fragments carry the message, its checksum, `END`, and then zeros.
-        for (at, byte) in (offset..).zip(body) {
-            *byte = match at.checked_sub(self.message.len()) {
-                None => self.message.get(at).copied(),
+        for (position, byte) in (offset..).zip(body) {
+            *byte = match position.checked_sub(self.message.len()) {
+                None => self.message.get(position).copied(),
                 Some(CHECKSUM_BYTES) => Some(END),
-                Some(behind) => self.checksum.get(behind).copied(),
+                Some(past_message) => self.checksum.get(past_message).copied(),
             }
             .unwrap_or(0);
         }
 
         self.index = index.checked_add(1).filter(|_| !is_last);
-        frame.get(..FRAME.min(HEADER_BYTES + left + 1))
+        frame.get(..FRAME.min(HEADER_BYTES + remaining + 1))
     }
 }
 
@@ -190,8 +198,8 @@ impl<L: Link, const FRAME: usize, const BYTES: usize, const SLOTS: usize> Link
     }
 }
 
-/// Gives a message the next number and returns its splitter, if it fits the peer's slots of
-/// `BYTES`.
+/// Increments the sender's message `number`, and returns a splitter for `message`. Fails if the
+/// message would not fit a receiver's slot of `BYTES`.
 pub(crate) fn split<'m, const FRAME: usize, const BYTES: usize>(
     number: &mut u8,
     message: &'m [u8],

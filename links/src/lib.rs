@@ -59,7 +59,8 @@
 #[cfg(feature = "std")]
 extern crate std;
 
-/// Implements `Debug` and `defmt::Format` with only the name, for types that hold drivers or keys.
+/// Implements `Debug` and `defmt::Format` so that they print only the type's name, for types that
+/// hold drivers or keys.
 macro_rules! opaque {
     ([$($generics:tt)*] $type:ty, $name:literal) => {
         impl<$($generics)*> core::fmt::Debug for $type {

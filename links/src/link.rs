@@ -1,4 +1,4 @@
-//! The trait that all links implement.
+//! The trait that all links implement, and the helpers with which they copy messages.
 
 use quorum::NodeId;
 
@@ -7,7 +7,7 @@ use crate::Error;
 /// Carries whole messages between nodes, like a datagram socket.
 ///
 /// A message arrives undamaged or not at all. It may be lost, delayed or reordered, and on a link
-/// that is not sealed it may arrive twice.
+/// that is not sealed (encrypted, with replay protection) it may arrive twice.
 ///
 /// The owner should be waiting in [`receive`](Link::receive) whenever it is not sending, because
 /// some links do their housekeeping there.

@@ -3,6 +3,9 @@
 //! It uses the radio driver, the airtime formula and the duty cycle account of [`transports`]. That
 //! crate's `Station` schedules the answers of a Raft group, which a link knows nothing of. So this
 //! transceiver waits a random time before each frame and then listens before it talks (CSMA).
+//!
+//! The *duty cycle* is the share of each hour for which a radio may legally transmit. Wrap the
+//! transceiver in [`Addressed`](crate::Addressed) to get a link.
 
 use core::convert::Infallible;
 
@@ -48,14 +51,17 @@ pub struct Lora<Spi, Pin, Time> {
     silent_until: Instant,
     /// While a frame is on the air, the time by which the chip must report its end.
     sending_until: Option<Instant>,
+    /// The received frames that `receive` has not returned yet.
     inbox: Deque<Vec<u8, FRAME_BYTES_MAX>, INBOX_FRAMES>,
-    /// The state of the generator for backoffs.
+    /// The state of the random number generator for backoffs.
     random: u64,
+    /// The number of received frames that were damaged or found the inbox full.
     dropped: u32,
 }
 
 opaque!([Spi, Pin, Time] Lora<Spi, Pin, Time>, "Lora");
 
+/// The link error for a radio on this SPI bus.
 type Failure<Spi> = Error<radio::Error<<Spi as embedded_hal::spi::ErrorType>::Error>>;
 
 impl<Spi, Pin, Time> Lora<Spi, Pin, Time>
@@ -126,6 +132,7 @@ where
     }
 
     /// Waits for the end of the frame on the air, which may be that of a cancelled `transmit`.
+    /// Fails if the chip has not reported the end by `sending_until`.
     async fn finish_sending(&mut self) -> Result<(), Failure<Spi>> {
         while let Some(deadline) = self.sending_until {
             self.wait(deadline).await?;
@@ -141,9 +148,10 @@ where
     /// Airtime comes back minute by minute. If the sender resumed at once, the first fragments of
     /// messages would use up each portion, and no message would arrive whole.
     fn next_burst(&self, now: Instant) -> Option<Instant> {
-        let frame = self.modulation.airtime(self.frame_bytes_max());
+        let airtime = self.modulation.airtime(self.frame_bytes_max());
+        // Take the longest burst that an hour's allowance can hold.
         let mut counts = (1..=RESUME_FRAMES).rev();
-        counts.find_map(|count| self.duty_cycle.next(now, frame.saturating_mul(count)))
+        counts.find_map(|count| self.duty_cycle.next(now, airtime.saturating_mul(count)))
     }
 
     /// A random wait of zero to 15 slots, from a linear congruential generator with Knuth's
@@ -151,6 +159,7 @@ where
     fn backoff(&mut self) -> Duration {
         let product = self.random.wrapping_mul(6_364_136_223_846_793_005);
         self.random = product.wrapping_add(1_442_695_040_888_963_407);
+        // The top four bits are the most random ones of such a generator.
         let symbols = (self.random >> 60) * SLOT_SYMBOLS;
         self.modulation.symbol_time().saturating_mul(symbols)
     }
@@ -197,13 +206,14 @@ where
     async fn transmit(&mut self, frame: &[u8]) -> Result<(), Failure<Spi>> {
         let now = self.timer.now();
         let airtime = self.modulation.airtime(frame.len());
+        // The earliest time at which the duty cycle allows this frame, or `None` if it never will.
         let allowed = self.duty_cycle.next(now, airtime);
         let Some(until) = allowed.filter(|_| frame.len() <= FRAME_BYTES_MAX) else {
             let bytes_max = self.frame_bytes_max();
             return Err(Error::TooLong { bytes_max });
         };
 
-        // The duty cycle has just run out. Stay silent until a whole burst is allowed.
+        // If the duty cycle has just run out, stay silent until a whole burst is allowed.
         if until > now && self.silent_until <= now {
             self.silent_until = self.next_burst(now).unwrap_or(until);
         }

@@ -17,10 +17,11 @@
 //! [`Error::StartReused`] before it encrypts anything for that peer. If no peer can tell it, the
 //! random parts of its [`Start`] keep the nonces apart.
 //!
-//! When a board is replaced, its peers still remember its start number, which says nothing about
-//! the new board with the same id. A node that [names its incarnation](Sessions::set_incarnation)
-//! therefore challenges a peer that names a much higher number, and believes only the answer, which
-//! says whose number the peer remembers.
+//! When a board (a microcontroller with its flash) is replaced, its peers still remember its start
+//! number, which says nothing about the new board with the same id. A node can therefore have an
+//! [*incarnation*](Sessions::set_incarnation): a stored number that its replacement does not share.
+//! If a peer claims a much higher start number for the node's id, the node sends it a random
+//! challenge. The answer tells which incarnation had that start number, and cannot be a replay.
 //!
 //! [`Sessions`] is the sans-IO core, and [`Sealed`] runs it over a [`Link`]. The cipher is
 //! XChaCha20-Poly1305. `WIRE.md` has the format and the rules.
@@ -50,6 +51,7 @@ pub use sessions::{Counters, Sessions};
 pub struct Sealed<L, const PEERS: usize, const BYTES: usize> {
     link: L,
     sessions: Sessions<PEERS>,
+    /// The buffer in which a frame is sealed or opened.
     frame: [u8; BYTES],
     reports_unauthentic: bool,
 }
@@ -98,14 +100,15 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Sealed<L, PEERS, BYTES> {
         self.reports_unauthentic = true;
     }
 
-    /// As [`Sessions::set_incarnation`]. [`receive`](Link::receive) then returns
-    /// [`Error::NotConnected`] once when this node turns out to be
-    /// [outnumbered](Sessions::outnumbered), to wake a caller that has no timer running.
+    /// Sets this node's incarnation, as [`Sessions::set_incarnation`] does.
+    /// [`receive`](Link::receive) then returns [`Error::NotConnected`] once when this node turns
+    /// out to be [outnumbered](Sessions::outnumbered), to wake a caller that has no timer running.
     pub fn set_incarnation(&mut self, incarnation: u32, is_new: bool) {
         self.sessions.set_incarnation(incarnation, is_new);
     }
 
-    /// As [`Sessions::note_incarnation`], for the message that was just received.
+    /// Records the sender's incarnation for the message that was just received, as
+    /// [`Sessions::note_incarnation`] does.
     pub fn note_incarnation(&mut self, peer: NodeId, incarnation: u32) {
         self.sessions.note_incarnation(peer, incarnation);
     }
@@ -120,20 +123,21 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Sealed<L, PEERS, BYTES> {
         &self.link
     }
 
-    /// Sends the handshake frames that are due. One stays due if this future is dropped.
+    /// Sends the handshake frames that are due. If this future is dropped, the frame that it was
+    /// sending stays due.
     ///
-    /// Returns an error if it is fatal, or if the frame was for `watched`. Other errors are only
+    /// Returns an error if it is fatal, or if the frame was for `report_for`. Other errors are only
     /// counted, because they say nothing about the caller's message.
     async fn send_handshakes(
         &mut self,
-        watched: Option<NodeId>,
+        report_for: Option<NodeId>,
     ) -> Result<(), Error<L::DriverError>> {
         while let Some((to, frame)) = self.sessions.poll_handshake() {
             match self.link.send(to, &frame).await {
                 Ok(()) => self.sessions.handle_handshake_sent(to),
                 Err(error) => {
                     self.sessions.handle_handshake_failed(to);
-                    if error.is_fatal() || watched == Some(to) {
+                    if error.is_fatal() || report_for == Some(to) {
                         return Err(error);
                     }
                 }
@@ -169,7 +173,7 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Link for Sealed<L, PEERS, 
             let (from, len) = self.link.receive(&mut self.frame).await?;
             // There is no `await` from here to the return, so cancellation loses no message.
             let frame = self.frame.get_mut(..len).unwrap_or_default();
-            let unauthentic = self.sessions.counters().unauthentic;
+            let unauthentic_before = self.sessions.counters().unauthentic;
             let was_outnumbered = self.sessions.is_outnumbered;
             if let Some(message) = self.sessions.open(from, frame).map_err(Error::widen)? {
                 return Ok((from, deliver(message, buffer)?));
@@ -177,7 +181,9 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Link for Sealed<L, PEERS, 
 
             // The frame had no message to deliver. Report its side effects, if the caller needs to
             // know of them.
-            if self.reports_unauthentic && self.sessions.counters().unauthentic != unauthentic {
+            if self.reports_unauthentic
+                && self.sessions.counters().unauthentic != unauthentic_before
+            {
                 return Err(Error::Unauthentic { from });
             }
             if self.sessions.is_outnumbered != was_outnumbered {

@@ -1,7 +1,9 @@
 //! Frames on a serial line, in the format of [`transports::serial`]: COBS with a CRC-32.
 //!
-//! A zero precedes each frame too. It terminates any partial frame that a cancelled write, a reset
-//! or noise has left on the line, so that the next frame is not lost with it.
+//! COBS (Consistent Overhead Byte Stuffing) removes all zeros from a frame, so that a zero can end
+//! it. This transceiver also sends a zero before each frame. That ends any partial frame that a
+//! cancelled write, a reset or noise has left on the line, so that the next frame is not lost with
+//! it.
 
 use core::ops::Range;
 
@@ -24,7 +26,9 @@ const CHUNK_BYTES: usize = 32;
 #[doc(alias = "UART")]
 pub struct Serial<P, const LINE: usize> {
     port: P,
+    /// Decodes frames, one byte at a time.
     receiver: Receiver<LINE>,
+    /// The bytes of the latest read from the port.
     chunk: [u8; CHUNK_BYTES],
     /// The part of `chunk` that the receiver has not seen.
     unread: Range<usize>,
@@ -86,7 +90,7 @@ impl<P: Read + Write, const LINE: usize> Transceiver for Serial<P, LINE> {
 
     async fn receive(&mut self, buffer: &mut [u8]) -> Result<usize, Error<P::Error>> {
         loop {
-            // A read can return more than one frame, so first decode the rest of the last one.
+            // A read can return more than one frame, so first decode the rest of the last read.
             while let Some(&byte) = self.unread.next().and_then(|at| self.chunk.get(at)) {
                 if let Some(frame) = self.receiver.accept(byte) {
                     return deliver(frame, buffer);

@@ -1,4 +1,7 @@
 //! Time for the links that wait for a bus or a channel.
+//!
+//! [`Timer`] hides the executor's clock from the links, and has implementations for embassy and
+//! tokio. The module also has the two ways in which links wait: with a deadline, and by yielding.
 
 use clocks::Instant;
 
@@ -83,7 +86,8 @@ mod waiting {
 
     use super::{Instant, Timer};
 
-    /// The output of `work`, unless the deadline passes first. `work` is polled at least once.
+    /// Returns the output of `work`, or `None` if the deadline passes first. `work` is polled at
+    /// least once.
     pub(crate) async fn until<T>(
         timer: &mut impl Timer,
         deadline: Instant,

@@ -1,6 +1,10 @@
 //! The functions of `quorate.h`, which documents them. They check what can be checked of their
 //! arguments, and turn results into codes.
 //!
+//! Each function that uses an existing node first finds it with `Node::at`. That refuses memory
+//! that holds no node, and a re-entrant call from a callback: `Phase::Outside` allows no such call,
+//! and `Phase::Notifying` allows one from the callback `done`.
+//!
 //! # Safety
 //!
 //! The caller keeps the header's rules: a pointer that is neither null nor misaligned is valid for
@@ -228,7 +232,7 @@ unsafe fn take_event(
         }
         Ok(())
     });
-    // At most one of the two is not zero.
+    // At most one of `error` and `count` is not zero.
     error + count
 }
 

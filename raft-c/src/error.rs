@@ -1,4 +1,8 @@
 //! The error codes of `quorate.h`, their texts, and the runner's errors that each stands for.
+//!
+//! The *runner* is the async Raft node of `raft-driver` that this crate wraps. In the texts, the
+//! *range* is the part of the flash that holds the journal, and a *seed* is one of the members that
+//! bootstrap the group.
 
 use core::ffi::{CStr, c_int};
 

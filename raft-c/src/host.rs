@@ -1,6 +1,10 @@
 //! The runner's flash, link, timer and waker. They are built from the C program's callbacks, and
 //! from the time and the frames that it passes in.
 //!
+//! The *runner* is the async Raft node of `raft-driver`, and the *host* is the C program. A
+//! *packet* is the unit that the program sends and receives: a whole message, or one fragment of
+//! it.
+//!
 //! Nothing here registers a waker: every poll polls every future, and the program polls after each
 //! frame and at the deadline.
 
@@ -63,6 +67,7 @@ impl Callbacks {
 /// The node's view of the C program. The flash, the link and the timer share it by reference.
 pub(crate) struct Host {
     callbacks: Callbacks,
+    /// The exclusive end of the journal's flash range, which serves as the flash's capacity.
     flash_end: u32,
     /// The time that was passed to the latest poll.
     pub(crate) now: Cell<Instant>,
@@ -73,6 +78,7 @@ pub(crate) struct Host {
     pub(crate) is_woken: AtomicBool,
     /// The sender and the length of the frame in `inbox`.
     pub(crate) arrived: Cell<Option<(NodeId, usize)>>,
+    /// The packet that `quorate_receive` has passed in, until the runner takes it.
     inbox: [Cell<u8>; PACKET_BYTES],
 }
 
@@ -111,6 +117,7 @@ impl Host {
 
     /// A waker that sets `is_woken`.
     pub(crate) fn waker(&'static self) -> Waker {
+        // The functions are `clone`, `wake`, `wake_by_ref` and `drop`.
         static TABLE: RawWakerVTable =
             RawWakerVTable::new(|flag| RawWaker::new(flag, &TABLE), wake, wake, |_| {});
         unsafe fn wake(flag: *const ()) {
@@ -122,6 +129,7 @@ impl Host {
     }
 }
 
+/// Converts the return code of a flash callback, in which 0 means success.
 fn flash_result(code: c_int) -> Result<(), NorFlashErrorKind> {
     (code == 0).then_some(()).ok_or(NorFlashErrorKind::Other)
 }
@@ -193,14 +201,15 @@ pub(crate) type Reassembler = fragments::Reassembler<PACKET_BYTES, SLOT_BYTES, S
 /// The link. If the MTU is below a frame's size, it sends fragments in the format of
 /// [`fragments::Fragmented`]. That type itself is not used, because its constructor would put all
 /// slots on the stack.
-pub(crate) struct Wire {
+pub(crate) struct HostLink {
     pub(crate) host: &'static Host,
     pub(crate) reassembler: &'static mut Reassembler,
     /// The number of the latest message that was sent in fragments.
     pub(crate) number: u8,
 }
 
-impl Wire {
+impl HostLink {
+    /// Passes one packet to the program's `send` callback.
     fn send_packet(&self, to: NodeId, packet: &[u8]) -> Result<(), links::Error<()>> {
         let Callbacks { context, send, .. } = &self.host.callbacks;
         let to = short_id(Some(to));
@@ -215,6 +224,8 @@ impl Wire {
         }
     }
 
+    /// Sends a message as a series of packets. Not inlined, so that the packet buffer takes stack
+    /// only during this call.
     #[inline(never)]
     fn send_fragments(&mut self, to: NodeId, message: &[u8]) -> Result<(), links::Error<()>> {
         self.number = self.number.wrapping_add(1);
@@ -229,7 +240,7 @@ impl Wire {
 
     /// Takes the packet from the inbox. If it is or completes a message, that message is left in
     /// `buffer`, and its sender and length are returned. The runner's buffer fits any frame.
-    fn take(&mut self, buffer: &mut [u8]) -> Option<(NodeId, usize)> {
+    fn take_message(&mut self, buffer: &mut [u8]) -> Option<(NodeId, usize)> {
         let (from, len) = self.host.arrived.take()?;
         let packet = buffer.get_mut(..len)?;
         packet
@@ -244,7 +255,7 @@ impl Wire {
     }
 }
 
-impl Link for Wire {
+impl Link for HostLink {
     type DriverError = ();
 
     fn message_bytes_max(&self) -> usize {
@@ -269,6 +280,10 @@ impl Link for Wire {
         &mut self,
         buffer: &mut [u8],
     ) -> impl Future<Output = Result<(NodeId, usize), links::Error<()>>> {
-        poll_fn(move |_| self.take(buffer).map(Ok).map_or(Poll::Pending, Poll::Ready))
+        poll_fn(move |_| {
+            self.take_message(buffer)
+                .map(Ok)
+                .map_or(Poll::Pending, Poll::Ready)
+        })
     }
 }

@@ -1,5 +1,5 @@
-//! A node in the C program's memory: the runner's future, those of two calls, and the loop that
-//! polls them.
+//! A node in the C program's memory, with a small executor. It polls the future of the *runner*
+//! (the async Raft node of `raft-driver`), and those of up to two *calls* from the program.
 //!
 //! The parts refer to each other as `'static`. That is sound because those references are stored
 //! only inside the node, the node is used only at the address at which it was built, and all parts
@@ -23,7 +23,7 @@ use raft_driver::runner::{self, BlockingFlash, CallError, Handle, Settings, Stor
 use raft_driver::{Instant, NodeId};
 
 use crate::error::Error;
-use crate::host::{Callbacks, Host, NEVER, Port, Reassembler, Wire};
+use crate::host::{Callbacks, Host, HostLink, NEVER, Port, Reassembler};
 use crate::sizes::{
     FRAME_BYTES, HAS_ROTATION, KEY_ROTATION, MEMBERS, NODE_BYTES, STATE_VERSION, WINDOW_BYTES,
 };
@@ -36,7 +36,7 @@ use crate::{Command, Resources, State};
 const ROUNDS_MAX: usize = 64;
 /// The number of calls that can be in flight, which is as many as the runner allows.
 const CALLS: usize = 2;
-/// It is odd, so the mark of an aligned node is never zero.
+/// Part of `Node::mark`. It is odd, so that an aligned node's mark differs from zeroed memory.
 const MAGIC: usize = 0x5175_6f71;
 
 const _: () = {
@@ -50,7 +50,7 @@ const _: () = {
 type Flash = BlockingFlash<Port>;
 /// The key to retire, if this build rotates keys.
 type OldKey = [[u8; 32]; KEY_ROTATION];
-type Runner<D = Flash, L = Wire> =
+type Runner<D = Flash, L = HostLink> =
     runner::Runner<'static, State, D, L, Port, WINDOW_BYTES, SNAPSHOT_BYTES, FRAME_BYTES, MEMBERS>;
 
 /// Guards against re-entrant calls from callbacks. Each API function passes `Node::at` the greatest
@@ -72,8 +72,8 @@ enum Stage {
     /// `quorate_forget` was called, and the runner has yet to delete the log and the votes.
     Forgetting,
     Running,
-    /// The runner has failed. If the range is too small, the number is the length that it needs,
-    /// until an event has reported that. Otherwise it is 0.
+    /// The runner has failed. If the flash range is too small, the number is the length that it
+    /// needs, until an event has reported that length. Otherwise it is 0.
     Stopped(Error, usize),
 }
 
@@ -109,10 +109,11 @@ pub(crate) struct Node {
     resources: UnsafeCell<MaybeUninit<Resources>>,
 }
 
-/// Memory for the future of an `async fn`. That type has no name, so the function stands for it.
+/// Memory for a future. Its type has no name, so the function that returns it stands for the type.
 #[repr(C, align(8))]
 struct Room<const BYTES: usize>(UnsafeCell<MaybeUninit<[u8; BYTES]>>);
 
+/// The size of the value that the given function returns.
 const fn future_bytes<A, B, F>(_: fn(A, B) -> F) -> usize {
     size_of::<F>()
 }
@@ -138,22 +139,22 @@ unsafe fn poll<F: Future>(future: *mut F, context: &mut Context<'_>) -> Poll<F::
 }
 
 /// The parts of its node that the runner's future borrows.
-type Borrowed<R> = (&'static Cell<Stage>, &'static OldKey, &'static mut R);
+type NodeRefs<R> = (&'static Cell<Stage>, &'static OldKey, &'static mut R);
 type RunnerRoom = <Rotation<HAS_ROTATION> as Serve>::Room;
 
-/// A runner with an old key has another type. This picks one type, so the other is not linked.
+/// Picks the runner's type by whether this build rotates keys, so that the other is not linked.
 struct Rotation<const IS_ON: bool>;
 
 trait Serve {
     type Room;
 
-    fn serve(runner: Runner, borrowed: Borrowed<Self::Room>) -> impl Future<Output = Infallible>;
+    fn serve(runner: Runner, borrowed: NodeRefs<Self::Room>) -> impl Future<Output = Infallible>;
 }
 
 impl Serve for Rotation<false> {
     type Room = ();
 
-    fn serve(runner: Runner, (stage, ..): Borrowed<()>) -> impl Future<Output = Infallible> {
+    fn serve(runner: Runner, (stage, ..): NodeRefs<()>) -> impl Future<Output = Infallible> {
         run(runner, stage)
     }
 }
@@ -162,7 +163,7 @@ impl Serve for Rotation<true> {
     /// If the future held this larger runner, the compiler would build all of it on the stack.
     type Room = Room<{ future_bytes(with_old_key) }>;
 
-    fn serve(runner: Runner, borrowed: Borrowed<Self::Room>) -> impl Future<Output = Infallible> {
+    fn serve(runner: Runner, borrowed: NodeRefs<Self::Room>) -> impl Future<Output = Infallible> {
         let (stage, old_key, room) = borrowed;
         let place = room.of(with_old_key).cast();
         // SAFETY: the room fits the runner, and is borrowed for as long as the node lives.
@@ -179,7 +180,7 @@ fn with_old_key(
     runner.with_old_key(old_key.first().unwrap_or(&[0; 32]))
 }
 
-fn serve(runner: Runner, borrowed: Borrowed<RunnerRoom>) -> impl Future<Output = Infallible> {
+fn serve(runner: Runner, borrowed: NodeRefs<RunnerRoom>) -> impl Future<Output = Infallible> {
     Rotation::<HAS_ROTATION>::serve(runner, borrowed)
 }
 
@@ -226,6 +227,7 @@ where
     }
 }
 
+/// Runs one call. The result is the state machine's answer to a command, and otherwise 0.
 async fn call(handle: &'static Handle<'static, State>, request: Request) -> Result<u32, CallError> {
     match &request {
         Request::Execute(command) => handle.execute(command).await,
@@ -264,7 +266,7 @@ impl Node {
             (&raw mut (*node).old_key).write([*old_key.unwrap_or(&config.key); KEY_ROTATION]);
             (&raw mut (*node).seeds).write(config.seeds.map(|id| NodeId::new(id.into())));
             let port = Port(&(*node).host);
-            let wire = Wire {
+            let link = HostLink {
                 host: &(*node).host,
                 reassembler: in_place(
                     &mut *(*node).reassembler.get(),
@@ -283,7 +285,7 @@ impl Node {
             let (handle, runner) = runner::new(
                 config.timers.apply(settings),
                 BlockingFlash(port, config.flash_start..config.flash_end),
-                wire,
+                link,
                 port,
                 in_place(&mut *(*node).resources.get(), || const { Resources::new() }),
             );
@@ -363,7 +365,7 @@ impl Node {
             self.round(context);
             !host.is_woken.load(Ordering::Relaxed)
         });
-        // A node that pauses after a flash failure takes no frames, and must not block the next.
+        // A runner that pauses after a flash failure reads no frame. Drop it, to free the inbox.
         host.arrived.set(None);
         self.phase.set(Phase::Outside);
         Ok(if is_idle { host.deadline.get() } else { now })
@@ -472,6 +474,7 @@ impl Node {
         is_newly_lost.then(|| Event::new(EVENT_MAJORITY_LOST, None, 0))
     }
 
+    /// Stops the runner, so that the next poll deletes its log and votes, and rejoins the group.
     pub(crate) fn forget(&self) -> Result<(), Error> {
         use Error::{Damaged, Foreign, Pages, Range};
         match self.stage.get() {

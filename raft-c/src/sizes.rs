@@ -44,6 +44,8 @@ sizes! {
 pub(crate) const NODE_BYTES: usize = match option_env!("QUORATE_NODE_BYTES") {
     Some(text) => parse(text),
     None => {
+        // The header has the same formula. The constants allow for the runner's other state and its
+        // futures.
         2 * WINDOW_BYTES
             + 3 * STATE_BYTES
             + 4 * COMMAND_BYTES
@@ -66,6 +68,7 @@ pub(crate) const HASH: u32 = {
     let mut hash = 1_u32;
     let mut rest = ALL;
     while let [(_, size), later @ ..] = rest {
+        // The factor is the 32-bit FNV prime.
         hash = hash.wrapping_mul(16_777_619).wrapping_add(*size as u32);
         rest = later;
     }
@@ -102,6 +105,7 @@ const _: () = {
     );
 };
 
+/// Parses the value of an environment variable, at compile time.
 #[expect(clippy::panic, reason = "it runs only in the compiler")]
 const fn parse(text: &str) -> usize {
     match usize::from_str_radix(text, 10) {

@@ -1,6 +1,11 @@
 //! The state and the commands of a C program, as a [`StateMachine`].
 //!
-//! A `StateMachine` has no context, so the program's functions are found by the linker.
+//! Both are plain bytes, which only the program's `quorate_app_` functions interpret. A
+//! `StateMachine` has no context that could hold function pointers, so the linker finds those
+//! functions by name.
+//!
+//! If `STATE_VERSION` is above 0, the program also converts states between firmware versions, and
+//! says which version introduced each command. Otherwise that code is compiled out.
 
 use core::ffi::{c_int, c_void};
 use core::fmt;
@@ -43,8 +48,10 @@ pub struct State(pub [u8; STATE_BYTES]);
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[repr(C, align(8))]
 pub struct Command {
-    room: [u8; COMMAND_BYTES],
+    /// The command is the first `len` bytes.
+    buffer: [u8; COMMAND_BYTES],
     len: usize,
+    /// The state version that introduced the command.
     pub(crate) version: u8,
 }
 
@@ -55,7 +62,7 @@ impl Command {
     pub fn new(bytes: &[u8]) -> Option<Self> {
         let mut command = Self::of_version(bytes, 0)?;
         if const { STATE_VERSION != 0 } {
-            let bytes = command.room.as_ptr();
+            let bytes = command.buffer.as_ptr();
             let len = command.len;
             // SAFETY: the pointer has the length and the alignment that the header promises.
             let version = unsafe { quorate_app_command_version(bytes.cast(), len) };
@@ -64,11 +71,16 @@ impl Command {
         Some(command)
     }
 
+    /// Copies `bytes` into a command of this version. Returns `None` if they are too long.
     fn of_version(bytes: &[u8], version: u8) -> Option<Self> {
-        let mut room = [0; COMMAND_BYTES];
+        let mut buffer = [0; COMMAND_BYTES];
         let len = bytes.len();
-        room.get_mut(..len)?.copy_from_slice(bytes);
-        Some(Self { room, len, version })
+        buffer.get_mut(..len)?.copy_from_slice(bytes);
+        Some(Self {
+            buffer,
+            len,
+            version,
+        })
     }
 }
 
@@ -86,7 +98,7 @@ impl StateMachine for State {
 
     fn apply(&mut self, command: Command) -> u32 {
         let state = self.0.as_mut_ptr();
-        let bytes = command.room.as_ptr();
+        let bytes = command.buffer.as_ptr();
         // SAFETY: both pointers have the length and the alignment that the header promises.
         unsafe { quorate_app_apply(state.cast(), bytes.cast(), command.len) }
     }
@@ -103,11 +115,11 @@ impl StateMachine for State {
         // SAFETY: both pointers have the length and the alignment that the header promises.
         let result =
             unsafe { quorate_app_upgrade(new.cast(), version, old.as_ptr().cast(), old.len()) };
-        (result == 0 && state.can_come_from(version, old)).then_some(state)
+        (result == 0 && state.downgrades_to(version, old)).then_some(state)
     }
 
     fn downgrade(&self) -> Option<(u8, impl Serialize)> {
-        self.previous()
+        self.downgraded()
     }
 }
 
@@ -121,17 +133,17 @@ impl State {
         clippy::absurd_extreme_comparisons,
         reason = "the version is 0 by default"
     )]
-    fn can_come_from(&self, version: u8, old: &[u8]) -> bool {
+    fn downgrades_to(&self, version: u8, old: &[u8]) -> bool {
         // The bytes can be compared only if the downgrade leads to the version of `old`.
-        self.previous()
-            .is_none_or(|(previous, Prefix(bytes, len))| {
+        self.downgraded()
+            .is_none_or(|(previous, OldState(bytes, len))| {
                 previous < Self::VERSION && (previous != version || bytes.0.get(..len) == Some(old))
             })
     }
 
     /// Has the program convert this state to an earlier version. Returns that version and the
     /// converted state, or `None` if the program offers no downgrade.
-    fn previous(&self) -> Option<(u8, Prefix)> {
+    fn downgraded(&self) -> Option<(u8, OldState)> {
         if const { STATE_VERSION == 0 } {
             return None;
         }
@@ -143,14 +155,14 @@ impl State {
         // SAFETY: the pointers have the length and the alignment that the header promises.
         let len = unsafe { quorate_app_downgrade(from.cast(), &raw mut version, to.cast()) };
         let is_valid = (1..=STATE_BYTES).contains(&len);
-        is_valid.then_some((version, Prefix(old, len)))
+        is_valid.then_some((version, OldState(old, len)))
     }
 }
 
 /// The state of an earlier version: a buffer, and the number of leading bytes that are in use.
-struct Prefix(State, usize);
+struct OldState(State, usize);
 
-impl Serialize for Prefix {
+impl Serialize for OldState {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self(State(bytes), len) = self;
         serializer.serialize_bytes(bytes.get(..*len).unwrap_or_default())
@@ -165,7 +177,7 @@ impl Serialize for State {
 
 impl Serialize for Command {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let bytes = self.room.get(..self.len).unwrap_or_default();
+        let bytes = self.buffer.get(..self.len).unwrap_or_default();
         // Version 0 is left out, so that firmware without versions can read the command.
         let is_unversioned = const { STATE_VERSION == 0 } || self.version == 0;
         if is_unversioned {
@@ -187,14 +199,14 @@ impl<'de> Deserialize<'de> for Command {
         if const { STATE_VERSION == 0 } {
             return deserializer.deserialize_bytes(FromBytes(Self::new));
         }
-        deserializer.deserialize_tuple(2, Versioned)
+        deserializer.deserialize_tuple(2, CommandVisitor)
     }
 }
 
 /// Deserialises a command's bytes and the version that may follow them.
-struct Versioned;
+struct CommandVisitor;
 
-impl<'de> Visitor<'de> for Versioned {
+impl<'de> Visitor<'de> for CommandVisitor {
     type Value = Command;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,4 +1,7 @@
 //! The structs and constants of `quorate.h`, and their conversions to and from the runner's types.
+//!
+//! The header documents each field, and a test checks that the layouts match. The *runner* is the
+//! async Raft node of `raft-driver` that this crate wraps. Flags are integers, with 0 for false.
 
 use core::ffi::{CStr, c_int, c_void};
 use core::mem::offset_of;
@@ -47,6 +50,7 @@ constants! {
     EVENT_NOT_CURRENT: u32 = 14;
 }
 
+/// The text that `quorate_event_text` returns for a kind of event.
 pub(crate) fn event_text(kind: u32) -> &'static CStr {
     match kind {
         EVENT_LEADER_CHANGED => c"the leader has changed",
@@ -97,6 +101,7 @@ impl Timers {
             LINK_ETHERNET => Preset::ethernet(),
             LINK_CAN => Preset::can(rate, boards)?,
             LINK_IEEE802154 => Preset::ieee802154(boards),
+            // For LoRa, the rate is the airtime of 64 bytes in microseconds.
             LINK_LORA if rate >= 1000 => Preset::lora(Duration::from_micros(rate.into()), boards),
             _ => return None,
         };
@@ -140,6 +145,7 @@ impl Timers {
     }
 }
 
+// The callbacks of `quorate_config`. The first argument of each is the program's context.
 pub(crate) type Read = unsafe extern "C" fn(*mut c_void, u32, *mut c_void, usize) -> c_int;
 pub(crate) type Write = unsafe extern "C" fn(*mut c_void, u32, *const c_void, usize) -> c_int;
 pub(crate) type Erase = unsafe extern "C" fn(*mut c_void, u32, usize) -> c_int;
@@ -177,7 +183,8 @@ impl Config {
     /// Validates the ids, the timers and the secrets. `old_key` is the target of `self.old_key`.
     pub(crate) fn check(&self, old_key: Option<&[u8; 32]>) -> Result<(), Error> {
         let mut seeds = self.seeds.get(..self.seed_count.into()).unwrap_or_default();
-        // A sole seed cannot tell its first start from its replacement, so nothing joins it.
+        // The seeds are the members that bootstrap the group. A sole seed cannot tell its first
+        // start from that of a replacement, so it forms a group of one that no other node joins.
         let has_sole_seed = matches!(seeds, [seed] if *seed != self.id);
         if self.id == NOBODY || seeds.is_empty() || has_sole_seed {
             return Err(Error::Ids);
@@ -192,12 +199,14 @@ impl Config {
         let timers = &self.timers;
         let min = timers.election_min_ms;
         let max = timers.election_max_ms;
+        // Timers that are all zero select the defaults. Others need 0 < heartbeat < min < max.
         let is_default = timers.heartbeat_ms | min | max | timers.quiet_ms == 0;
         if !(is_default || (1..min).contains(&timers.heartbeat_ms) && min < max) {
             return Err(Error::Timers);
         }
 
-        // A forgotten field holds zeros, and a page that was never programmed holds 0xff.
+        // Refuse secrets that were never set: a forgotten field holds zeros, and a page that was
+        // never programmed holds 0xff.
         let is_blank =
             |key: &[u8; 32]| matches!(key[0], 0 | 0xff) && key.iter().all(|byte| *byte == key[0]);
         let is_old_key_wrong = old_key.is_some_and(|key| !HAS_ROTATION || is_blank(key));
@@ -296,6 +305,7 @@ pub(crate) fn short_id(node: Option<NodeId>) -> u8 {
     id.unwrap_or(NOBODY)
 }
 
+/// Converts an id from C, and refuses [`NOBODY`].
 pub(crate) fn node_id(id: u8) -> Result<NodeId, Error> {
     match id {
         NOBODY => Err(Error::Argument),

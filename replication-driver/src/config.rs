@@ -1,4 +1,7 @@
 //! The configuration of a device: its group, its id, its peers and its timeouts.
+//!
+//! A *device* is one replica of the settings map. `VALUE` and `PEERS` are the const parameters of
+//! [`Replica`](crate::Replica): the length of the longest value, and the most peers.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -17,9 +20,9 @@ pub struct Config<'a> {
     pub node: NodeId,
     /// The devices to sync with. The list may include this device, so all can use the same list.
     ///
-    /// Changes are relayed, so the lists only have to connect the group, if neighbours list each
-    /// other. If `PEERS` is larger than the list, the spare slots go to other devices of the group
-    /// that make contact.
+    /// Changes are relayed, so a device need not list all others. It is enough that neighbours list
+    /// each other, and that these pairs connect the whole group. If `PEERS` is larger than the
+    /// list, the spare slots go to other devices of the group that make contact.
     pub peers: &'a [NodeId],
     /// The timeout of a request, which doubles with each retry. It should exceed the time that
     /// all peers need to answer and to write to flash: on LoRa at SF9, about 2 seconds for each

@@ -1,4 +1,7 @@
 //! The crate's errors. Each variant says why a call failed, and how the caller can recover.
+//!
+//! `KEYS`, `VALUE` and `PEERS` are the const parameters of [`Replica`](crate::Replica). The *range*
+//! is the part of the flash that holds the journal, in which the settings are stored as *records*.
 
 use core::fmt;
 
@@ -45,14 +48,15 @@ impl core::error::Error for ConfigError {}
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum RestoreError {
-    /// Another program or a later version wrote it. Correct the range, or update the firmware.
+    /// Another program or a later version wrote the record. Correct the range, or update the
+    /// firmware.
     Unreadable,
-    /// It belongs to another group. Correct the configuration, or erase the range.
+    /// The record belongs to another group. Correct the configuration, or erase the range.
     ForeignGroup {
         /// The group of the record.
         group: u32,
     },
-    /// Firmware with a larger `KEYS` or `VALUE` wrote it. Raise them, or erase the range.
+    /// Firmware with a larger `KEYS` or `VALUE` wrote the record. Raise them, or erase the range.
     Oversized,
 }
 

@@ -57,7 +57,8 @@
 //! transactions and no compare-and-swap. Peers are trusted. The README has a complete example and
 //! the other limits, and `WIRE.md` has the formats.
 
-/// Implements `Debug` and `defmt::Format` with only the name, since settings can be secrets.
+/// Implements `Debug` and `defmt::Format` so that they print only the type's name, since settings
+/// can be secrets.
 macro_rules! opaque {
     ([$($generics:tt)*] $type:ty, $name:literal) => {
         impl<$($generics)*> core::fmt::Debug for $type {

@@ -3,6 +3,10 @@
 //! Every key has its own slot, so a merge always fits and a removal needs no tombstone beyond that
 //! slot. The map holds nothing for each device, so any number of them can come and go. Its version
 //! vector, which has the greatest time of each writer, is derived from the timestamps in the slots.
+//!
+//! An *entry* is one write: a key, a writer, a Lamport time, and a value or a removal. Replicas
+//! compare the *digest* of their maps to learn whether they differ, and then send each other
+//! *deltas*: the entries that a version vector does not cover.
 
 use clocks::hybrid::{Stamp, Time};
 use replication_core::crdt::{Crdt, LastWriter};
@@ -20,6 +24,7 @@ pub type Value<const VALUE: usize> = heapless::Vec<u8, VALUE, u8>;
 struct Slot<const VALUE: usize> {
     /// The Lamport time, little-endian. A `u64` would need alignment.
     time: [u8; 8],
+    /// The id of the device that made the write. It breaks ties between equal times.
     writer: u8,
     /// `None` after a removal.
     value: Option<Value<VALUE>>,
@@ -35,7 +40,7 @@ pub(crate) struct Map<const KEYS: usize, const VALUE: usize> {
     revision: u32,
     /// The sum of the hashes of all entries.
     digest: u64,
-    /// The greatest time of the received entries that were oversized.
+    /// The greatest time of the received entries that were skipped because they are [`Oversized`].
     skipped: u64,
 }
 
@@ -61,7 +66,8 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
         self.slots.get(usize::from(key))?.as_ref()?.value.as_ref()
     }
 
-    /// The key whose last change is the first after `revision`, and that change's revision.
+    /// Of the keys that have changed since `revision`, returns the one whose latest change is the
+    /// oldest, and the revision of that change.
     pub(crate) fn changed_after(&self, revision: u32) -> Option<(u8, u32)> {
         let keys = (0..=u8::MAX).zip(self.revisions.iter().copied());
         keys.filter(|&(_, changed_at)| changed_at > revision)
@@ -90,7 +96,8 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
         self.skipped = self.skipped.max(entry.time);
     }
 
-    /// The Lamport time for a write, which is later than all entries, held or skipped.
+    /// Returns the Lamport time for a local write to `key`, which is later than the times of all
+    /// entries, held or skipped.
     pub(crate) fn next_time(&self, key: u8) -> Result<u64, WriteError> {
         let latest = self.entries().map(|entry| entry.time).max();
         let latest = latest.max(Some(self.skipped));
@@ -107,6 +114,7 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
         if usize::from(entry.key) >= KEYS || entry.value.is_some_and(|value| value.len() > VALUE) {
             return Err(Oversized);
         }
+        // `join` returns whether it changed the register.
         Ok(register(self.entry(entry.key)).join(&register(Some(*entry))))
     }
 
@@ -115,7 +123,7 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
         let replaced_hash = self.entry(entry.key).map_or(0, |old| hash(&old));
         let index = usize::from(entry.key);
         if let Ok(true) = self.lacks(entry)
-            && let Ok(value) = entry.value.map(value_of).transpose()
+            && let Ok(value) = entry.value.map(to_value).transpose()
             && let Some(slot) = self.slots.get_mut(index)
             && let Some(revision) = self.revisions.get_mut(index)
         {
@@ -134,8 +142,8 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
         }
     }
 
-    /// Writes the version vector. A writer that does not fit is left out, which asks for all of
-    /// its entries.
+    /// Writes the version vector. A writer that does not fit into the message is left out, and the
+    /// peer then sends all of that writer's entries.
     pub(crate) fn write_vector(&self, message: &mut Writer<'_>) {
         for entry in self.entries() {
             // Each writer is listed once, with the time of its latest entry.
@@ -147,7 +155,8 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
         }
     }
 
-    /// Writes the entries beyond `after` that `vector` lacks, and returns whether all of them fit.
+    /// Writes the entries after the cursor `after` that the peer's version vector does not cover.
+    /// Returns whether all of them fit into the message.
     ///
     /// The oldest go first. A receiver that gets only the first deltas then has no gap below the
     /// times in its version vector.
@@ -183,7 +192,7 @@ fn register(entry: Option<Entry<'_>>) -> LastWriter<Option<&[u8]>, u8> {
 }
 
 /// Copies `bytes` into a `Value`, if they fit.
-pub(crate) fn value_of<const VALUE: usize>(bytes: &[u8]) -> Result<Value<VALUE>, Oversized> {
+pub(crate) fn to_value<const VALUE: usize>(bytes: &[u8]) -> Result<Value<VALUE>, Oversized> {
     let mut value = Value::new();
     for byte in bytes {
         value.push(*byte).map_err(|_| Oversized)?;

@@ -2,7 +2,8 @@
 //!
 //! The replica pulls. It sends a request, and the peer answers with a *delta*: one message of
 //! entries that the replica lacks. A *pass* is a series of such exchanges, which ends when the peer
-//! marks a delta as the last one.
+//! marks a delta as the last one. Every message carries a *digest*, a hash of its sender's map, and
+//! two replicas are in sync when their digests are equal.
 //!
 //! Every wait that can repeat without progress doubles up to the idle interval, so neither a dead
 //! peer, nor a link that works in one direction, nor a peer that can never agree keeps the channel
@@ -16,11 +17,14 @@ use crate::wire::Cursor;
 /// After this many unanswered requests, a peer that is not configured may lose its slot.
 const UNANSWERED_MAX: u8 = 4;
 
-/// The time and the intervals, which all peers share.
+/// The clock and the intervals from which the deadlines of all peers are computed.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Schedule {
+    /// The latest reading of the clock.
     pub(crate) latest: Latest,
+    /// `Config::retry_interval`: the first step of the backoff.
     pub(crate) retry: Duration,
+    /// `Config::idle_interval`: the cap of the backoff.
     pub(crate) idle: Duration,
     pub(crate) jitter: Jitter,
 }
@@ -58,7 +62,7 @@ pub(crate) struct Peer {
     is_configured: bool,
     /// When to send the next request.
     pub(crate) due: Instant,
-    /// The digest in the peer's last message.
+    /// The digest in the peer's last message, or `None` before the first one.
     pub(crate) digest: Option<u64>,
     /// The pass in progress.
     pass: Option<Pass>,
@@ -67,14 +71,15 @@ pub(crate) struct Peer {
     /// The number of requests sent to the peer since its last answer.
     unanswered: u8,
     /// The number of requests received from the peer, during a pass, since its last answer.
-    reminders: u8,
-    /// The number of passes since the peer's digest or this replica's last changed.
+    requests_received: u8,
+    /// The number of passes that have ended since either digest last changed.
     fruitless: u8,
     /// The number of passes since the two digests were last equal. It wraps around.
     passes: u8,
 }
 
 impl Peer {
+    /// Creates a peer that the configuration lists, whose first request is due at `due`.
     pub(crate) fn configured(id: NodeId, due: Instant) -> Self {
         Self {
             id,
@@ -84,13 +89,14 @@ impl Peer {
             pass: None,
             serial: 0,
             unanswered: 0,
-            reminders: 0,
+            requests_received: 0,
             fruitless: 0,
             passes: 0,
         }
     }
 
-    /// A device of the group that has made contact without being in the configuration.
+    /// Creates a peer for a device of the group that has sent a message without being in the
+    /// configuration.
     pub(crate) fn learned(id: NodeId, due: Instant) -> Self {
         Self {
             is_configured: false,
@@ -103,6 +109,7 @@ impl Peer {
         !self.is_configured && self.unanswered >= UNANSWERED_MAX
     }
 
+    /// Whether the peer has answered the requests so far.
     pub(crate) fn is_answering(&self) -> bool {
         // One request may be in flight.
         self.unanswered <= 1
@@ -115,7 +122,9 @@ impl Peer {
         self.due = schedule.after(self.unanswered);
 
         // The version vector hides a write when a device has lost its storage and uses a time
-        // again. So ask for everything if passes change nothing, or never end in agreement.
+        // again. So ask for everything after two passes that changed nothing, and then in every
+        // fourth such pass. Do so also in every sixteenth pass without agreement, because constant
+        // writes keep resetting `fruitless`.
         let is_full = self.fruitless % 4 == 2 || self.passes % 16 == 15;
         let after = Cursor::START;
         *self.pass.get_or_insert(Pass { after, is_full })
@@ -137,7 +146,7 @@ impl Peer {
     pub(crate) fn observe(&mut self, digest: u64) {
         if self.digest.replace(digest) != Some(digest) {
             self.unanswered = 0;
-            self.reminders = 0;
+            self.requests_received = 0;
             self.fruitless = 0;
         }
     }
@@ -156,8 +165,8 @@ impl Peer {
         // Back off here too. If the link works in one direction only, the peer's requests keep
         // arriving while this replica's get no answer.
         let attempts = if self.pass.is_some() {
-            self.reminders = self.reminders.saturating_add(1);
-            self.reminders
+            self.requests_received = self.requests_received.saturating_add(1);
+            self.requests_received
         } else {
             self.fruitless
         };
@@ -188,12 +197,13 @@ impl Peer {
         self.due = self.due.min(due);
     }
 
+    /// Ends the pass in progress, if any, and resets the counts of unanswered requests.
     fn end_pass(&mut self) {
         if self.pass.take().is_some() {
             // A late answer to the old request must not be taken for an answer to the next one.
             self.serial = self.serial.wrapping_add(1);
         }
         self.unanswered = 0;
-        self.reminders = 0;
+        self.requests_received = 0;
     }
 }

@@ -1,4 +1,9 @@
-//! The sans-IO state machine of one device. [`Replica`] explains the protocol.
+//! The sans-IO state machine of one device. [`Replica`] explains the protocol, and the runner
+//! drives it with flash, a link and a timer.
+//!
+//! A *delta* is a message of entries that answers a request, and a *pass* is the series of requests
+//! that fetches all that one peer has to offer. New entries, local or received, first become the
+//! *pending record*, and are merged into the map only when that record is durable.
 
 mod exchange;
 
@@ -64,13 +69,16 @@ pub struct Status {
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Replica<const KEYS: usize, const VALUE: usize, const PEERS: usize> {
     group: u32,
+    /// This device's id, which is the writer of its entries.
     node: u8,
     message_bytes_max: usize,
     /// Holds only entries that are durable.
     map: Map<KEYS, VALUE>,
     peers: [Option<Peer>; PEERS],
     schedule: Schedule,
+    /// The counters and `is_caught_up`. The numbers of peers are computed in `status`.
     status: Status,
+    /// The record that the caller has to store next. There is at most one.
     pending: Option<Pending>,
     /// The bytes of the pending record.
     record: [u8; MESSAGE_BYTES_MAX],
@@ -88,16 +96,17 @@ opaque!(
 /// A record that is not durable yet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct Pending {
+    /// The length of the record in `Replica::record`.
     len: usize,
-    /// The peer that sent its entries, unless it is a local write.
+    /// The peer that sent the record's entries, or `None` for a local write.
     source: Option<NodeId>,
     /// Whether the entries are from the peer's last delta, so that storing them completes the pass.
     ends_pass: bool,
 }
 
 impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VALUE, PEERS> {
-    /// An empty replica, which asks its peers at once. `KEYS` is at most 256, and `VALUE` at most
-    /// [`VALUE_BYTES_MAX`].
+    /// Creates an empty replica, whose first requests to its peers are due at once. `KEYS` is at
+    /// most 256, and `VALUE` at most [`VALUE_BYTES_MAX`].
     ///
     /// # Errors
     ///
@@ -173,7 +182,8 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         Ok(())
     }
 
-    /// Keeps messages short enough to fit `bytes_max` together with `overhead`.
+    /// Shortens messages so that they fit `bytes_max` after a link has added `overhead` bytes.
+    /// Fails if the longest entry would no longer fit.
     pub(crate) fn limit_messages(
         &mut self,
         bytes_max: usize,
@@ -205,13 +215,13 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         Ok(())
     }
 
-    /// The durable value of a key, unless it was never set or was removed.
+    /// The durable value of a key, or `None` if it was never set or was removed.
     pub fn get(&self, key: u8) -> Option<&Value<VALUE>> {
         self.map.get(key)
     }
 
-    /// The key whose last change is the first after `revision`, and the revision to pass next.
-    /// Revisions are local and restart with the replica; 0 precedes all changes.
+    /// Returns the next key that has changed since `revision`, and the revision to pass to the next
+    /// call. Revisions are local and restart with the replica; 0 precedes all changes.
     pub fn changed_after(&self, revision: u32) -> Option<(u8, u32)> {
         self.map.changed_after(revision)
     }
@@ -276,7 +286,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         Ok(())
     }
 
-    /// Handles a message. One that is refused is counted in the [`Status`].
+    /// Handles a message. A message that is refused is counted in the [`Status`].
     ///
     /// # Errors
     ///
@@ -412,8 +422,9 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         NodeId::new(self.node.into())
     }
 
-    /// The peers that keep their slots.
-    pub(crate) fn lasting_peers(&self) -> impl Iterator<Item = NodeId> {
+    /// The peers whose slots no other device may take: those in the configuration, and others that
+    /// still answer.
+    pub(crate) fn retained_peers(&self) -> impl Iterator<Item = NodeId> {
         let peers = self.peers.iter().flatten();
         peers
             .filter(|peer| !peer.is_replaceable())
@@ -432,7 +443,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
     }
 }
 
-/// Whether the peer's previous delta is still being stored. Until then it gets no further request.
+/// Whether the peer's previous delta is still being stored. The peer gets no request meanwhile.
 fn is_paused(pending: Option<Pending>, peer: &Peer) -> bool {
     pending.is_some_and(|pending| pending.source == Some(peer.id))
 }

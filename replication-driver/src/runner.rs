@@ -1,4 +1,11 @@
 //! The async task that connects a [`Replica`](crate::Replica) to flash, a link and a timer.
+//!
+//! [`Runner::open`] replays the journal into the replica, and the `run` methods then serve it. The
+//! submodules have the parts: `worker` is the loop, `sealed` runs that loop over an encrypted link,
+//! `handle` is the application's interface, and `resources` is the memory that they share.
+//!
+//! Besides the settings, the journal holds the sealed link's *start number*, a counter that grows
+//! at each restart so that no nonce repeats.
 
 mod handle;
 mod resources;
@@ -41,7 +48,7 @@ where
     ///
     /// `buffer` has [`buffer_bytes`]`(KEYS, VALUE)` bytes. `range` is two or more whole pages, and
     /// half of it must hold that buffer and about 300 bytes more, or 600 with words of 32 bytes.
-    /// The future can be dropped.
+    /// The future is cancel-safe.
     ///
     /// # Errors
     ///
@@ -76,7 +83,7 @@ where
             return Err(Error::RangeTooSmall { bytes_min });
         }
 
-        // The callback cannot fail, so it keeps the first error in `restored`.
+        // The replay callback cannot return an error, so it keeps the first one in `restored`.
         let mut restored = Ok(());
         let mut start_number = 0;
         let replay = |record: &[u8]| match decode_start(record) {
@@ -108,9 +115,9 @@ where
         &mut self.link
     }
 
-    /// Runs over the link as it is, without encryption or authentication, until the flash or the
-    /// link fails. It sleeps while there is nothing to do. After an error of the flash driver it
-    /// repeats the write, with growing pauses, for about 32 retry intervals.
+    /// Runs over the plain link, without encryption or authentication, until the flash or the link
+    /// fails. It sleeps while there is nothing to do. After an error of the flash driver it repeats
+    /// the write, with growing pauses, for about 32 retry intervals.
     ///
     /// The future can be dropped at any point, which loses at most one message. The next call goes
     /// on from there, also after an error.
@@ -118,7 +125,8 @@ where
         self.worker.run(&mut self.link)
     }
 
-    /// Like [`run`](Self::run), over a [sealed link](links::sealed) that it puts on top of its own.
+    /// Like [`run`](Self::run), but encrypts and authenticates all messages with a [sealed
+    /// link](links::sealed) on top of the runner's link.
     ///
     /// All devices of the group share `key`, which is random and used for nothing else. `entropy`
     /// is new at each call, from a random number generator: it keeps nonces apart after the flash
@@ -144,7 +152,8 @@ impl<Flash, Net, Time, const KEYS: usize, const VALUE: usize, const PEERS: usize
     }
 }
 
-/// The space that a record of this length takes, as [`AsyncJournal::free`] counts it.
+/// The space that a record of this length takes, as [`AsyncJournal::free`] counts it: whole words,
+/// and three more for the journal's framing.
 fn stored_bytes<Flash: NorFlash>(len: usize) -> usize {
     let word = Flash::WRITE_SIZE.max(8);
     len.next_multiple_of(word) + 3 * word

@@ -1,4 +1,9 @@
 //! Version 1 of the messages and the stored records. `WIRE.md` specifies them.
+//!
+//! An *entry* is one write to one key. A *request* asks a peer for the entries that the sender's
+//! version vector does not cover, and a *delta* answers it with as many as fit. A stored *record*
+//! holds entries in the same encoding, or the start number of the sealed link. Fixed-size numbers
+//! are little-endian, and Lamport times are in LEB128.
 
 use core::iter;
 
@@ -9,15 +14,19 @@ pub const MESSAGE_BYTES_MAX: usize = 128;
 /// The largest `VALUE`: one entry must fit into a message.
 pub const VALUE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - HEADER_BYTES - ENTRY_OVERHEAD_BYTES_MAX;
 
+/// A message's header: the version (1), the kind (1), the group (4), the digest (8) and the serial
+/// number (1).
 pub(crate) const HEADER_BYTES: usize = 15;
 /// The bytes of an entry besides its value: the key, the writer, the longest time and the length.
 pub(crate) const ENTRY_OVERHEAD_BYTES_MAX: usize = 13;
+/// The header of a record of settings: `RECORD_MARK` (1), the version (1) and the group (4).
 const RECORD_HEADER_BYTES: usize = 6;
 const VERSION: u8 = 1;
 /// The first byte of a record of settings.
 const RECORD_MARK: u8 = b'S';
 /// The first byte of the record of a start number.
 const START_MARK: u8 = b'N';
+/// The record of a start number: `START_MARK` (1), the version (1) and the number (4).
 pub(crate) const START_RECORD_BYTES: usize = 6;
 
 /// The length of the buffer that a [`Runner`](crate::Runner) or
@@ -39,15 +48,17 @@ pub const fn buffer_bytes(keys: usize, value_bytes: usize) -> usize {
 #[derive(Clone, Copy)]
 pub(crate) struct Entry<'a> {
     pub(crate) key: u8,
+    /// The id of the device that made the write.
     pub(crate) writer: u8,
+    /// The Lamport time of the write, at least 1.
     pub(crate) time: u64,
     pub(crate) value: Option<&'a [u8]>,
 }
 
-/// The position of an entry in the order in which entries are sent.
+/// The position of an entry in the order in which entries are sent: by time, and then by key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Cursor {
-    /// Big-endian, which keeps the order and needs no padding.
+    /// The time as big-endian bytes, which compare like the number and need no alignment.
     time: [u8; 8],
     key: u8,
 }
@@ -79,6 +90,7 @@ pub(crate) enum Kind {
     LastDelta = 2,
 }
 
+/// The fields with which every message begins, after the version.
 #[derive(Clone, Copy)]
 pub(crate) struct Header {
     pub(crate) kind: Kind,
@@ -125,7 +137,7 @@ pub(crate) fn decode(message: &[u8]) -> Option<(Header, Body<'_>)> {
     (message.len() <= MESSAGE_BYTES_MAX).then_some((header, body))
 }
 
-/// The entries of a stored record, all of which are checked.
+/// Validates a stored record of settings, and returns a reader of its entries.
 pub(crate) fn decode_record(record: &[u8], own_group: u32) -> Result<Reader<'_>, RestoreError> {
     let mut reader = Reader(record);
     let Some([RECORD_MARK, VERSION, group @ ..]) = reader.array::<RECORD_HEADER_BYTES>() else {
@@ -141,13 +153,13 @@ pub(crate) fn decode_record(record: &[u8], own_group: u32) -> Result<Reader<'_>,
     Ok(entries)
 }
 
-/// The record of a sealed link's start number.
+/// Encodes the record of a sealed link's start number.
 pub(crate) fn encode_start(number: u32) -> [u8; START_RECORD_BYTES] {
     let [a, b, c, d] = number.to_le_bytes();
     [START_MARK, VERSION, a, b, c, d]
 }
 
-/// The start number, if this is its record.
+/// Decodes the record of a start number. Returns `None` for any other record.
 pub(crate) fn decode_start(record: &[u8]) -> Option<u32> {
     let [START_MARK, VERSION, a, b, c, d] = *record else {
         return None;
@@ -155,7 +167,8 @@ pub(crate) fn decode_start(record: &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes([a, b, c, d]))
 }
 
-/// The bytes that are still to be read.
+/// A cursor over the bytes that are left to read. One that `decode` or `decode_record` returns
+/// holds a validated list: either entries, or the elements of a version vector.
 #[derive(Clone, Copy)]
 pub(crate) struct Reader<'a>(&'a [u8]);
 

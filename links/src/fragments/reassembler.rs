@@ -1,4 +1,4 @@
-//! Joins fragments into messages.
+//! Joins fragments into messages. The parent module describes their format.
 //!
 //! Each message in progress has a slot, which is identified by the sender and the message number. A
 //! fragment is copied straight to its position in the slot, so the order of arrival does not
@@ -37,7 +37,8 @@ pub struct Counters {
 /// overtake or wait.
 pub struct Reassembler<const FRAME: usize, const BYTES: usize, const SLOTS: usize> {
     slots: [Slot<BYTES>; SLOTS],
-    /// Counts fragments, to tell the age of slots.
+    /// A logical clock that counts the received fragments. It gives the age of each slot, and
+    /// wraps.
     clock: u32,
     counters: Counters,
 }
@@ -59,20 +60,25 @@ enum State {
     Free,
 }
 
+/// The buffer in which one message is reassembled.
 struct Slot<const BYTES: usize> {
     state: State,
     from: NodeId,
+    /// The message number.
     number: u8,
     /// The reassembler's `clock` when the latest fragment arrived.
-    touched: u32,
-    /// The index of the last fragment and the length with the checksum, once they are known.
+    updated_at: u32,
+    /// The index of the last fragment, and the length of the message with its checksum. `None`
+    /// until the last fragment has arrived.
     end: Option<(u8, usize)>,
     /// One bit for each fragment that has arrived.
     present: [u8; FRAGMENTS_MAX / 8],
     bytes: [u8; BYTES],
 }
 
+/// A decoded fragment, without its padding and end marker.
 struct Fragment<'f> {
+    /// The message number.
     number: u8,
     index: u8,
     is_last: bool,
@@ -141,9 +147,12 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
             slot.begin(from, fragment.number);
         }
 
-        slot.touched = now;
+        slot.updated_at = now;
         slot.store(&fragment);
-        match slot.whole().map(|(message, sum)| checksum(message) == *sum) {
+        match slot
+            .assembled()
+            .map(|(message, sum)| checksum(message) == *sum)
+        {
             Some(true) => slot.state = State::Complete,
             // The slot stays: its wrong fragments may be leftovers that are about to be replaced.
             Some(false) => count(&mut self.counters.damaged),
@@ -158,7 +167,7 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
         let complete = slots.filter(|slot| slot.state == State::Complete);
         let slot = complete.max_by_key(|slot| slot.age(self.clock))?;
         slot.state = State::Free;
-        let (message, _) = slot.whole()?;
+        let (message, _) = slot.assembled()?;
         Some(deliver(message, buffer).map(|len| (slot.from, len)))
     }
 
@@ -167,7 +176,7 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
         self.counters
     }
 
-    /// Returns `None` if the fragment is malformed, or does not fit in a slot.
+    /// Decodes a fragment. Returns `None` if it is malformed, or does not fit in a slot.
     fn parse(frame: &[u8]) -> Option<Fragment<'_>> {
         let (&[first, index], mut bytes) = frame.split_first_chunk()?;
         let is_last = first & LAST != 0;
@@ -211,7 +220,7 @@ impl<const BYTES: usize> Slot<BYTES> {
         state: State::Free,
         from: NodeId::new(0),
         number: 0,
-        touched: 0,
+        updated_at: 0,
         end: None,
         present: [0; FRAGMENTS_MAX / 8],
         bytes: [0; BYTES],
@@ -221,10 +230,13 @@ impl<const BYTES: usize> Slot<BYTES> {
         matches!(self.state, State::Filling | State::Overtaken)
     }
 
+    /// The number of fragments that the reassembler has received since this slot's latest one.
     fn age(&self, now: u32) -> u32 {
-        now.wrapping_sub(self.touched)
+        now.wrapping_sub(self.updated_at)
     }
 
+    /// Assigns the slot to a new message. The old bytes need no clearing, because only bytes of
+    /// fragments that are marked in `present` are read.
     fn begin(&mut self, from: NodeId, number: u8) {
         self.state = State::Filling;
         self.from = from;
@@ -236,8 +248,8 @@ impl<const BYTES: usize> Slot<BYTES> {
     /// Copies a fragment into the slot. It overwrites any fragment with the same index, which an
     /// older message with this number may have left.
     fn store(&mut self, fragment: &Fragment<'_>) {
-        let place = self.bytes.get_mut(fragment.offset..).unwrap_or_default();
-        copy(fragment.bytes, place);
+        let target = self.bytes.get_mut(fragment.offset..).unwrap_or_default();
+        copy(fragment.bytes, target);
         if let Some(bits) = self.present.get_mut(usize::from(fragment.index / 8)) {
             *bits |= 1 << (fragment.index % 8);
         }
@@ -246,8 +258,8 @@ impl<const BYTES: usize> Slot<BYTES> {
         }
     }
 
-    /// The message and its checksum, if no fragment is missing.
-    fn whole(&self) -> Option<(&[u8], &[u8; CHECKSUM_BYTES])> {
+    /// Returns the message and its received checksum, or `None` if a fragment is missing.
+    fn assembled(&self) -> Option<(&[u8], &[u8; CHECKSUM_BYTES])> {
         let (last, len) = self.end?;
         for index in 0..last {
             if self.present.get(usize::from(index / 8))? & 1 << (index % 8) == 0 {
@@ -258,6 +270,7 @@ impl<const BYTES: usize> Slot<BYTES> {
     }
 }
 
+/// Increments a counter, which saturates.
 fn count(counter: &mut u32) {
     *counter = counter.saturating_add(1);
 }

@@ -3,6 +3,9 @@
 //! A frame is the encrypted message, a trailer in plain text, and the tag. Every field of the
 //! trailer is part of the nonce, which also authenticates it. A handshake frame has no message, so
 //! two of them with the same nonce are the same frame, and they need no counter of their own.
+//!
+//! A *start number* counts the restarts of a node. The module `sessions` decides what goes into a
+//! trailer, and explains challenges and incarnations.
 
 use chacha20::XChaCha20;
 use chacha20::cipher::consts::{U24, U32};
@@ -14,7 +17,9 @@ use chacha20poly1305::{AeadInOut, ChaChaPoly1305, Key, KeyInit, XNonce};
 
 use crate::link::copy;
 
+/// Two start numbers of four bytes each, a number of five bytes, and the kind.
 const TRAILER_BYTES: usize = 14;
+/// The length of the Poly1305 authentication tag.
 const TAG_BYTES: usize = 16;
 /// The bytes that sealing adds to a message. A handshake frame has this length.
 pub const OVERHEAD_BYTES: usize = TRAILER_BYTES + TAG_BYTES;
@@ -24,13 +29,15 @@ pub(super) const NUMBER_MAX: u64 = (1 << 40) - 1;
 /// The kind of a frame. The upper four bits of each value are the version of the format.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
+    /// A frame with a message.
     Data = 0x10,
     /// A handshake frame that asks for an answer.
     Hello = 0x11,
     /// A handshake frame that is never answered.
     Welcome = 0x12,
-    /// Answers a challenge. `from_start` and `to_start` are an incarnation of the receiver and its
-    /// latest start, and `number` is the challenge.
+    /// Answers a challenge, and gives the fields other meanings: `from_start` is an incarnation of
+    /// the receiver, `to_start` is the latest start number of that incarnation, and `number`
+    /// repeats the challenge.
     Objection = 0x13,
 }
 
@@ -82,7 +89,8 @@ impl Cipher {
         Self(ChaChaPoly1305::new(key.into()))
     }
 
-    /// Encrypts the front of `frame`, and fills its last [`OVERHEAD_BYTES`].
+    /// Encrypts the message at the front of `frame` in place, and writes the trailer and the tag
+    /// into its last [`OVERHEAD_BYTES`]. Returns `None` if the frame is shorter than that.
     pub(super) fn seal(&self, route: Route, trailer: &Trailer, frame: &mut [u8]) -> Option<()> {
         let (rest, tag) = frame.split_last_chunk_mut::<TAG_BYTES>()?;
         let (message, encoded) = rest.split_last_chunk_mut()?;
@@ -93,7 +101,8 @@ impl Cipher {
         Some(())
     }
 
-    /// Decrypts a frame in place. Returns `None` if it is not authentic.
+    /// Decrypts a frame in place. Returns its trailer and message, or `None` if it is not
+    /// authentic.
     pub(super) fn open<'f>(
         &self,
         route: Route,
@@ -111,8 +120,8 @@ impl Cipher {
     }
 }
 
-/// The two ids, the trailer, and two zeros. The ids are not in the frame, so a frame that is
-/// delivered with another sender or receiver fails authentication.
+/// Builds a frame's nonce from the two ids, the trailer and two zero bytes. The ids are not in the
+/// frame, so a frame that is delivered with another sender or receiver fails authentication.
 fn nonce(route: Route, trailer: &[u8; TRAILER_BYTES]) -> XNonce {
     let mut nonce = [0; 24];
     let (ids, rest) = nonce.split_at_mut(8);

@@ -3,12 +3,12 @@
 //! Each node gets the new key out of band, and keeps using the old one, so it can still talk to
 //! nodes that have only the old key. Once one node *retires* the old key and sends under the new
 //! one, each node that receives such a frame does the same. Only a holder of the new key can cause
-//! that, and it is never undone, so a replay does no harm.
+//! the retirement, and it is never undone, so a replay does no harm.
 //!
-//! The sessions above know only the new key, and a [`Rotation`] seals their frames again with the
-//! same nonce. Start numbers, message numbers and replay windows therefore continue across the
-//! change, and no nonce repeats under either key. A frame that arrives under the old key exists
-//! under the new one only in RAM.
+//! The sealed link knows only the new key. A [`Rotation`] sits below it, and seals its frames again
+//! under the other key with the same nonce. Start numbers, message numbers and replay windows
+//! therefore continue across the change, and no nonce repeats under either key. A frame that
+//! arrives under the old key exists under the new one only in RAM.
 
 use quorum::NodeId;
 
@@ -26,7 +26,7 @@ pub struct Rotation {
 opaque!([] Rotation, "Rotation");
 
 impl Rotation {
-    /// The rotation of `node` between two different keys.
+    /// Creates the rotation for `node`. The two keys must differ.
     pub fn new(node: NodeId, new_key: &[u8; 32], old_key: &[u8; 32]) -> Self {
         let new = Cipher::new(new_key);
         let old = Cipher::new(old_key);
@@ -51,8 +51,9 @@ impl Rotation {
         reseal([from, self.node], [&self.new, &self.new], frame).is_some()
     }
 
-    /// A frame with the new key that says nothing else, for a peer that still uses the old one: a
-    /// welcome whose numbers are all zero. Returns `None` if an id does not fit 32 bits.
+    /// Returns a frame that only tells a peer that the old key is retired, or `None` if an id does
+    /// not fit 32 bits. It is a handshake frame under the new key whose numbers are all zero, so it
+    /// changes no session.
     pub fn notice(&self, to: NodeId) -> Option<[u8; OVERHEAD_BYTES]> {
         let trailer = Trailer {
             from_start: 0,
@@ -66,6 +67,7 @@ impl Rotation {
     }
 }
 
+/// Converts the ids of the sender and the receiver. Returns `None` if one does not fit 32 bits.
 fn route(ends: [NodeId; 2]) -> Option<Route> {
     let [from, to] = ends.map(|id| u32::try_from(id.value()).ok());
     Some(Route {
@@ -74,8 +76,8 @@ fn route(ends: [NodeId; 2]) -> Option<Route> {
     })
 }
 
-/// Opens a frame with one cipher, and seals it with the other. The tag is checked before anything
-/// is decrypted, so a frame with another key stays unchanged.
+/// Opens a frame with one cipher, and seals it with the other. Returns `None` if it does not open.
+/// The tag is checked before anything is decrypted, so a frame with another key stays unchanged.
 fn reseal(ends: [NodeId; 2], [opener, sealer]: [&Cipher; 2], frame: &mut [u8]) -> Option<()> {
     let route = route(ends)?;
     let (trailer, _) = opener.open(route, frame)?;

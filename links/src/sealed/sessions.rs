@@ -3,6 +3,15 @@
 //!
 //! A frame is *current* if it has the latest start numbers of both ends. Only current data is
 //! delivered, and only a current handshake frame connects a peer.
+//!
+//! - A *start* is one run of a node's link. Its number is stored, and grows at each restart.
+//! - An *incarnation* identifies a node's storage, so a replacement board has a new one. A
+//!   handshake frame can *name* the sender's incarnation, which means that it carries it.
+//! - A *challenge* is a random number that a node sends when a peer claims a higher start number
+//!   for the node's id. The peer answers with an *objection*: the challenge, the start number that
+//!   it remembers, and the incarnation that had it.
+//! - A node is *outnumbered* if that incarnation was another one. It needs a higher start number to
+//!   be heard. If the incarnation was its own, its storage was rolled back, and it stops.
 
 use core::num::{NonZeroU32, NonZeroU64};
 
@@ -14,8 +23,9 @@ use crate::Error;
 use crate::link::copy;
 use crate::start::Start;
 
-/// A start number at most this far above a node's own is taken for one of its own later starts,
-/// whichever frame names it. The random number of another board is that near once in 2²⁰.
+/// If a frame claims a start number at most this far above the node's own, the node assumes without
+/// a challenge that its storage was rolled back. Another board's random number is that near once in
+/// 2²⁰.
 const NEAR: u32 = 1 << 10;
 /// Marks the `number` of a handshake frame as an incarnation, which is in the low 32 bits. It is
 /// above every challenge.
@@ -46,12 +56,15 @@ pub struct Counters {
 /// It is not `Clone`, because two copies would use the same nonces.
 pub struct Sessions<const PEERS: usize> {
     cipher: Cipher,
+    /// This node's id.
     id: u32,
+    /// This node's start number.
     start: NonZeroU32,
     /// The number of the first message to each peer.
     first: u64,
     peers: [Option<Peer>; PEERS],
-    /// Set once a peer has proved that `start` was used before.
+    /// The lowest safe start number, once a peer has proved that `start` was used before. The link
+    /// has then stopped.
     start_min: Option<NonZeroU32>,
     incarnation: Option<u32>,
     /// The storage was blank when this node began to run, so it cannot be an older copy.
@@ -72,18 +85,20 @@ struct Peer {
     id: u32,
     /// The peer's highest start number seen so far, or zero.
     start: u32,
-    /// How many messages were sealed for it.
+    /// The number of messages that were sealed for the peer.
     sent: u64,
-    /// The replay window for the messages of that start.
+    /// The replay window for the messages of the peer's `start`.
     window: Window,
     /// The peer has reported which messages it remembers of this node's current start, and this
     /// node has really sent them.
     is_connected: bool,
-    /// The entry is never evicted, because then `sent` could repeat or `window` accept a replay.
+    /// Whether the entry is in use, and so must never be evicted, because then `sent` could repeat
+    /// or `window` accept a replay.
     is_pinned: bool,
     is_handshake_due: bool,
-    /// An incarnation of the peer (zero if unknown), and its start number: the latest start that
-    /// has named an incarnation or has sent a current frame. An objection reports both.
+    /// `(incarnation, start number)` of the peer's latest start that has named an incarnation or
+    /// has sent a current frame. The incarnation is zero if it is unknown. An objection reports
+    /// both.
     noted: (u32, u32),
     /// This node has not sent its incarnation to the peer since it learned of `start`.
     is_name_due: bool,
@@ -92,12 +107,12 @@ struct Peer {
     /// The next handshake frame is this node's challenge.
     is_challenge_due: bool,
     /// The peer was challenged since the last message for it. A peer of release 14c6d6c0 answers a
-    /// challenge with a handshake frame, which must not cause the next challenge.
+    /// challenge with an ordinary handshake frame, which must not cause another challenge.
     was_challenged: bool,
 }
 
 impl<const PEERS: usize> Sessions<PEERS> {
-    /// The sessions of `node` in one of its starts.
+    /// Creates the sessions of `node` for one of its starts.
     ///
     /// All nodes of a group share `key`, which is random and used for nothing else. The number of
     /// `start` **must be durable before this call**; see [`Start::next`].
@@ -108,7 +123,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
     pub fn new(node: NodeId, key: &[u8; 32], start: Start) -> Result<Self, Error> {
         Ok(Self {
             cipher: Cipher::new(key),
-            id: short_id(node)?,
+            id: id_as_u32(node)?,
             start: start.number(),
             first: start.first_message,
             peers: [None; PEERS],
@@ -145,9 +160,9 @@ impl<const PEERS: usize> Sessions<PEERS> {
         }
     }
 
-    /// The `start_min` for [`Start::next`], if a peer ignores this node because it remembers
-    /// another board's higher start number. Keep sending for a few round trips before you create
-    /// the new link, because another peer may yet prove an older copy.
+    /// Returns the `start_min` for [`Start::next`], if a peer ignores this node because it
+    /// remembers another board's higher start number. Keep sending for a few round trips before you
+    /// create the new link, because another peer may yet prove an older copy.
     pub fn outnumbered(&self) -> Option<NonZeroU32> {
         let is_outnumbered = self.is_outnumbered && self.start_min.is_none();
         is_outnumbered.then_some(NonZeroU32::MIN.saturating_add(self.start_named))
@@ -160,7 +175,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
     /// [`Error::IdOutOfRange`], [`Error::TooManyPeers`], [`Error::StartReused`].
     pub fn connect(&mut self, peer: NodeId) -> Result<(), Error> {
         self.check_running()?;
-        let peer = entry(&mut self.peers, short_id(peer)?)?;
+        let peer = entry(&mut self.peers, id_as_u32(peer)?)?;
         peer.is_handshake_due |= !peer.is_connected;
         Ok(())
     }
@@ -191,7 +206,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
         let frame = frame.get_mut(..message.len().saturating_add(OVERHEAD_BYTES));
         let frame = frame.ok_or(too_long)?;
 
-        let peer = entry(&mut self.peers, short_id(to)?)?;
+        let peer = entry(&mut self.peers, id_as_u32(to)?)?;
         peer.was_challenged = false;
         if !peer.is_connected {
             peer.is_handshake_due = true;
@@ -232,7 +247,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
     ) -> Result<Option<&'f [u8]>, Error> {
         self.check_running()?;
         let to = self.id;
-        let route = short_id(from).ok().map(|from| Route { from, to });
+        let route = id_as_u32(from).ok().map(|from| Route { from, to });
         let opened = route.and_then(|route| Some((route, self.cipher.open(route, frame)?)));
         let Some((route, (trailer, message))) = opened else {
             count(&mut self.counters.unauthentic);
@@ -315,6 +330,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
             self.start_named = self.start_named.max(trailer.to_start);
             self.is_outnumbered |= self.is_new;
             let peer = entry(&mut self.peers, from)?;
+            // Challenge once for each message to the peer, and for each data frame from it.
             peer.is_challenge_due |= !peer.was_challenged || trailer.kind == Kind::Data;
             peer.is_handshake_due |= peer.is_challenge_due;
             peer.was_challenged = true;
@@ -324,7 +340,8 @@ impl<const PEERS: usize> Sessions<PEERS> {
             if ahead > 0 && self.incarnation == Some(trailer.from_start) {
                 return Err(self.stop(trailer.to_start));
             }
-            // A later start of an unknown incarnation may have been this node's own.
+            // Otherwise the number is another board's, unless it is a later start of an unknown
+            // incarnation (zero), which may have been this node's own.
             self.is_outnumbered |= ahead == 0 || trailer.from_start != 0;
             return Ok(());
         }
@@ -342,6 +359,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
     /// [sent](Self::handle_handshake_sent) or [failed](Self::handle_handshake_failed).
     pub fn poll_handshake(&self) -> Option<(NodeId, [u8; OVERHEAD_BYTES])> {
         self.check_running().ok()?;
+        // The `number` that names this node's incarnation, or zero if it has none.
         let name = self
             .incarnation
             .map_or(0, |incarnation| NAMED | u64::from(incarnation));
@@ -373,7 +391,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
         Some((NodeId::new(to.into()), frame))
     }
 
-    /// The handshake frame for `to` was sent.
+    /// Reports that the handshake frame for `to` was sent.
     pub fn handle_handshake_sent(&mut self, to: NodeId) {
         let mut peers = self.peers.iter_mut().flatten();
         if let Some(peer) = peers.find(|peer| u64::from(peer.id) == to.value()) {
@@ -385,7 +403,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
         }
     }
 
-    /// The handshake frame for `to` could not be sent. It counts as lost.
+    /// Reports that the handshake frame for `to` could not be sent. It counts as lost.
     pub fn handle_handshake_failed(&mut self, to: NodeId) {
         count(&mut self.counters.handshakes_failed);
         self.handle_handshake_sent(to);
@@ -412,14 +430,15 @@ impl<const PEERS: usize> Sessions<PEERS> {
     }
 }
 
-/// The entry of a peer. A new peer takes a free entry, or else one that is not pinned, so that
-/// recorded frames of retired nodes cannot fill the table.
+/// Finds or creates the entry of a peer. A new peer takes a free entry, or else one that is not
+/// pinned, so that recorded frames of retired nodes cannot fill the table.
 fn entry(peers: &mut [Option<Peer>], id: u32) -> Result<&mut Peer, Error> {
     let is_own = |entry: &Option<Peer>| entry.is_some_and(|peer| peer.id == id);
     let is_pinned = |entry: &Option<Peer>| entry.is_some_and(|peer| peer.is_pinned);
     let usable = peers
         .iter_mut()
         .filter(|entry| is_own(entry) || !is_pinned(entry));
+    // Prefer the peer's own entry (rank 2), then a free one (1), then one that is not pinned (0).
     let entry = usable.max_by_key(|entry| 2 * u8::from(is_own(entry)) + u8::from(entry.is_none()));
     let entry = entry.ok_or(Error::TooManyPeers)?;
     if !is_own(entry) {
@@ -441,10 +460,11 @@ fn entry(peers: &mut [Option<Peer>], id: u32) -> Result<&mut Peer, Error> {
     }))
 }
 
-fn short_id(node: NodeId) -> Result<u32, Error> {
+fn id_as_u32(node: NodeId) -> Result<u32, Error> {
     u32::try_from(node.value()).map_err(|_| Error::IdOutOfRange { id_max: u32::MAX })
 }
 
+/// Increments a counter, which saturates.
 fn count(counter: &mut u32) {
     *counter = counter.saturating_add(1);
 }

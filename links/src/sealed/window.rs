@@ -1,4 +1,7 @@
 //! The sliding window that refuses replays, as in RFC 4303 §3.4.3.
+//!
+//! A sealed link keeps one window for each peer. It accepts each message number at most once, and
+//! tolerates reordering within the latest 64 numbers.
 
 /// Which of the latest 64 message numbers were accepted.
 #[derive(Clone, Copy)]

@@ -1,4 +1,8 @@
 //! The start counter of a sealed link, in a data directory.
+//!
+//! This is for nodes with an operating system. The counter grows each time the link is created, so
+//! that no nonce repeats; the parent module explains how. The file holds the latest start number in
+//! decimal, and a newline.
 
 use core::num::NonZeroU32;
 use std::format;
@@ -18,7 +22,8 @@ const FILE: &str = "link-start";
 ///
 /// # Errors
 ///
-/// The file `link-start` cannot be read or written, is damaged, or holds the last number.
+/// The file `link-start` cannot be read or written, is damaged, or holds the highest possible
+/// number.
 pub fn next(directory: &mut dyn Directory, start_min: NonZeroU32) -> Result<Start, Error> {
     let previous = match file::load(directory, FILE)? {
         Some(bytes) => parse(&bytes).ok_or(Error::damaged(FILE, 0, "it holds no number"))?,

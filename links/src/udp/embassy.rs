@@ -10,8 +10,9 @@
 //! # The idea
 //!
 //! Each peer has a socket of its own for sending. A peer whose queue does not drain is *stalled*.
-//! Stalled peers take turns: one may use ARP, and the others are *suspended*, with their queues
-//! emptied. A datagram from a peer ends its suspension at once.
+//! Time is divided into *turns*, each of which belongs to one peer. The stalled peer whose turn it
+//! is may use ARP, and the others are *suspended*, with their queues emptied. A datagram from a
+//! peer ends its suspension at once.
 
 use core::future::poll_fn;
 use core::net::SocketAddrV4;
@@ -35,8 +36,8 @@ const ROOM_TIMEOUT: Duration = Duration::from_millis(20);
 /// to outlast two of smoltcp's pauses of one second: that of the stack and that of the socket.
 const TURN: Duration = Duration::from_secs(3);
 
-/// The memory of a [`Udp`] link: for receiving and for each of `PEERS`, a queue of `QUEUE`
-/// datagrams of `BYTES`, which include the [`ADDRESS_BYTES`].
+/// The memory of a [`Udp`] link: one queue for receiving, and one for sending to each of `PEERS`. A
+/// queue holds `QUEUE` datagrams of `BYTES`, which include the [`ADDRESS_BYTES`].
 pub struct Buffers<const PEERS: usize, const BYTES: usize, const QUEUE: usize> {
     incoming: Queue<BYTES, QUEUE>,
     outgoing: [Queue<BYTES, QUEUE>; PEERS],
@@ -47,6 +48,7 @@ opaque!(
     Buffers<PEERS, BYTES, QUEUE>, "Buffers"
 );
 
+/// The memory for one direction of a socket.
 struct Queue<const BYTES: usize, const QUEUE: usize> {
     metadata: [PacketMetadata; QUEUE],
     bytes: [[u8; BYTES]; QUEUE],
@@ -92,24 +94,29 @@ impl<const PEERS: usize, const BYTES: usize, const QUEUE: usize> Default
 
 /// A [`Link`] over embassy-net, for node ids up to 254.
 pub struct Udp<'a, const PEERS: usize, const BYTES: usize> {
+    /// The socket that receives from all peers.
     socket: UdpSocket<'a>,
+    /// This node's id, as it appears in datagrams.
     address: u8,
     peers: [Option<Peer<'a>>; PEERS],
+    /// The buffer for the datagram that is being sent or received.
     datagram: [u8; BYTES],
 }
 
 opaque!([const PEERS: usize, const BYTES: usize] Udp<'_, PEERS, BYTES>, "Udp");
 
+/// A peer, with the socket that sends to it.
 struct Peer<'a> {
     node: NodeId,
     endpoint: IpEndpoint,
     socket: UdpSocket<'a>,
-    /// Since when datagrams have waited in its queue without visible progress.
+    /// Since when datagrams have waited in the socket's queue without visible progress. `None` once
+    /// the queue has drained or the peer was heard from.
     waiting_since: Option<Instant>,
-    /// It is stalled, and its queue was emptied at the end of its turn. Until its next turn, `send`
-    /// returns [`Error::Busy`].
+    /// Whether the peer is stalled, and its queue was emptied outside its turn. Until its next
+    /// turn, `send` returns [`Error::Busy`].
     is_suspended: bool,
-    /// It may keep its queue, and so use ARP, even if it is stalled.
+    /// Whether it is the peer's turn. It may then keep its queue, and so use ARP, even if stalled.
     has_turn: bool,
 }
 
@@ -189,8 +196,10 @@ impl Peer<'_> {
     }
 }
 
-/// The index of the peer whose turn it is. Each has one in each round. The rounds begin with
-/// varying peers, so that a sender with a fixed period does not miss its turn for ever.
+/// Returns the index of the peer whose turn it is, or `None` if there are no peers.
+///
+/// Each peer has one turn in each round. The order varies between rounds, so that a sender with a
+/// fixed period does not miss a peer's turn for ever.
 fn turn(now: Instant, peers: u64) -> Option<u64> {
     let slot = now.as_micros() / TURN.as_micros();
     let round = slot.checked_div(peers)?;

@@ -1,4 +1,7 @@
 //! The UDP link of a node with an operating system, over tokio.
+//!
+//! It uses the same datagrams as the link of a microcontroller, so both can be in one group: one
+//! byte each for the ids of the sender and the receiver, and then the message.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -19,8 +22,10 @@ const RECEIVE_BYTES: usize = 1 << 16;
 /// A [`Link`] over a tokio socket, for node ids up to 254.
 pub struct Udp {
     socket: UdpSocket,
+    /// This node's id, as it appears in datagrams.
     address: u8,
     peers: BTreeMap<NodeId, SocketAddr>,
+    /// The buffer for the datagram that is being sent or received.
     datagram: Vec<u8>,
 }
 
@@ -37,6 +42,7 @@ impl Udp {
         node: NodeId,
         peers: impl IntoIterator<Item = (NodeId, SocketAddr)>,
     ) -> Result<Self, Error<io::Error>> {
+        // Refuse a peer whose id does not fit in one byte.
         let checked = |(peer, endpoint)| address(peer).map(|_| (peer, endpoint));
         Ok(Self {
             socket,

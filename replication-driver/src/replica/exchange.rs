@@ -1,7 +1,9 @@
 //! The exchange of requests and deltas with a peer.
 //!
-//! A request carries a version vector, and the delta that answers it has one message of the entries
-//! that the vector lacks. The module `peer` decides when a request is due.
+//! A request carries a version vector, and the *delta* that answers it is one message of the
+//! entries that the vector lacks. If more remain, the next request continues from a *cursor*, the
+//! position of the last entry received. Such a series of requests is a *pass*. The module `peer`
+//! decides when a request is due.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -12,7 +14,8 @@ use crate::peer::Peer;
 use crate::wire::{Cursor, Header, Kind, Reader, Writer};
 
 impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VALUE, PEERS> {
-    /// Returns a copy of the peer with this id. A new peer gets a slot if there is one to spare.
+    /// Returns a copy of the peer with this id. An unknown device gets a slot if there is one to
+    /// spare. Otherwise the result is `None`, and its message is refused.
     pub(super) fn admit(&mut self, id: NodeId) -> Option<Peer> {
         if let Some(peer) = self.peers.iter().flatten().find(|peer| peer.id == id) {
             return Some(*peer);
@@ -55,12 +58,13 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         self.reply = Some((to, message.finish(header)));
     }
 
-    /// Makes the new entries of a delta the pending record, and advances the pass with `peer`.
+    /// Makes the new entries of a delta the pending record, which the caller stores next, and
+    /// advances the pass with `peer`.
     pub(super) fn handle_delta(&mut self, peer: &mut Peer, kind: Kind, entries: Reader<'_>) {
         // The entries fit, because a record's header is shorter than a message's.
         let mut record = Writer::record(&mut self.record, self.group);
         let mut has_new_entries = false;
-        let mut last = None;
+        let mut last_cursor = None;
         for entry in entries.entries() {
             match self.map.lacks(&entry) {
                 Ok(true) => has_new_entries |= record.entry(&entry),
@@ -70,22 +74,22 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
                     count(&mut self.status.oversized_entries);
                 }
             }
-            last = Some(entry.cursor());
+            last_cursor = Some(entry.cursor());
         }
 
         // The cursor for the next request. An empty delta has none, so it ends the pass too.
-        let next = last.filter(|_| kind == Kind::Delta);
-        match next {
+        let next_cursor = last_cursor.filter(|_| kind == Kind::Delta);
+        match next_cursor {
             Some(after) => peer.handle_delta(after, &mut self.schedule),
             None => peer.handle_last_delta(&mut self.schedule),
         }
 
         // With new entries, the device has caught up only when they are durable.
-        self.status.is_caught_up |= next.is_none() && !has_new_entries;
+        self.status.is_caught_up |= next_cursor.is_none() && !has_new_entries;
         self.pending = has_new_entries.then_some(Pending {
             len: record.len(),
             source: Some(peer.id),
-            ends_pass: next.is_none(),
+            ends_pass: next_cursor.is_none(),
         });
     }
 

@@ -1,18 +1,18 @@
 //! The application's interface to a runner: reading, writing and watching the settings.
 //!
 //! Reads go straight to the shared replica. Writes reach the runner one at a time, through the
-//! `Slot` in `Resources`.
+//! `Slot` in `Resources`: a mailbox that holds one write, and later its result.
 
 use flashlog::Wear;
 
 use super::resources::{Resources, Slot, yield_now};
-use crate::map::value_of;
+use crate::map::to_value;
 use crate::{Status, Value, WriteError};
 
 /// Reads and writes the settings. Copy it into any task of the runner's executor.
 ///
-/// All of its futures can be dropped at any point. Up to eight tasks can wait at a time; more than
-/// that work too, but keep waking each other.
+/// All of its futures can be dropped at any point. Up to eight tasks can wait at a time; more are
+/// possible, but then they keep waking each other.
 #[derive(Clone, Copy)]
 pub struct Handle<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> {
     shared: &'a Resources<KEYS, VALUE, PEERS>,
@@ -28,7 +28,7 @@ impl<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> Handle<'a, K
         Self { shared }
     }
 
-    /// The value on this device's flash, unless the key was never set or was removed.
+    /// Returns the value on this device's flash, or `None` if the key was never set or was removed.
     pub fn get(self, key: u8) -> Option<Value<VALUE>> {
         self.shared.replica.borrow().get(key).cloned()
     }
@@ -57,7 +57,7 @@ impl<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> Handle<'a, K
     /// Passes a write to the runner, and waits for its result. A `value` of `None` is a removal.
     async fn write(self, key: u8, value: Option<&[u8]>) -> Result<(), WriteError> {
         let shared = self.shared;
-        let value = value.map(value_of).transpose();
+        let value = value.map(to_value).transpose();
         let value = value.map_err(|_| WriteError::TooLong)?;
 
         // The slot holds one write at a time, so wait until it is free.
@@ -76,12 +76,12 @@ impl<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> Handle<'a, K
         let result = shared.until(|| done().or_else(stopped)).await;
         drop(guard);
 
-        // Otherwise a task that writes in a loop would take the slot again before any other.
+        // Yield, or a task that writes in a loop would take the slot again before any other.
         yield_now().await;
         result
     }
 
-    /// Watches the keys. It reports those that were written before this call too.
+    /// Returns a watcher of all keys. It also reports the keys that were written before this call.
     pub fn changes(self) -> Changes<'a, KEYS, VALUE, PEERS> {
         Changes {
             shared: self.shared,

@@ -1,6 +1,7 @@
 //! The memory that a runner shares with its handles, and how they wake each other.
 //!
-//! No borrow of a cell lasts across an `await` or a call of the application's code.
+//! The runner and the handles are tasks of one executor, so cells replace locks. No borrow of a
+//! cell lasts across an `await` or a call of the application's code.
 
 use core::cell::{Cell, RefCell};
 use core::future::poll_fn;
@@ -13,12 +14,14 @@ use crate::{Replica, Value, WriteError};
 /// The number of tasks that can wait without waking each other.
 const WAITERS_MAX: usize = 8;
 
-/// The state of the one local write that can be in progress.
+/// The mailbox through which a handle passes a write to the runner, and gets its result. A write
+/// goes from `Free` through `Requested`, `Writing` and `Done` back to `Free`.
 pub(super) enum Slot<const VALUE: usize> {
     Free,
-    /// A handle has put a key and a value here, and the runner has not taken them yet.
+    /// A handle has put a key and a value here, and the runner has not taken them yet. A value of
+    /// `None` is a removal.
     Requested(u8, Option<Value<VALUE>>),
-    /// The write is the replica's pending record.
+    /// The write is the replica's pending record: it is being stored on flash.
     Writing,
     /// The write has ended, and its caller has not fetched the result yet.
     Done(Result<(), WriteError>),
@@ -32,10 +35,12 @@ pub(super) enum Slot<const VALUE: usize> {
 pub struct Resources<const KEYS: usize, const VALUE: usize, const PEERS: usize> {
     pub(super) replica: RefCell<Replica<KEYS, VALUE, PEERS>>,
     pub(super) slot: RefCell<Slot<VALUE>>,
+    /// Whether the runner has returned an error or was dropped.
     pub(super) is_stopped: Cell<bool>,
+    /// The wear of the flash after the runner's last write, or `None` before the first.
     pub(super) wear: Cell<Option<Wear>>,
     /// The runner's waker, for when a write is requested.
-    runner: Cell<Option<Waker>>,
+    runner_waker: Cell<Option<Waker>>,
     /// The wakers of the tasks that wait on a handle.
     waiters: [Cell<Option<Waker>>; WAITERS_MAX],
 }
@@ -46,8 +51,8 @@ opaque!(
 );
 
 impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, VALUE, PEERS> {
-    /// Unused memory. `KEYS` is at most 256, and `VALUE` at most
-    /// [`VALUE_BYTES_MAX`](crate::VALUE_BYTES_MAX).
+    /// Creates the memory, which [`Runner::open`](crate::Runner::open) initialises. `KEYS` is at
+    /// most 256, and `VALUE` at most [`VALUE_BYTES_MAX`](crate::VALUE_BYTES_MAX).
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -55,17 +60,18 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
             slot: RefCell::new(Slot::Free),
             is_stopped: Cell::new(false),
             wear: Cell::new(None),
-            runner: Cell::new(None),
+            runner_waker: Cell::new(None),
             waiters: [const { Cell::new(None) }; WAITERS_MAX],
         }
     }
 
-    /// Ready if a write is requested. Otherwise it registers the runner's waker.
+    /// Returns `Ready` if a handle has requested a write. Otherwise it registers the runner's
+    /// waker.
     pub(super) fn poll_write(&self, context: &Context<'_>) -> Poll<()> {
         if matches!(*self.slot.borrow(), Slot::Requested(..)) {
             return Poll::Ready(());
         }
-        self.runner.set(Some(context.waker().clone()));
+        self.runner_waker.set(Some(context.waker().clone()));
         Poll::Pending
     }
 
@@ -102,7 +108,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
     }
 
     pub(super) fn wake_runner(&self) {
-        self.runner.take().into_iter().for_each(Waker::wake);
+        self.runner_waker.take().into_iter().for_each(Waker::wake);
     }
 
     pub(super) fn wake_handles(&self) {

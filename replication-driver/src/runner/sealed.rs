@@ -19,10 +19,11 @@ use quorum::NodeId;
 use super::worker::Worker;
 use crate::{Error, MESSAGE_BYTES_MAX, Replica};
 
+/// The length of the longest message after sealing.
 const FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX + OVERHEAD_BYTES;
-/// A start that lasts this many idle intervals is stable. Two running devices with one id end each
-/// other's starts sooner.
-const STABLE_START: u64 = 2;
+/// A start that lasts this many idle intervals (`Config::idle_interval`) is *stable*. Two running
+/// devices with one id end each other's starts sooner.
+const STABLE_START_INTERVALS: u64 = 2;
 /// The most objections of any kind between two stable starts.
 const OBJECTIONS_MAX: u8 = 64;
 
@@ -42,6 +43,7 @@ pub(super) async fn run<
 ) -> Error<Flash::Error, Net::DriverError> {
     worker.shared.is_stopped.set(false);
     let mut random = Jitter::new(entropy);
+    // The lowest start number that the latest objection allows.
     let mut start_min = NonZeroU32::MIN;
     // Only objections that point to a rival, a running device with this id, use up a restart.
     let mut restarts_left = PEERS + 1;
@@ -55,7 +57,7 @@ pub(super) async fn run<
 
         let now = worker.timer.now();
         let idle = worker.shared.replica.borrow().schedule().idle;
-        if now.saturating_since(started_at) >= idle.saturating_mul(STABLE_START) {
+        if now.saturating_since(started_at) >= idle.saturating_mul(STABLE_START_INTERVALS) {
             // Allow twice as many restarts as at first, so that this device outlasts a rival that
             // is switched on later.
             restarts_left = 2 * (PEERS + 1);
@@ -74,7 +76,8 @@ pub(super) async fn run<
                 start_min = min;
             }
             // Only a new start frees the sessions of devices that have gone. It costs a write to
-            // flash and handshakes, and does not help if all are still there, so it is rare.
+            // flash and handshakes, and does not help if all are still there, so it happens at most
+            // once in an idle interval.
             Error::Link(links::Error::TooManyPeers) => renew_from = now.saturating_add(idle),
             _ => {
                 let retry_at = match worker.retry_or_stop(error) {
@@ -124,10 +127,10 @@ fn seal<'l, Net: Link, const KEYS: usize, const VALUE: usize, const PEERS: usize
     link: &'l mut Net,
     key: &[u8; 32],
     start: Start,
-) -> Result<Sealed<Limited<'l, Net>, PEERS, FRAME_BYTES_MAX>, links::Error<Net::DriverError>> {
-    let mut sealed = Sealed::new(Limited(link), replica.node(), key, start)?;
+) -> Result<Sealed<FullLength<'l, Net>, PEERS, FRAME_BYTES_MAX>, links::Error<Net::DriverError>> {
+    let mut sealed = Sealed::new(FullLength(link), replica.node(), key, start)?;
     sealed.report_unauthentic();
-    for peer in replica.lasting_peers() {
+    for peer in replica.retained_peers() {
         sealed.connect(peer)?;
     }
     Ok(sealed)
@@ -136,9 +139,9 @@ fn seal<'l, Net: Link, const KEYS: usize, const VALUE: usize, const PEERS: usize
 /// A link that claims to carry `FRAME_BYTES_MAX`, the length of [`Sealed`]'s buffer, even if its
 /// frames are shorter. Every sealed message still fits, because `run_start` has limited the
 /// replica's messages to the real length.
-struct Limited<'l, Net>(&'l mut Net);
+struct FullLength<'l, Net>(&'l mut Net);
 
-impl<Net: Link> Link for Limited<'_, Net> {
+impl<Net: Link> Link for FullLength<'_, Net> {
     type DriverError = Net::DriverError;
 
     fn message_bytes_max(&self) -> usize {

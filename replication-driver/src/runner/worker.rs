@@ -1,4 +1,9 @@
-//! The runner's loop. It borrows the link, so that a sealed link can be recreated around it.
+//! The runner's loop: it stores the replica's pending record, sends its messages, and waits for a
+//! message, a local write or a timeout.
+//!
+//! The worker borrows the link for each call instead of owning it. So the module `sealed` can wrap
+//! the link in an encrypting one, and recreate that wrapper with a new *start number*: the stored
+//! counter that keeps its nonces from repeating.
 
 use core::convert::Infallible;
 use core::future::poll_fn;
@@ -15,9 +20,9 @@ use super::resources::{Resources, yield_now};
 use crate::wire::encode_start;
 use crate::{Error, buffer_bytes};
 
-/// A `receive` that fails within this time has not waited for anything.
+/// A `receive` that fails within this time has failed at once, without waiting for a message.
 const AT_ONCE: Duration = Duration::from_millis(1);
-/// After this many such failures in a row, the runner pauses.
+/// After `receive` has failed at once this many times in a row, the runner pauses.
 const FAILURES_MAX: u8 = 8;
 /// How often in a row a write is repeated after an error of the flash driver. The pauses double
 /// from a quarter of the retry interval, and add up to about 32 retry intervals.
@@ -31,7 +36,7 @@ pub(super) struct Worker<'a, Flash, Time, const KEYS: usize, const VALUE: usize,
     pub(super) buffer: &'a mut [u8],
     pub(super) journal: AsyncJournal<Flash>,
     pub(super) timer: Time,
-    /// The highest start number that may be stored, or zero.
+    /// The highest start number that may have reached the flash, or zero if there is none.
     pub(super) start_number: u32,
     /// The number of errors of the flash driver since the last successful write.
     pub(super) retries: u8,
@@ -80,12 +85,14 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
     ///
     /// Each round takes at most one message and one local write, so neither starves the other.
     ///
-    /// After `renew_from`, it also ends when the link has no room for another peer.
+    /// After the time `renew_from`, it also ends when a sealed link has no room for another peer,
+    /// so that the caller can recreate the link.
     pub(super) async fn serve<Net: Link>(
         &mut self,
         link: &mut Net,
         renew_from: Instant,
     ) -> Result<Infallible, Error<Flash::Error, Net::DriverError>> {
+        // The number of rounds in a row in which `receive` has failed at once.
         let mut failures = 0;
         loop {
             // The replica accepts a local write only when no record is pending. One can be left
@@ -97,12 +104,12 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
             // A link or a flash that is always ready must not starve other tasks.
             yield_now().await;
 
-            let soon = self.timer.now().saturating_add(AT_ONCE);
+            let at_once_until = self.timer.now().saturating_add(AT_ONCE);
             let mut has_failed_at_once = false;
             match self.wait(link).await {
                 Some(Ok((from, len))) => self.handle_message(from, len),
                 Some(Err(error)) => {
-                    has_failed_at_once = !is_refusal(&error) && self.timer.now() < soon;
+                    has_failed_at_once = !is_refusal(&error) && self.timer.now() < at_once_until;
                     self.check_link(error, renew_from).map_err(Error::Link)?;
                 }
                 None => {}
@@ -234,14 +241,16 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
         }
     }
 
-    /// Keeps a driver that fails at once, again and again, from taking all of the CPU.
+    /// Sleeps for a sixteenth of the retry interval, so that a link driver that keeps failing at
+    /// once does not take all of the CPU.
     async fn pause(&mut self) {
         let wait = self.shared.replica.borrow().schedule().retry;
         let deadline = self.timer.now().saturating_add(wait.saturating_div(16));
         self.timer.sleep_until(deadline).await;
     }
 
-    /// Waits for a message. Returns `None` if the timeout or a local write comes first.
+    /// Waits for a message, and returns its sender and its length in `buffer`. Returns `None` if
+    /// the timeout or a local write comes first.
     async fn wait<Net: Link>(
         &mut self,
         link: &mut Net,
@@ -275,7 +284,8 @@ fn is_refusal<E>(error: &links::Error<E>) -> bool {
     )
 }
 
-/// Copies to the front of the buffer, so that the replica is not borrowed during an `await`.
+/// Copies `bytes` to the front of `buffer`, and returns their length. The copy means that the
+/// replica is not borrowed during an `await`.
 fn copy(bytes: &[u8], buffer: &mut [u8]) -> usize {
     for (to, from) in buffer.iter_mut().zip(bytes) {
         *to = *from;
