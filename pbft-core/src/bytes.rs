@@ -48,11 +48,13 @@ impl<'a> Reader<'a> {
         self.u8().filter(|byte| *byte <= 1).map(|byte| byte == 1)
     }
 
+    /// Reads a view, and refuses one above [`VIEW_MAX`].
     pub(crate) fn view(&mut self) -> Option<View> {
         let view = View::from_le_bytes(*self.array()?);
         (view <= VIEW_MAX).then_some(view)
     }
 
+    /// Reads a sequence number, and refuses one above [`SEQUENCE_MAX`].
     pub(crate) fn sequence(&mut self) -> Option<Sequence> {
         self.u64().filter(|sequence| *sequence <= SEQUENCE_MAX)
     }
@@ -77,6 +79,7 @@ impl<'a> Reader<'a> {
 /// field.
 pub(crate) struct Writer<'a> {
     buffer: &'a mut [u8],
+    /// The number of bytes written so far.
     len: usize,
 }
 
@@ -138,6 +141,7 @@ impl<'a> Writer<'a> {
         self.array(&view.to_le_bytes())
     }
 
+    /// Writes a flag that says whether there is a value, and then the value.
     pub(crate) fn option<T>(
         &mut self,
         value: Option<&T>,
@@ -147,10 +151,12 @@ impl<'a> Writer<'a> {
         value.map_or(Some(()), |value| write(value, self))
     }
 
+    /// The bytes written so far.
     pub(crate) fn written(&self) -> &[u8] {
         self.buffer.get(..self.len).unwrap_or_default()
     }
 
+    /// Returns the written bytes, with the lifetime of the buffer.
     pub(crate) fn finish(self) -> &'a [u8] {
         self.buffer.get(..self.len).unwrap_or_default()
     }

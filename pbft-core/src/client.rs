@@ -1,5 +1,5 @@
 //! The PBFT client. It sends each request to all members, and accepts a result once f + 1 of them
-//! agree, `[Castro99 §4.1]`.
+//! agree, `[Castro99 §4.1]`. At most f members are Byzantine, so one of those is honest.
 //!
 //! Reads are ordered like all other requests. The paper's read-only optimisation can keep a client
 //! from ever getting a result, `[Berger21]`.
@@ -10,7 +10,7 @@ use clocks::{Latest, Reading};
 
 use crate::keys::{debug_without_keys, domain};
 use crate::members::{Set, Table};
-use crate::request::Held;
+use crate::request::OwnedRequest;
 use crate::wire::{ENVELOPE_BYTES, REQUEST_BYTES};
 use crate::{Digest, Duration, Frame, Group, Instant, Keys, Message, Party, Refusal, Request};
 
@@ -23,27 +23,30 @@ use crate::{Digest, Duration, Frame, Group, Instant, Keys, Message, Party, Refus
 pub struct Client<K, const B: usize> {
     group: Group,
     keys: K,
+    /// This client's id.
     me: u16,
     /// The time between retransmissions.
     interval: Duration,
+    /// The latest reading of the clock.
     time: Latest,
     /// The latest request, or the null request before the first one.
-    request: Held<B>,
+    request: OwnedRequest<B>,
     /// When to retransmit the request; `None` once it has an outcome.
-    again: Option<Instant>,
+    retransmit_at: Option<Instant>,
     /// The members that the request must still be sent to.
     unsent: Set,
-    /// The members that have replied to this request, and the digests of their results.
+    /// The members that have replied to this request.
     answered: Set,
+    /// The digest of each such member's result. The table fits the largest group, in which f is 4.
     results: Table<Digest, 4>,
     /// The members that have executed a later request of this client.
-    beyond: Set,
+    superseding: Set,
 }
 
 impl<K: fmt::Debug, const B: usize> fmt::Debug for Client<K, B> {
     debug_without_keys! {
         Client:
-        group, me, interval, time, request, again, unsent, answered, results, beyond,
+        group, me, interval, time, request, retransmit_at, unsent, answered, results, superseding,
     }
 }
 
@@ -95,12 +98,12 @@ impl<K: Keys, const B: usize> Client<K, B> {
             me,
             interval: interval.max(Duration::from_micros(1)),
             time: Latest::default(),
-            request: Held::NULL,
-            again: None,
+            request: OwnedRequest::NULL,
+            retransmit_at: None,
             unsent: Set::EMPTY,
             answered: Set::EMPTY,
             results: Table::new(Digest::NULL),
-            beyond: Set::EMPTY,
+            superseding: Set::EMPTY,
         }
     }
 
@@ -128,13 +131,13 @@ impl<K: Keys, const B: usize> Client<K, B> {
         }
 
         let request = Request::new(self.group, &self.keys, self.me, number, command);
-        self.request = Held::new(Some(&request));
+        self.request = OwnedRequest::new(Some(&request));
         self.answered = Set::EMPTY;
-        self.beyond = Set::EMPTY;
+        self.superseding = Set::EMPTY;
 
         // Sending restarts the only timer, so a correction of the clock needs nothing more.
         _ = self.time.observe(now);
-        self.send();
+        self.schedule_send();
         Ok(())
     }
 
@@ -159,14 +162,14 @@ impl<K: Keys, const B: usize> Client<K, B> {
             return Ok(None);
         };
         // Ignore a reply that comes after the outcome, or that answers an earlier request.
-        if self.again.is_none() || number < self.request.number() {
+        if self.retransmit_at.is_none() || number < self.request.number() {
             return Ok(None);
         }
 
         // Count the members that report the same outcome as this one.
-        let (witnesses, outcome) = if number > self.request.number() {
-            self.beyond.insert(from);
-            (self.beyond.len(), Outcome::Superseded)
+        let (agreeing, outcome) = if number > self.request.number() {
+            self.superseding.insert(from);
+            (self.superseding.len(), Outcome::Superseded)
         } else {
             let digest = self.keys.digest(&[domain::REPLY, result]);
             self.answered.insert(from);
@@ -178,11 +181,11 @@ impl<K: Keys, const B: usize> Client<K, B> {
         };
 
         // Up to f members may lie, so it takes f + 1 to include an honest one.
-        if witnesses <= self.group.liars_max() {
+        if agreeing <= self.group.liars_max() {
             return Ok(None);
         }
 
-        self.again = None;
+        self.retransmit_at = None;
         self.unsent = Set::EMPTY;
         Ok(Some(outcome))
     }
@@ -200,8 +203,8 @@ impl<K: Keys, const B: usize> Client<K, B> {
         }
 
         let is_corrected = matches!(self.time.observe(now), Reading::Corrected { .. });
-        if is_corrected || self.again.is_some_and(|again| again <= now) {
-            self.send();
+        if is_corrected || self.retransmit_at.is_some_and(|due| due <= now) {
+            self.schedule_send();
         }
     }
 
@@ -220,16 +223,17 @@ impl<K: Keys, const B: usize> Client<K, B> {
     /// When to call [`handle_timeout`](Client::handle_timeout); `None` while no request waits for
     /// its outcome.
     pub const fn poll_timeout(&self) -> Option<Instant> {
-        // While the latest time is in doubt, so is `again`: read the clock again first.
-        match (self.again, self.time.poll_timeout()) {
+        // If the clock may have been misread, `retransmit_at` may be wrong too, so the clock is
+        // read again first.
+        match (self.retransmit_at, self.time.poll_timeout()) {
             (Some(_), Some(recheck)) => Some(recheck),
-            (again, _) => again,
+            (retransmit_at, _) => retransmit_at,
         }
     }
 
     /// Schedules the request for all members, and restarts the retransmit timer.
-    fn send(&mut self) {
-        self.again = Some(self.time.now().saturating_add(self.interval));
+    fn schedule_send(&mut self) {
+        self.retransmit_at = Some(self.time.now().saturating_add(self.interval));
         self.unsent = self.group.all();
     }
 }
@@ -238,6 +242,11 @@ impl<K: Keys, const B: usize> Client<K, B> {
 #[cfg(feature = "defmt")]
 impl<K, const B: usize> defmt::Format for Client<K, B> {
     fn format(&self, f: defmt::Formatter<'_>) {
-        defmt::write!(f, "Client {{ me: {}, again: {}, .. }}", self.me, self.again);
+        defmt::write!(
+            f,
+            "Client {{ me: {}, again: {}, .. }}",
+            self.me,
+            self.retransmit_at
+        );
     }
 }

@@ -1,4 +1,7 @@
 //! The parameters that a group shares, and the settings of one member.
+//!
+//! A group of n members tolerates f = (n - 1) / 3 Byzantine ones. `F` and `B` are capacities of
+//! [`Replica`](crate::Replica): the largest f, and the length of the longest command.
 
 use core::fmt;
 use core::num::NonZeroU8;
@@ -11,8 +14,8 @@ use crate::{Duration, View};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Group {
-    /// The prefix of everything that is signed or tagged: the protocol's name and version, the size
-    /// of the group, and its identifier.
+    /// The prefix of everything that is signed or tagged: the protocol's name (4 bytes) and version
+    /// (1), the size of the group (1), and its identifier (8).
     name: [u8; 14],
     members: NonZeroU8,
     /// Derived from `members`, and cached because every vote needs it.
@@ -64,13 +67,14 @@ impl Group {
         self.quorum as usize
     }
 
-    /// The member that orders requests in a view.
+    /// The primary of a view: the member that orders requests in it.
     #[must_use]
     pub fn primary(self, view: View) -> u8 {
         let members = core::num::NonZeroU32::from(self.members);
         u8::try_from(view % members).unwrap_or(0)
     }
 
+    /// The set of all members.
     pub(crate) const fn all(self) -> Set {
         Set::first(self.members())
     }
@@ -130,7 +134,8 @@ impl Config {
     }
 }
 
-/// Whether a slot may hold several requests. See [`set_batching`](crate::Replica::set_batching).
+/// Whether a slot (one sequence number) may hold several requests. See
+/// [`set_batching`](crate::Replica::set_batching).
 ///
 /// A batch takes the room of one command, `B` bytes, and each request in it takes 76 bytes and its
 /// command. So `B` = 1,024 holds 11 commands of 16 bytes, and `B` below 152 holds no batch. The

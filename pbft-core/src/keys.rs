@@ -26,7 +26,7 @@ pub enum Party {
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
-    /// The digest of the null request.
+    /// The digest of the null request, which fills a gap in the order and does nothing.
     pub const NULL: Digest = Digest([0; 32]);
 }
 
@@ -108,8 +108,8 @@ pub enum Statement {
     Prepare(View, Sequence, Digest),
     /// A member has reached this state.
     Checkpoint(Checkpoint),
-    /// A member has left all earlier views. Includes its stable checkpoint and the digest of its
-    /// claims.
+    /// A member has left all views before this one. The other fields are the sequence number of its
+    /// stable checkpoint, and the digest of its [claims](crate::ViewChange::claims).
     ViewChange(View, Sequence, Digest),
 }
 
@@ -125,7 +125,8 @@ impl Statement {
             Self::ViewChange(view, stable, digest) => (4, u64::from(*view), *stable, digest),
         };
 
-        // All statements have the same layout, and unused numbers are zero.
+        // All statements have the same layout: the group (14 bytes), the kind (1), two numbers (8
+        // each) and a digest (32). Unused numbers are zero.
         let mut bytes = [0; 63];
         let mut out = Writer::new(&mut bytes);
         // The fields add up to the length of the array, so no write can fail.
@@ -164,8 +165,8 @@ pub(crate) mod domain {
     pub(crate) const REPLY: &[u8] = &[4];
 }
 
-/// The `fmt` of a derived `Debug`, without the field `keys`, whose own `Debug` may show secrets. It
-/// does not compile if another field is left out.
+/// Expands to a `Debug::fmt` that prints every field except `keys`, whose own `Debug` may show
+/// secrets. It does not compile if the list omits another field.
 macro_rules! debug_without_keys {
     ($name:ident: $($field:ident,)*) => {
         fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

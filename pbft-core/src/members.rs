@@ -1,14 +1,18 @@
 //! Sets of members, and tables indexed by member.
+//!
+//! A member is identified by its index in the group, which has at most 13 members. The replica uses
+//! these types to count votes and to track the recipients of messages, without allocating.
 
-/// A bit set of members. Each slot of the window has seven such sets, so a set takes two bytes
-/// rather than the eight of `quorum::MemberSet`.
+/// A set of members, with bit `i` for member `i`. The replica keeps seven such sets for each
+/// sequence number in its window, so a set takes two bytes rather than the eight of
+/// `quorum::MemberSet`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Set(pub(crate) u16);
 
 impl Set {
     pub(crate) const EMPTY: Set = Set(0);
 
-    /// Members `0..count`.
+    /// The set of the members `0..count`.
     pub(crate) const fn first(count: u8) -> Set {
         Set(!u16::MAX.unbounded_shl(count as u32))
     }
@@ -65,6 +69,7 @@ impl<T: Copy, const F: usize> Table<T, F> {
         Table(value, [[value; 3]; F])
     }
 
+    /// Returns a member's value, or `None` if the table has no such member.
     pub(crate) fn get(&self, member: u8) -> Option<&T> {
         match usize::from(member).checked_sub(1) {
             None => Some(&self.0),

@@ -2,6 +2,10 @@
 //!
 //! No message has more than one request and one certificate. A view change and a new view are split
 //! into several messages, each of which can be verified on its own.
+//!
+//! A *slot* is one sequence number in the total order. A *certificate* is a quorum of signatures
+//! for one statement. A *claim*, in a view change, is the view in which the sender has prepared a
+//! slot. The *null request* fills a slot and does nothing.
 
 use crate::{
     Checkpoint, Digest, Evidence, Group, Prepared, Quorum, Request, Sequence, Signature, Statement,
@@ -109,8 +113,8 @@ pub enum Message<'a> {
     Evidence(Evidence),
 }
 
-/// A member's progress. The slot sets refer to its current view, with bit `sequence % W` for each
-/// slot.
+/// A member's progress. `accepted`, `prepared` and `committed` are bit sets of slots in its current
+/// view, with bit `sequence % W` for each slot, where `W` is the size of the window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -175,14 +179,16 @@ impl<'a> Message<'a> {
     /// can call it too.
     pub fn is_signed(&self, sender: u8, group: Group, verifier: &impl Verifier) -> bool {
         let digest = Request::digest(self.request(), verifier);
+        // No request counts as already checked.
         let is_signed =
             |request: &Request<'_>| request.is_signed(digest, group, verifier, &|_| false);
-        self.request().is_none_or(is_signed) && self.has_votes(sender, &digest, group, verifier)
+        self.request().is_none_or(is_signed)
+            && self.has_valid_votes(sender, &digest, group, verifier)
     }
 
     /// Verifies the members' signatures, but not the clients'. `digest` is the digest of the
     /// message's request.
-    pub(crate) fn has_votes(
+    pub(crate) fn has_valid_votes(
         &self,
         sender: u8,
         digest: &Digest,

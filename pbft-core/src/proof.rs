@@ -1,4 +1,8 @@
 //! Publicly verifiable data: votes, certificates, view changes and evidence of equivocation.
+//!
+//! A *vote* is one member's signature, and a *certificate* is a quorum of votes for one statement.
+//! [`Quorum`] borrows a certificate from a frame or a record. A replica collects votes in a
+//! `Tally`, and keeps the complete quorum as a `Certificate`.
 
 use core::num::NonZeroU8;
 
@@ -7,7 +11,7 @@ use crate::keys::domain;
 use crate::members::Set;
 use crate::{Digest, Group, Sequence, Signature, Statement, Verifier, View};
 
-/// An encoded vote: the signer, then the signature.
+/// An encoded vote: the signer (1 byte), then the signature (64).
 pub(crate) type RawVote = [u8; 65];
 
 /// A member's signature of a [`Statement`].
@@ -144,7 +148,8 @@ impl Checkpoint {
     }
 }
 
-/// A view-change message: a member has left all earlier views, and lists what it prepared in them.
+/// A view-change message: a member has left all earlier views, and lists the slots that it prepared
+/// in them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -153,8 +158,8 @@ pub struct ViewChange<'a> {
     pub view: View,
     /// The sequence number of the member's stable checkpoint.
     pub stable: Sequence,
-    /// For each slot after `stable`: one more than the view of its certificate, or 0 if it has
-    /// none; little endian.
+    /// One *claim* for each slot after `stable`, as a little-endian `u32`: one more than the view
+    /// of the member's prepared certificate for that slot, or 0 if it has none.
     #[cfg_attr(feature = "serde", serde(borrow, with = "crate::serde::rows"))]
     pub claims: &'a [[u8; 4]],
     /// The member and its signature.
@@ -204,7 +209,7 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Pairs an earlier vote for `one` with a later vote of the same member for `other`.
+    /// Pairs a member's `earlier` vote for the digest `one` with its `later` vote for `other`.
     ///
     /// Inlining this would make the compiler link `memmove`, which takes 1.5 KB on a Cortex-M.
     #[inline(never)]
@@ -261,22 +266,25 @@ impl Evidence {
 /// [`Certificate`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Tally<const F: usize> {
-    /// The number of votes plus one. Being non-zero gives `Option<Certificate>` a niche.
-    next: NonZeroU8,
+    /// The number of votes plus one. It is non-zero so that `Option<Certificate>` takes no more
+    /// space.
+    len_plus_one: NonZeroU8,
+    /// Room for 2F votes. Stable Rust has no arithmetic in the length of an array.
     votes: [[RawVote; 2]; F],
 }
 
 impl<const F: usize> Tally<F> {
     pub(crate) const EMPTY: Self = Tally {
-        next: NonZeroU8::MIN,
+        len_plus_one: NonZeroU8::MIN,
         votes: [[[0; 65]; 2]; F],
     };
 
     /// Whether one more vote makes a quorum.
     pub(crate) fn is_full(&self, group: Group) -> bool {
-        usize::from(self.next.get()) >= group.quorum()
+        usize::from(self.len_plus_one.get()) >= group.quorum()
     }
 
+    /// Returns the vote of `signer`, if it was counted.
     pub(crate) fn find(&self, signer: u8) -> Option<&RawVote> {
         self.votes().iter().find(|[voter, ..]| *voter == signer)
     }
@@ -314,12 +322,12 @@ impl<const F: usize> Tally<F> {
         let len = self.len();
         if let Some(entry) = self.votes.as_flattened_mut().get_mut(len) {
             *entry = *vote;
-            self.next = self.next.saturating_add(1);
+            self.len_plus_one = self.len_plus_one.saturating_add(1);
         }
     }
 
     fn len(&self) -> usize {
-        usize::from(self.next.get() - 1)
+        usize::from(self.len_plus_one.get() - 1)
     }
 
     fn votes(&self) -> &[RawVote] {
@@ -336,7 +344,7 @@ pub(crate) struct Certificate<const F: usize> {
 }
 
 impl<const F: usize> Certificate<F> {
-    /// A placeholder in which no member has a vote.
+    /// A placeholder in which no member has a vote: its only signer is 255.
     pub(crate) const BLANK: Self = Certificate {
         others: Tally::EMPTY,
         last: [u8::MAX; 65],
@@ -356,6 +364,7 @@ impl<const F: usize> Certificate<F> {
         }
     }
 
+    /// Returns the vote of `signer`, if it is part of the certificate.
     pub(crate) fn find(&self, signer: u8) -> Option<&RawVote> {
         match &self.last {
             last @ [voter, ..] if *voter == signer => Some(last),

@@ -6,6 +6,15 @@
 //! changes), [`checkpoint`], [`transfer`] and [`pause`] (state transfer), [`repair`]
 //! (retransmission), [`evidence`], [`durable`] and [`record`] (persistence), and [`poll`]
 //! (sending).
+//!
+//! # Terms
+//!
+//! - A *view* is the period of one primary, like a term in Raft. It is *established* once its view
+//!   change has completed.
+//! - A *slot* is the state of one sequence number. The *window* is the `W` slots after the *stable*
+//!   checkpoint, which is the latest one that a quorum has signed and this replica has stored.
+//! - A *certificate* is a quorum of signatures for one statement.
+//! - A slot is *decided* once its request is known to be committed.
 
 mod admit;
 mod checkpoint;
@@ -33,7 +42,7 @@ use core::fmt;
 
 use clocks::Latest;
 
-use self::checkpoint::{Ballot, Proven};
+use self::checkpoint::{Certified, CheckpointVotes};
 use self::durable::Storage;
 use self::pause::Pause;
 use self::poll::Unsent;
@@ -86,13 +95,16 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     /// Each member's view change for this view. Only the entries of the members in `basis` are
     /// valid. Once the view is established, they form its new-view message.
     changes: Table<Change<W>, F>,
+    /// The members whose view change has been received.
     basis: Set,
     /// The latest view that each member is known to have entered.
     views: Table<View, F>,
     timer: ViewTimer,
 
-    /// The window: slot `sequence % W`, for the `W` numbers after the stable checkpoint.
+    /// The window, as a ring: each of the `W` sequence numbers after the stable checkpoint has the
+    /// index `sequence % W`.
     slots: [Slot<F, B>; W],
+    /// The client requests that wait to be executed.
     queue: Queue<C, B>,
     /// All slots up to here are committed.
     decided: Sequence,
@@ -101,29 +113,34 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     executed: Sequence,
     /// How many requests of the slot after `executed` have been handed out.
     executed_in_batch: u16,
-    /// The digests that the members in `reporters` report for the slot after `decided`.
+    /// The digests that the members in `reporters` have reported as decided for the slot after
+    /// `decided`. A replica that has missed the votes catches up from these.
     reports: Table<Digest, F>,
     reporters: Set,
 
     /// The stable checkpoint, whose snapshot is stored.
-    stable: Proven<F>,
+    stable: Certified<F>,
     /// A later checkpoint, whose snapshot is still to be saved or fetched.
-    proven: Option<Proven<F>>,
+    certified: Option<Certified<F>>,
     /// The votes for the next checkpoint.
-    ballot: Ballot<F>,
+    ballot: CheckpointVotes<F>,
+    /// The progress of fetching a snapshot.
     transfer: Transfer,
+    /// As the primary: the wait for members that are fetching a snapshot.
     pause: Pause,
 
     /// The next retransmit tick, at which peers are asked for missing messages.
     tick: Option<Instant>,
     /// The members that have caught up: their latest status matched this replica's.
-    level: Set,
+    in_sync: Set,
     /// The members whose messages came too early. They are asked to resend once this replica has
     /// advanced.
     deferred: Set,
     /// Proofs of equivocation, at most one against each member.
     evidence: [Option<Evidence>; F],
+    /// The recipients of the messages that are still to be sent.
     unsent: Unsent<F>,
+    /// Tracks which parts of this state are not durable yet.
     storage: Storage,
 }
 
@@ -133,8 +150,8 @@ impl<K: fmt::Debug, const F: usize, const W: usize, const C: usize, const B: usi
     debug_without_keys! {
         Replica:
         config, peers, batching, time, view, is_established, changes, basis, views, timer,
-        slots, queue, decided, executed, executed_in_batch, reports, reporters, stable, proven,
-        ballot, transfer, pause, tick, level, deferred, evidence, unsent, storage,
+        slots, queue, decided, executed, executed_in_batch, reports, reporters, stable, certified,
+        ballot, transfer, pause, tick, in_sync, deferred, evidence, unsent, storage,
     }
 }
 
@@ -143,8 +160,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 {
     /// The maximum frame size, except for snapshot chunks, which the driver may make longer.
     pub const FRAME_BYTES: usize = {
-        // The fields of a pre-prepare: view and sequence number, optional request, signature, and
-        // optional certificate with its view.
+        // The fields of a pre-prepare: view and sequence number (12), optional request (1 for the
+        // flag), signature (64), and optional certificate with its flag and view (5).
         let pre_prepare = ENVELOPE_BYTES + 12 + 1 + REQUEST_BYTES + B + 64 + 5 + Self::QUORUM_BYTES;
         let view_change = ENVELOPE_BYTES + Self::CHANGE_BYTES;
         // A frame of this size must also hold one block of a snapshot.
@@ -158,8 +175,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// The maximum record size.
     pub const RECORD_BYTES: usize = {
-        // The terms follow the fields that `write_head` and `write_slots` write.
+        // The fields of `write_head`: the flag of a full record (1), the group (14), the member and
+        // the capacities (6), the view with its flag (5), the optional checkpoint (1 + 48) with its
+        // certificate, and the count of view changes (1).
         let head = 1 + 14 + 6 + 5 + 1 + 48 + Self::QUORUM_BYTES + 1;
+        // The fields of `write_slots`: the sequence number (8), the stance and a flag (2), the
+        // optional request (1), and the optional certificate with its view (5).
         let slot = 8 + 2 + 1 + REQUEST_BYTES + B + 5 + Self::QUORUM_BYTES;
         head + (2 * F + 1) * Self::CHANGE_BYTES + W * slot
     };
@@ -220,13 +241,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             executed_in_batch: 0,
             reports: Table::new(Digest::NULL),
             reporters: Set::EMPTY,
-            stable: Proven::FIRST,
-            proven: None,
-            ballot: Ballot::EMPTY,
+            stable: Certified::INITIAL,
+            certified: None,
+            ballot: CheckpointVotes::EMPTY,
             transfer: Transfer::NONE,
             pause: Pause::NONE,
             tick: None,
-            level: Set::EMPTY,
+            in_sync: Set::EMPTY,
             deferred: Set::EMPTY,
             evidence: [None; F],
             unsent: Unsent::NOTHING,
@@ -234,10 +255,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Schedules a full record, and asks the others for their status.
+    /// Starts the replica: schedules a record of its whole state, and asks the others for their
+    /// status.
     fn begin(&mut self, now: Instant) {
         self.time = Latest::new(now);
-        self.storage.mark_all();
+        self.storage.mark_all_changed();
         self.request_status(self.peers);
         self.mark_status_changed();
     }
@@ -301,7 +323,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.low() + 1..self.low() + 1 + W as u64
     }
 
-    /// The bit of a slot in a set of slots.
+    /// The bit of a slot in a `u64` bit set of slots.
     const fn bit(sequence: Sequence) -> u64 {
         1 << (sequence % W as u64)
     }

@@ -3,8 +3,9 @@
 //! A request is signed rather than only MACed. Otherwise a client could craft one that the primary
 //! accepts and the backups reject, and so cause repeated view changes, `[Clement09]`.
 //!
-//! A batch has the form of a request whose command is a list of signed requests. So frames, records
-//! and certificates carry it like any other, and their sizes do not depend on batching.
+//! A *batch* is several requests that share one sequence number. It has the form of a request whose
+//! command is a list of signed requests. So frames, records and certificates carry it like any
+//! other, and their sizes do not depend on batching.
 
 use crate::bytes::{Reader, Writer, copy};
 use crate::keys::domain;
@@ -74,7 +75,8 @@ impl<'a> Request<'a> {
         core::iter::from_fn(move || single.take().or_else(|| Request::read(&mut rest)))
     }
 
-    /// A batch of `count` concatenated requests.
+    /// A batch of `count` concatenated requests. Its `number` is that count, and it has no
+    /// signature of its own.
     pub(crate) const fn batch(count: u64, requests: &'a [u8]) -> Self {
         Request {
             client: BATCH,
@@ -114,7 +116,7 @@ impl<'a> Request<'a> {
     pub(crate) fn read(from: &mut Reader<'a>) -> Option<Self> {
         Some(Request {
             client: from.u16()?,
-            // Number 0 is reserved: in a `Held` it marks the null request.
+            // Number 0 is reserved: in an `OwnedRequest` it marks the null request.
             number: from.u64().filter(|number| *number > 0)?,
             command: from.bytes()?,
             signature: Signature(*from.array()?),
@@ -132,16 +134,18 @@ impl<'a> Request<'a> {
 /// An owned request of at most `B` bytes, or the null request. The number is stored as bytes to
 /// avoid padding.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Held<const B: usize> {
+pub(crate) struct OwnedRequest<const B: usize> {
     client: u16,
+    /// The number of bytes of `command` that are in use.
     len: u16,
+    /// Little-endian, and 0 for the null request.
     number: [u8; 8],
     command: [u8; B],
     signature: Signature,
 }
 
-impl<const B: usize> Held<B> {
-    pub(crate) const NULL: Self = Held {
+impl<const B: usize> OwnedRequest<B> {
+    pub(crate) const NULL: Self = OwnedRequest {
         client: 0,
         len: 0,
         number: [0; 8],
@@ -178,7 +182,7 @@ impl<const B: usize> Held<B> {
     }
 
     /// Whether `other` is the same request. Like the digest, this ignores the signature.
-    pub(crate) fn is(&self, other: Option<&Request<'_>>) -> bool {
+    pub(crate) fn is_same(&self, other: Option<&Request<'_>>) -> bool {
         other.map_or(self.number() == 0, |other| {
             (self.client, self.number()) == (other.client, other.number)
                 && self.command.get(..usize::from(self.len)) == Some(other.command)

@@ -1,4 +1,6 @@
-//! `serde` for the types that a derive does not fit.
+//! Manual `serde` implementations, for the types on which a derive does not work: [`Group`] must be
+//! validated, [`Signature`] is longer than serde's arrays, and [`Quorum`] and the claims of a view
+//! change borrow from the input.
 
 use core::fmt;
 
@@ -9,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::proof::RawVote;
 use crate::{Group, Quorum, Signature};
 
-/// The arguments of [`Group::new`].
+/// The serialised form of a group: the arguments of [`Group::new`].
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Group")]
 struct Arguments {
@@ -35,7 +37,7 @@ impl<'de> Deserialize<'de> for Group {
     }
 }
 
-/// A tuple of 64 bytes, which is how serde writes arrays. Its own implementations stop at 32
+/// Writes a tuple of 64 bytes, as serde does for arrays. Its own implementations stop at 32
 /// elements.
 impl Serialize for Signature {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -73,7 +75,7 @@ impl<'de> Visitor<'de> for SignatureBytes {
     }
 }
 
-/// The bytes of all votes, in one list.
+/// Writes the bytes of all votes as one list.
 impl Serialize for Quorum<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let len = self.votes().count() * size_of::<RawVote>();
@@ -94,7 +96,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Quorum<'a> {
     }
 }
 
-/// A slice of arrays as one list of bytes, so that it can be borrowed from the input.
+/// Serialises a slice of arrays as one list of bytes, so that it can be borrowed from the input.
 pub(crate) mod rows {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,8 +1,9 @@
 //! The replicated state: the user's service and the client sessions.
 //!
-//! The sessions are part of every snapshot and of its digest. Otherwise a member that has fetched a
-//! snapshot would execute an old request again, and a Byzantine member could serve forged sessions
-//! with a correct state.
+//! A *session* holds the number and the result of a client's latest request, so that no request is
+//! executed twice. The sessions are part of every snapshot and of its digest. Otherwise a member
+//! that has fetched a snapshot would execute an old request again, and a Byzantine member could
+//! serve forged sessions with a correct state.
 
 use crate::bytes::copy;
 use crate::keys::domain;
@@ -24,8 +25,8 @@ pub trait Service: Default {
     /// bytes.
     fn save(&self, out: &mut impl FnMut(&[u8]));
 
-    /// Reads what [`save`](Service::save) wrote. `read` fills a buffer with the next bytes, or
-    /// gives `None` at the end.
+    /// Reads the state that [`save`](Service::save) wrote. `read` fills a buffer with the next
+    /// bytes, or gives `None` at the end.
     fn load(read: &mut impl FnMut(&mut [u8]) -> Option<()>) -> Option<Self>;
 }
 
@@ -102,7 +103,8 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
         &self.service
     }
 
-    /// The number and the result of the latest request of a client that was executed.
+    /// Returns the number and the result of a client's latest executed request, or `None` if there
+    /// is none.
     pub fn latest(&self, client: u16) -> Option<(u64, &[u8])> {
         let session = self.sessions.get(usize::from(client))?;
         (session.number > 0).then(|| (session.number, session.result()))
@@ -134,8 +136,8 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
         Some(Replicated { sessions, service })
     }
 
-    /// The checkpoint of this state, taken as the one after `sequence`. This hashes the whole
-    /// snapshot.
+    /// Computes the checkpoint of this state, given that `sequence` is the last executed slot. This
+    /// hashes the whole snapshot.
     pub fn checkpoint(&self, sequence: Sequence, verifier: &impl Verifier) -> Checkpoint {
         let mut block = [0; BLOCK_BYTES];
         let mut filled = 0;

@@ -1,8 +1,8 @@
 //! Frames: the sender, the receiver, a message, and a tag over all three. Each frame has exactly
 //! one encoding.
 //!
-//! The tag authenticates the sender, so the transport need not. `docs/WIRE.md` of the repository
-//! lists the fields.
+//! The *tag* is a MAC under the key that the two parties share. It authenticates the sender, so the
+//! transport need not. `docs/WIRE.md` of the repository lists the fields.
 
 mod write;
 
@@ -18,11 +18,14 @@ use crate::{
 const CLIENT: u16 = 1 << 15;
 /// The bytes that a frame adds to the fields of its message: two parties, the kind and the tag.
 pub(crate) const ENVELOPE_BYTES: usize = 2 + 2 + 1 + 16;
-/// The size of the view, the sequence number and the digest of a vote.
+/// The size of the fields with which a prepare and a commit begin: the view, the sequence number
+/// and the digest.
 const SLOT_BYTES: usize = 4 + 8 + 32;
-/// The size of a request without its command.
+/// The size of a request without its command: the client, the number, the command's length and the
+/// signature.
 pub(crate) const REQUEST_BYTES: usize = 2 + 8 + 2 + 64;
-/// The size of a snapshot chunk's frame, excluding its contents.
+/// The size of a snapshot chunk's frame, excluding its contents: the envelope, the sequence number,
+/// the offset and the length.
 pub(crate) const PART_BYTES: usize = ENVELOPE_BYTES + 8 + 8 + 2;
 
 /// A decoded frame that has not been verified yet.
@@ -64,12 +67,13 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Decodes in place. A `Frame` is as large as the longest message, so moving it would cost more
-    /// than decoding a vote.
+    /// Decodes `bytes` into this frame, and returns `None` if they are malformed. A `Frame` is as
+    /// large as the longest message, so moving it would cost more than decoding a vote.
     #[inline]
     pub(crate) fn read(&mut self, bytes: &'a [u8]) -> Option<()> {
         (self.tagged, self.tag) = bytes.split_last_chunk()?;
         let mut rest = Reader(self.tagged);
+        // Two bytes each for the sender and the receiver, and then the kind of the message.
         let [a, b, c, d, kind] = *rest.array()?;
         (self.from, self.to) = (read_party([a, b])?, read_party([c, d])?);
         read_message(kind, rest, &mut self.message)

@@ -1,6 +1,8 @@
 //! Events for operators: view changes, lag, a damaged snapshot and a diverged checkpoint.
 //!
-//! Events are derived from the replica's state and are not queued, so they take constant memory.
+//! Events are derived from the replica's state and are not queued, so they take constant memory. A
+//! *view* is the period of one primary, like a term in Raft. It is *established* once its view
+//! change has completed.
 
 use pbft_core::{Checkpoint, Keys, Replica, Sequence, View};
 
@@ -10,7 +12,8 @@ use pbft_core::{Checkpoint, Keys, Replica, Sequence, View};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Event {
-    /// The node has left all views before this one, and does not vote until it is established.
+    /// The node has left all views before this one, and does not vote until this view is
+    /// established.
     ViewChangeStarted(View),
     /// The node takes part in this view.
     ViewEstablished(View),
@@ -40,9 +43,10 @@ pub(crate) struct Reporter {
     is_established: bool,
     is_stalled: bool,
     is_lagging: bool,
-    /// The latest checkpoint that was found to differ.
+    /// The sequence number of the latest checkpoint that was found to differ, or 0.
     diverged: Sequence,
-    /// Faults are kept until they are polled, because a state transfer removes their traces.
+    /// A `Diverged` or `SnapshotDamaged` event. Such faults are kept until they are polled, because
+    /// a state transfer removes their traces.
     fault: Option<Event>,
 }
 

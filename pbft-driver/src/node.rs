@@ -3,6 +3,10 @@
 //!
 //! It uses the storage trait of `raft-driver`, so that crate's file and flash backends work here
 //! too. A node starts no thread and reads no clock.
+//!
+//! The [`Replica`] of `pbft-core` only decides; this module does the work that it asks for. An
+//! *errand* is such work that an incoming frame causes, and a *part* is a snapshot chunk. A *full
+//! record* holds the replica's whole durable state, and replaces the journal.
 
 mod start;
 
@@ -15,10 +19,11 @@ use pbft_core::{
 use raft_driver::{Disk, Part, Snapshot, Stored};
 
 use crate::event::{Event, Reporter};
-use crate::snapshot::{Saved, load, name};
+use crate::snapshot::{Saved, load, snapshot_id};
 
 /// A PBFT node with its service `S`, its disk `D`, and a buffer `M` of at least
-/// [`BUFFER_BYTES`](Node::BUFFER_BYTES).
+/// [`BUFFER_BYTES`](Node::BUFFER_BYTES). `K` is its [`Keys`]. The capacities are those of
+/// [`Replica`]: `F` faulty members, `W` slots, `C` clients, and commands of `B` bytes.
 ///
 /// Pass it frames with [`handle_frame`](Node::handle_frame). Call [`serve`](Node::serve) after the
 /// start, after frames, at [`poll_timeout`](Node::poll_timeout), and when the disk has completed a
@@ -30,16 +35,17 @@ pub struct Node<S, D, K, M, const F: usize, const W: usize, const C: usize, cons
     disk: D,
     buffer: M,
     /// The journal write in flight.
-    record: Option<Ticket>,
+    journal_write: Option<Ticket>,
     /// The snapshot write in flight.
-    job: Option<Job>,
+    snapshot_write: Option<SnapshotWrite>,
     reporter: Reporter,
+    /// Whether a call has failed. The node must then be started again.
     has_stopped: bool,
 }
 
-/// A snapshot write.
+/// The purpose of a write to the snapshot storage.
 #[derive(Clone, Copy, Debug)]
-enum Job {
+enum SnapshotWrite {
     /// Saves the node's own state.
     Save,
     /// Stores a chunk of a snapshot that is being fetched from another member.
@@ -106,7 +112,7 @@ where
     K: Keys,
     M: AsMut<[u8]>,
 {
-    /// The shortest buffer. It holds a record, or a part of a snapshot and its frame.
+    /// The shortest buffer. It holds a record, or a snapshot chunk and its frame.
     pub const BUFFER_BYTES: usize = {
         let record = Replica::<K, F, W, C, B>::RECORD_BYTES;
         let frames = 2 * Self::FRAME_BYTES;
@@ -127,7 +133,7 @@ where
         frame: &[u8],
         out: &mut impl FnMut(Output<'_>),
     ) -> Result<(), Failure<D::Error>> {
-        self.guarded(|node| match node.replica.handle_frame(now, frame) {
+        self.stop_on_failure(|node| match node.replica.handle_frame(now, frame) {
             Ok(errand) => errand.map_or(Ok(()), |errand| node.run_errand(now, errand, out)),
             Err(refusal) => {
                 out(Output::Refused(refusal));
@@ -146,7 +152,7 @@ where
         now: Instant,
         out: &mut impl FnMut(Output<'_>),
     ) -> Result<(), Failure<D::Error>> {
-        self.guarded(|node| {
+        self.stop_on_failure(|node| {
             // Execute before checking timers, so that a late call does not make the node suspect
             // the primary.
             node.work(now, out)?;
@@ -208,7 +214,7 @@ where
     }
 
     /// Runs `call` unless the node has stopped, and stops the node if `call` fails.
-    fn guarded(
+    fn stop_on_failure(
         &mut self,
         call: impl FnOnce(&mut Self) -> Result<(), Failure<D::Error>>,
     ) -> Result<(), Failure<D::Error>> {
@@ -230,7 +236,7 @@ where
     ) -> Result<(), Failure<D::Error>> {
         loop {
             // `|` does not short-circuit, so both writes are polled.
-            let has_completed_write = self.persist(now)? | self.poll_job(now)?;
+            let has_completed_write = self.persist(now)? | self.poll_snapshot_write(now)?;
 
             // Votes are sent before the next step, which may be a slow save.
             while let Some((to, frame)) = self.replica.poll_transmit(self.buffer.as_mut()) {
@@ -245,12 +251,12 @@ where
 
     /// Starts or completes a journal write, and returns whether one has completed.
     fn persist(&mut self, now: Instant) -> Result<bool, Failure<D::Error>> {
-        let (stored, ticket, is_rewrite) = if let Some(ticket) = self.record.take() {
+        let (stored, ticket, is_rewrite) = if let Some(ticket) = self.journal_write.take() {
             (self.disk.poll_append(), ticket, false)
         } else if let Some(write) = self.replica.poll_persist() {
             let record = write.encode(self.buffer.as_mut()).ok_or(Failure::Buffer)?;
             // A full record replaces the journal, and names the snapshot that it builds on.
-            let stable = write.stable().as_ref().map(name).unwrap_or_default();
+            let stable = write.stable().as_ref().map(snapshot_id).unwrap_or_default();
             let rewrite = write.is_anew().then_some(&stable);
             (
                 self.disk.append(&[record], rewrite),
@@ -263,13 +269,13 @@ where
 
         match stored.map_err(Failure::Disk)? {
             Stored::Done(()) => self.replica.handle_persisted(now, ticket),
-            Stored::Later => self.record = Some(ticket),
+            Stored::Later => self.journal_write = Some(ticket),
             // Not even a rewritten journal fits, so retrying cannot help.
             Stored::Full if is_rewrite => return Err(Failure::Full),
             // The next record is then a full one, which frees the journal.
             Stored::Full => self.replica.handle_persist_failed(ticket),
         }
-        Ok(self.record.is_none())
+        Ok(self.journal_write.is_none())
     }
 
     /// Runs the next action on the service's state, and returns whether there was one.
@@ -292,8 +298,8 @@ where
             }
             Some(Committed::Checkpoint) => self.replica.checkpoint(&self.state.0),
             Some(Committed::Save(checkpoint)) => {
-                let stored = self.disk.save(&self.state, name(&checkpoint).last);
-                self.on_stored(now, Job::Save, stored.map(without_snapshot))?;
+                let stored = self.disk.save(&self.state, snapshot_id(&checkpoint).last);
+                self.on_stored(now, SnapshotWrite::Save, stored.map(without_snapshot))?;
             }
         }
         Ok(true)
@@ -335,7 +341,7 @@ where
 
                 // A damaged snapshot does not stop the node, because the state in memory is intact.
                 // The peer gets no answer, and asks another member.
-                let was_read = match self.disk.read(&name(&checkpoint), offset, part) {
+                let was_read = match self.disk.read(&snapshot_id(&checkpoint), offset, part) {
                     Err(error) if self.disk.is_damage(&error) => false,
                     read => read.map_err(Failure::Disk)?,
                 };
@@ -349,48 +355,48 @@ where
                 bytes,
             } => {
                 let part = Part {
-                    of: name(&checkpoint),
+                    of: snapshot_id(&checkpoint),
                     offset,
                     bytes,
                 };
-                let job = if part.is_last() {
-                    Job::LastPart(checkpoint)
+                let write = if part.is_last() {
+                    SnapshotWrite::LastPart(checkpoint)
                 } else {
-                    Job::Part
+                    SnapshotWrite::Part
                 };
                 let stored = self.disk.keep(&part);
-                self.on_stored(now, job, stored)?;
+                self.on_stored(now, write, stored)?;
             }
         }
         Ok(())
     }
 
     /// Polls the snapshot write in flight, and returns whether it has completed.
-    fn poll_job(&mut self, now: Instant) -> Result<bool, Failure<D::Error>> {
-        let Some(job) = self.job.take() else {
+    fn poll_snapshot_write(&mut self, now: Instant) -> Result<bool, Failure<D::Error>> {
+        let Some(write) = self.snapshot_write.take() else {
             return Ok(false);
         };
-        let stored = match job {
-            Job::Save => self.disk.poll_save().map(without_snapshot),
-            Job::Part | Job::LastPart(_) => self.disk.poll_keep(),
+        let stored = match write {
+            SnapshotWrite::Save => self.disk.poll_save().map(without_snapshot),
+            SnapshotWrite::Part | SnapshotWrite::LastPart(_) => self.disk.poll_keep(),
         };
-        self.on_stored(now, job, stored)?;
-        Ok(self.job.is_none())
+        self.on_stored(now, write, stored)?;
+        Ok(self.snapshot_write.is_none())
     }
 
     /// Handles the result of starting or polling a snapshot write.
     fn on_stored(
         &mut self,
         now: Instant,
-        job: Job,
+        write: SnapshotWrite,
         stored: Result<Stored, D::Error>,
     ) -> Result<(), Failure<D::Error>> {
-        match (stored.map_err(Failure::Disk)?, job) {
+        match (stored.map_err(Failure::Disk)?, write) {
             (Stored::Full, _) => return Err(Failure::Full),
-            (Stored::Later, job) => self.job = Some(job),
-            (Stored::Done(()), Job::Save) => self.replica.handle_saved(now),
-            (Stored::Done(()), Job::Part) => self.replica.handle_stored(now),
-            (Stored::Done(()), Job::LastPart(checkpoint)) => {
+            (Stored::Later, write) => self.snapshot_write = Some(write),
+            (Stored::Done(()), SnapshotWrite::Save) => self.replica.handle_saved(now),
+            (Stored::Done(()), SnapshotWrite::Part) => self.replica.handle_stored(now),
+            (Stored::Done(()), SnapshotWrite::LastPart(checkpoint)) => {
                 // The fetched snapshot is complete. `handle_loaded` checks the loaded state against
                 // the checkpoint.
                 self.state = load(&mut self.disk, &checkpoint, self.buffer.as_mut())?;
@@ -403,7 +409,7 @@ where
     }
 }
 
-/// Drops the name of a saved snapshot, which the node can derive from the checkpoint.
+/// Drops the id of a saved snapshot, which the node can derive from the checkpoint.
 const fn without_snapshot(stored: Stored<Snapshot>) -> Stored {
     match stored {
         Stored::Done(_) => Stored::Done(()),

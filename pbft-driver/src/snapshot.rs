@@ -1,4 +1,8 @@
 //! Names, writes and reads `pbft-core` snapshots on a storage backend of `raft-driver`.
+//!
+//! Those backends identify a snapshot by a Raft log position, a size and a checksum. A PBFT
+//! checkpoint is mapped to that: its sequence number is the index, and the term and the checksum
+//! are zero. The replica verifies the contents itself, against the checkpoint's digest.
 
 use pbft_core::{Checkpoint, Replicated, RestoreError, Service};
 use raft_core::{LogIndex, Term};
@@ -15,7 +19,7 @@ pub struct Saved<S, const C: usize, const B: usize>(pub Replicated<S, C, B>);
 impl<S: Service, const C: usize, const B: usize> State for Saved<S, C, B> {
     type Answer = ();
 
-    /// An entry of a Raft log has no client's signature, so it changes nothing.
+    /// Does nothing. Only signed requests change the state, and the node executes those itself.
     fn apply(&mut self, _: &Entry<'_>) {}
 
     fn save(&self, out: &mut Sink<'_>) {
@@ -26,15 +30,15 @@ impl<S: Service, const C: usize, const B: usize> State for Saved<S, C, B> {
         Replicated::load(&mut |into| from.take(into)).map(Saved)
     }
 
-    /// A snapshot is named before its bytes arrive, so the checkpoint's digest replaces the
-    /// checksum.
+    /// Always zero, because a fetched snapshot needs its id before its bytes arrive. The
+    /// checkpoint's digest protects it instead.
     fn checksum(_: Option<u64>, _: &[u8]) -> u64 {
         0
     }
 }
 
-/// The name under which the disk stores the snapshot of a checkpoint.
-pub(crate) fn name(checkpoint: &Checkpoint) -> Snapshot {
+/// The id under which the disk stores the snapshot of a checkpoint.
+pub(crate) fn snapshot_id(checkpoint: &Checkpoint) -> Snapshot {
     let last = EntryId::new(LogIndex::new(checkpoint.sequence), Term::ZERO);
     Snapshot {
         last,
@@ -49,7 +53,7 @@ pub(crate) fn load<S: Service, D: Disk<Saved<S, C, B>>, const C: usize, const B:
     checkpoint: &Checkpoint,
     buffer: &mut [u8],
 ) -> Result<Saved<S, C, B>, Failure<D::Error>> {
-    let name = name(checkpoint);
+    let id = snapshot_id(checkpoint);
     // The callback below can only return `None`, so it leaves a disk error here. Any other failure
     // means that the snapshot is missing or malformed.
     let mut failure = Failure::Restore(RestoreError::Snapshot);
@@ -60,13 +64,13 @@ pub(crate) fn load<S: Service, D: Disk<Saved<S, C, B>>, const C: usize, const B:
     let state = Replicated::load(&mut |into: &mut [u8]| {
         for byte in into {
             if unread.is_empty() {
-                let left = usize::try_from(name.size - offset).unwrap_or(usize::MAX);
+                let left = usize::try_from(id.size - offset).unwrap_or(usize::MAX);
                 unread = 0..left.min(buffer.len());
                 // An empty chunk means that the loader wants more bytes than the snapshot has.
                 let chunk = buffer
                     .get_mut(unread.clone())
                     .filter(|chunk| !chunk.is_empty())?;
-                let read = disk.read(&name, offset, chunk);
+                let read = disk.read(&id, offset, chunk);
                 let exists = read.map_err(|error| failure = Failure::Disk(error)).ok()?;
                 exists.then_some(())?;
                 offset += chunk.len() as u64;

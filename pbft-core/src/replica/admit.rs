@@ -3,6 +3,10 @@
 //! Verifying a signature can take a microcontroller a tenth of a second, so the replica first
 //! checks whether the frame could change anything. Frames for later views and slots are not
 //! buffered; their sender is asked to resend them later. A flood therefore takes no memory.
+//!
+//! A frame has a *tag*, a cheap MAC that authenticates its sender, and may also carry signatures.
+//! The handlers in `handle` rely on the checks here. The [parent module](super) defines views,
+//! slots and certificates, and [`view`](super::view) explains claims and the basis.
 
 use super::Replica;
 use super::slot::{Slot, Stance};
@@ -106,7 +110,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         });
         let is_signed = is_signed_by_client
             && match frame.sender() {
-                Party::Member(from) => message.has_votes(from, digest, group, &self.keys),
+                Party::Member(from) => message.has_valid_votes(from, digest, group, &self.keys),
                 Party::Client(_) => true,
             };
         is_signed
@@ -156,14 +160,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Decides on a message from another member.
     fn admit_message(&self, from: u8, message: &Message<'_>) -> Admit {
         let request = message.request();
-        // `Err` is the verdict on a message whose slot is not open.
+        // `Err` is the verdict on a message for another view, or for a slot outside the window.
         let verdict = match *message {
             Message::PrePrepare {
                 view,
                 sequence,
                 ref prepared,
                 ..
-            } => self.open_slot(view, sequence).map(|slot| {
+            } => self.current_slot(view, sequence).map(|slot| {
                 self.admit_pre_prepare(from, sequence, slot, request, prepared.as_ref())
             }),
             Message::Prepare {
@@ -172,20 +176,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 ref digest,
                 ref vote,
             } => self
-                .open_slot(view, sequence)
+                .current_slot(view, sequence)
                 .map(|slot| self.admit_prepare(slot, digest, vote.signer)),
             Message::Commit {
                 view,
                 sequence,
                 ref digest,
             } => self
-                .open_slot(view, sequence)
+                .current_slot(view, sequence)
                 .map(|slot| self.admit_commit(slot, digest, from)),
             Message::Certificate {
                 sequence,
                 ref prepared,
                 ..
-            } => self.open_slot(self.view, sequence).map(|slot| {
+            } => self.current_slot(self.view, sequence).map(|slot| {
                 // Only a primary that is collecting view changes needs certificates, and for each
                 // slot only the latest one from an earlier view.
                 let is_better =
@@ -217,13 +221,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             Message::Status(_) | Message::Fetch { .. } => Ok(Admit::Verify),
             Message::Reply { .. } => Ok(Admit::Drop),
         };
-        verdict.unwrap_or_else(|not_open| not_open)
+        verdict.unwrap_or_else(|not_current| not_current)
     }
 
-    /// The slot, if the view is the current one and the number lies between the watermarks.
-    /// Otherwise `Drop` for a stale message, and `Defer` for an early one.
+    /// Returns the slot, if the view is the current one and the number lies in the window.
+    /// Otherwise it returns `Drop` for a stale message, and `Defer` for an early one.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
-    fn open_slot(&self, view: View, sequence: Sequence) -> Result<&Slot<F, B>, Admit> {
+    fn current_slot(&self, view: View, sequence: Sequence) -> Result<&Slot<F, B>, Admit> {
         if view < self.view || sequence <= self.low() {
             return Err(Admit::Drop);
         }
@@ -231,6 +235,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         slot.ok_or(Admit::Defer)
     }
 
+    /// Decides on a proposal. `prepared` is the certificate that came with it, if any.
     fn admit_pre_prepare(
         &self,
         from: u8,
@@ -252,12 +257,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             }
             // After the vote, a different proposal is useful only as evidence against the primary.
             Stance::Voted => {
-                Admit::only_if(!slot.request.is(request) && self.would_be_evidence(slot, from))
+                Admit::only_if(!slot.request.is_same(request) && self.would_be_evidence(slot, from))
             }
             Stance::Overruled => Admit::Drop,
         }
     }
 
+    /// Decides on a prepare of `signer`, which another member may have relayed.
     fn admit_prepare(&self, slot: &Slot<F, B>, digest: &Digest, signer: u8) -> Admit {
         if !self.peers.contains(signer) {
             return Admit::Drop;
@@ -291,8 +297,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Admit::only_if(!slot.commits.contains(from))
     }
 
-    /// Decides on a vote for a digest other than the slot's. Until the pre-prepare arrives, a vote
-    /// for a second digest may be the honest one.
+    /// Decides on a vote for a digest other than the slot's. Until the pre-prepare arrives, the
+    /// slot's digest is only that of the first vote, and may be the wrong one. So the vote is
+    /// deferred.
     fn admit_other_digest(slot: &Slot<F, B>) -> Admit {
         match slot.stance {
             Stance::Open => Admit::Defer,
@@ -300,13 +307,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Decides on a view change. `is_for_me` says that it took the right route: from its signer to
-    /// the collecting primary, or from the primary as part of the new view.
-    fn admit_change(&self, change: &ViewChange<'_>, is_for_me: bool) -> Admit {
+    /// Decides on a view change. `has_right_route` says that it came from its signer to the
+    /// collecting primary, or from the primary as part of the new view.
+    fn admit_change(&self, change: &ViewChange<'_>, has_right_route: bool) -> Admit {
         if change.view > self.view {
             return Admit::Defer;
         }
         let is_wanted = change.view == self.view && !self.is_established;
-        Admit::only_if(is_for_me && is_wanted && !self.basis.contains(change.vote.signer))
+        Admit::only_if(has_right_route && is_wanted && !self.basis.contains(change.vote.signer))
     }
 }

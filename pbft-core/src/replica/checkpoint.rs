@@ -1,6 +1,10 @@
 //! Execution and checkpoints. Once a quorum has signed a state, the window advances,
 //! `[Castro99 §4.3]`.
 //!
+//! There is a checkpoint every `W / 2` slots. Each member hashes its state there and votes for the
+//! result. A checkpoint is *certified* once a quorum has signed it, and *stable* once this member
+//! has also stored its snapshot. Its sequence number is then the low watermark, `low()`.
+//!
 //! # Deviations
 //!
 //! The window advances only when the checkpoint's snapshot is stored. A member that has discarded
@@ -16,7 +20,7 @@ use super::transfer::Transfer;
 use super::{Admit, Replica};
 use crate::members::Set;
 use crate::proof::{Certificate, RawVote, Tally};
-use crate::request::Held;
+use crate::request::OwnedRequest;
 use crate::{
     Checkpoint, Digest, Instant, Keys, Replicated, Request, Sequence, Service, Statement, Vote,
 };
@@ -44,14 +48,14 @@ pub enum Committed<'a> {
 
 /// A checkpoint that a quorum has signed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Proven<const F: usize> {
+pub(super) struct Certified<const F: usize> {
     pub(super) checkpoint: Checkpoint,
     pub(super) certificate: Certificate<F>,
 }
 
-impl<const F: usize> Proven<F> {
+impl<const F: usize> Certified<F> {
     /// The initial state, which all members have without a snapshot or a certificate.
-    pub(super) const FIRST: Self = Proven {
+    pub(super) const INITIAL: Self = Certified {
         checkpoint: Checkpoint {
             sequence: 0,
             size: 0,
@@ -66,9 +70,9 @@ impl<const F: usize> Proven<F> {
     }
 }
 
-/// The votes for the next checkpoint.
+/// The votes for the next checkpoint, which the replica keeps in its field `ballot`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Ballot<const F: usize> {
+pub(super) struct CheckpointVotes<const F: usize> {
     /// This replica's checkpoint or, until it has one, the first that a peer voted for.
     checkpoint: Option<Checkpoint>,
     /// Whether this replica has computed `checkpoint` from its own state.
@@ -78,8 +82,8 @@ pub(super) struct Ballot<const F: usize> {
     dissenters: Set,
 }
 
-impl<const F: usize> Ballot<F> {
-    pub(super) const EMPTY: Self = Ballot {
+impl<const F: usize> CheckpointVotes<F> {
+    pub(super) const EMPTY: Self = CheckpointVotes {
         checkpoint: None,
         is_own: false,
         votes: Tally::EMPTY,
@@ -92,9 +96,10 @@ impl<const F: usize> Ballot<F> {
     }
 }
 
-/// A request of a slot, by its position in the batch.
+/// Returns the request at `index` in a slot's batch. A single request has the index 0, and the null
+/// request has none.
 #[inline(never)]
-fn nth_request<const B: usize>(held: &Held<B>, index: usize) -> Option<Request<'_>> {
+fn nth_request<const B: usize>(held: &OwnedRequest<B>, index: usize) -> Option<Request<'_>> {
     held.get()?.requests().nth(index)
 }
 
@@ -119,7 +124,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         // The disk may drop the previous snapshot only once a durable record refers to the stable
         // one.
         let checkpoint = self
-            .proven_own()
+            .certified_own()
             .filter(|_| self.storage.is_head_durable())?;
         self.transfer.is_writing = true;
         Some(Committed::Save(checkpoint))
@@ -137,23 +142,23 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let checkpoint = state.checkpoint(self.executed, &self.keys);
         // Votes that arrived early count only if they are for the same state.
         if self.ballot.checkpoint != Some(checkpoint) {
-            self.ballot = Ballot {
+            self.ballot = CheckpointVotes {
                 dissenters: self.ballot.votes.signers(),
-                ..Ballot::EMPTY
+                ..CheckpointVotes::EMPTY
             };
         }
 
         self.ballot.is_own = true;
         self.on_checkpoint(checkpoint, &self.sign(&Statement::Checkpoint(checkpoint)));
-        self.unsent.mark(ControlMessage::Checkpoint, self.peers);
-        self.mark_deferred();
+        self.unsent.schedule(ControlMessage::Checkpoint, self.peers);
+        self.request_deferred();
         self.arm_tick();
     }
 
     /// Reports that the snapshot of [`Committed::Save`] is durable. At any other time it does
     /// nothing.
     pub fn handle_saved(&mut self, now: Instant) {
-        if self.transfer.is_writing && self.proven_own().is_some() {
+        if self.transfer.is_writing && self.certified_own().is_some() {
             self.advance_clock(now);
             self.become_stable();
         }
@@ -182,6 +187,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let held = self.slots.get(slot_index)?.request;
         let request = nth_request(&held, index);
         let following = nth_request(&held, index + 1);
+
+        // Stay in this slot while its batch has more requests.
         (self.executed, self.executed_in_batch) = match following {
             Some(_) => (self.executed, self.executed_in_batch + 1),
             None => (sequence, 0),
@@ -205,13 +212,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// The certified checkpoint, if it matches this member's state.
-    pub(super) fn proven_own(&self) -> Option<Checkpoint> {
-        let checkpoint = self.proven.as_ref()?.checkpoint;
+    pub(super) fn certified_own(&self) -> Option<Checkpoint> {
+        let checkpoint = self.certified.as_ref()?.checkpoint;
         self.ballot.is_own(&checkpoint).then_some(checkpoint)
     }
 
-    /// This member's latest checkpoint vote, which may have completed a certificate before being
-    /// sent.
+    /// Returns this member's latest checkpoint vote. If the vote completed a certificate before it
+    /// was sent, it is found in that certificate.
     pub(super) fn own_checkpoint(&self) -> Option<(&Checkpoint, &RawVote)> {
         let me = self.config.me;
         let counted = self
@@ -219,24 +226,26 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .checkpoint
             .as_ref()
             .zip(self.ballot.votes.find(me));
-        let mut proven = self.proven.iter().chain([&self.stable]);
+        let mut certified = self.certified.iter().chain([&self.stable]);
         counted.or_else(|| {
-            proven.find_map(|known| Some((&known.checkpoint, known.certificate.find(me)?)))
+            certified.find_map(|known| Some((&known.checkpoint, known.certificate.find(me)?)))
         })
     }
 
+    /// Decides whether a peer's vote for a checkpoint is worth verifying.
     pub(super) fn admit_checkpoint(&self, from: u8, checkpoint: &Checkpoint) -> Admit {
         let ballot = &self.ballot;
         let next = self.next_checkpoint();
         if checkpoint.sequence > next {
             return Admit::Defer;
         }
-        if checkpoint.sequence < next || self.proven_own().is_some() || self.transfer.is_writing {
+        if checkpoint.sequence < next || self.certified_own().is_some() || self.transfer.is_writing
+        {
             return Admit::Drop;
         }
 
-        // A vote for another state is dissent if the ballot is for this replica's own state. Before
-        // that, either vote may be the honest one.
+        // A vote for another state counts as dissent once this replica has computed its own
+        // checkpoint. Before that, either state may be the right one, so the vote is deferred.
         if ballot.checkpoint.is_some_and(|known| known != *checkpoint) {
             return if ballot.is_own {
                 Admit::only_if(!ballot.dissenters.contains(from))
@@ -258,7 +267,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         if self.ballot.votes.add(vote, self.config.group) {
             let certificate = self.ballot.votes.complete(vote);
-            self.proven = Some(Proven {
+            self.certified = Some(Certified {
                 checkpoint,
                 certificate,
             });
@@ -268,11 +277,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Advances the window, once the certified checkpoint is both stored and the current state.
     #[inline(never)]
     pub(super) fn become_stable(&mut self) {
-        let Some(proven) = self.proven.take() else {
+        let Some(certified) = self.certified.take() else {
             return;
         };
 
-        let low = proven.checkpoint.sequence;
+        let low = certified.checkpoint.sequence;
         // Free the slots that the checkpoint covers, for the sequence numbers that enter the
         // window.
         for sequence in self.window().take_while(|sequence| *sequence <= low) {
@@ -281,18 +290,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             }
         }
 
-        self.stable = proven;
-        (self.ballot, self.transfer) = (Ballot::EMPTY, Transfer::NONE);
+        self.stable = certified;
+        (self.ballot, self.transfer) = (CheckpointVotes::EMPTY, Transfer::NONE);
         self.executed = low;
         self.decided = self.decided.max(low);
         self.executed_in_batch = 0;
         self.reporters = Set::EMPTY;
-        self.storage.mark_all();
+        self.storage.mark_all_changed();
 
         // The window has moved, so deferred messages, a view change or pending requests may now be
         // able to proceed.
         self.advance_decided();
-        self.mark_deferred();
+        self.request_deferred();
         self.mark_status_changed();
         self.maybe_establish();
         self.maybe_propose();

@@ -4,6 +4,10 @@
 //! certificates and view changes can therefore be encoded only from a [`Durable`], which only this
 //! module can create. One write is in flight at a time, and changes made meanwhile go into the
 //! next.
+//!
+//! A record normally holds only the slots that have changed. A *full record* holds all slots and
+//! the *head*: the view, its new-view message and the stable checkpoint. Bit sets of slots have the
+//! bit `sequence % W` for each. [`record`](super::record) has the format.
 
 use super::Replica;
 use super::slot::{Slot, Stance};
@@ -11,8 +15,7 @@ use super::view::Change;
 use crate::bytes::Writer;
 use crate::{Checkpoint, Digest, Instant, Keys, Sequence, View};
 
-/// Tracks the state that is not yet durable. The *head* is the view, its new-view message and the
-/// stable checkpoint.
+/// Tracks the state that is not yet durable.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Storage {
     /// The slots that have changed since the last write began, as a bit set.
@@ -63,13 +66,13 @@ impl Storage {
     }
 
     /// Marks a bit set of slots as changed.
-    pub(super) const fn mark(&mut self, slots: u64) {
+    pub(super) const fn mark_changed(&mut self, slots: u64) {
         self.changed |= slots;
     }
 
     /// Marks the head and all slots as changed. The next record is a full one, which keeps the
     /// journal short.
-    pub(super) const fn mark_all(&mut self) {
+    pub(super) const fn mark_all_changed(&mut self) {
         self.changed = u64::MAX;
         self.has_head_changed = true;
     }
@@ -78,6 +81,7 @@ impl Storage {
         !self.has_head_changed && !self.is_writing_head
     }
 
+    /// The bit set of the slots that have neither unwritten changes nor a write in flight.
     pub(super) const fn durable_slots(&self) -> u64 {
         !(self.changed | self.writing)
     }
@@ -149,6 +153,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let mut slots = written & (u64::MAX >> (64 - W));
         while slots != 0 {
             let sequence = self.sequence_at(slots.trailing_zeros());
+            // Clear the lowest set bit.
             slots &= slots - 1;
 
             // This replica's own commit counts only once it is durable, like any other member's.
@@ -165,7 +170,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// one.
     pub fn handle_persist_failed(&mut self, ticket: Ticket) {
         if self.storage.end(ticket).is_some() {
-            self.storage.mark_all();
+            self.storage.mark_all_changed();
         }
     }
 
@@ -184,7 +189,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 }
 
-/// Each method returns `None` if the slot has no such message to send.
+/// Encodes the messages about a durable slot. Each method returns `None` if the slot has no such
+/// message to send. A parameter `slot` is the current view and the slot's sequence number.
 impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
     /// The digest that this member has voted for.
     fn voted(&self) -> Option<&Digest> {
@@ -201,6 +207,7 @@ impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
             .filter(|_| self.0.prepared_view() == Some(view))
     }
 
+    /// Writes the prepare of `signer`: this member's own, or the primary's for relaying.
     pub(super) fn write_prepare(
         &self,
         signer: u8,
@@ -214,8 +221,8 @@ impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
         out.commit(slot, self.prepared(slot.0)?)
     }
 
-    /// Writes the primary's proposal, with the certificate if the new view has a claim for the
-    /// slot.
+    /// Writes the primary's proposal. It includes the slot's certificate if there is a `claim`: if
+    /// a view change of the new view says that the slot was prepared.
     #[inline(never)]
     pub(super) fn write_pre_prepare(
         &self,
@@ -224,6 +231,7 @@ impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
         claim: Option<View>,
         out: &mut Writer<'_>,
     ) -> Option<()> {
+        // The first byte of an encoded vote is the signer.
         let [_, signature @ ..] = self.voted().and(self.0.vote(me, slot.0))?;
         let prepared = claim.and_then(|_| self.0.certificate());
         out.pre_prepare(
@@ -244,6 +252,8 @@ impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
 }
 
 impl<const W: usize> Durable<'_, Change<W>> {
+    /// Writes the view change of `signer` as a message of this `kind`: a view change, or a part of
+    /// the new view.
     pub(super) fn write(
         &self,
         kind: u8,

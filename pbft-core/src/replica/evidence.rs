@@ -1,8 +1,9 @@
-//! Evidence of equivocation: two conflicting signed prepares for one slot and view.
+//! Evidence of equivocation: two conflicting prepares that one member has signed for the same slot
+//! and view. The code calls such a Byzantine member a *liar*.
 //!
-//! A replica keeps one proof against each of at most F members, and forwards it. It leaves the view
-//! of a primary that has equivocated, and skips that member's later views. Evidence is not
-//! persisted: after a restart the others send it again.
+//! A replica keeps one proof against each of at most F members, the most that can be Byzantine, and
+//! forwards it. It leaves the view of a primary that has equivocated, and skips that member's later
+//! views. Evidence is not persisted: after a restart the others send it again.
 
 use super::Replica;
 use super::slot::Slot;
@@ -69,23 +70,23 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         {
             *free = Some(*evidence);
             // Send only the new evidence.
-            self.mark_evidence(self.liars().without(Set::one(evidence.liar)), self.peers);
+            self.schedule_evidence(self.liars().without(Set::one(evidence.liar)), self.peers);
             self.mark_status_changed();
             if evidence.liar == self.primary() {
-                self.become_changing(self.view + 1);
+                self.start_view_change(self.view + 1);
             }
         }
     }
 
-    /// Schedules for `to` the evidence against all members that are not in `known`.
-    pub(super) fn mark_evidence(&mut self, known: Set, to: Set) {
+    /// Schedules evidence for the members in `to`, except that against the members in `known`.
+    pub(super) fn schedule_evidence(&mut self, known: Set, to: Set) {
         for (evidence, unsent) in self.evidence.iter().zip(&mut self.unsent.evidence) {
             if evidence
                 .as_ref()
                 .is_some_and(|proof| !known.contains(proof.liar))
             {
                 unsent.extend(to);
-                self.unsent.has_news = true;
+                self.unsent.has_general = true;
             }
         }
     }

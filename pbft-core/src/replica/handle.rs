@@ -1,7 +1,9 @@
 //! The replica's inputs: frames and timeouts.
 //!
-//! A frame is decoded, admitted and verified, and then goes to the `on_…` method for its message.
-//! Those methods rely on the checks of `admit`, and do not repeat them.
+//! A frame is decoded, *admitted* (checked for relevance, without cryptography) and *verified* (its
+//! MAC and signatures are checked). It then goes to the `on_…` method for its message. Those
+//! methods rely on the checks of [`admit`](super::admit), and do not repeat them. A frame that
+//! needs the service's state or the disk yields an [`Errand`] for the driver.
 
 use clocks::Reading;
 
@@ -14,7 +16,7 @@ use crate::{Checkpoint, Digest, Frame, Instant, Keys, Message, Party, Refusal, R
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Errand<'a> {
-    /// A client has missed its reply: send the frame of [`Replica::reply`].
+    /// The client with this id has missed its reply: send the frame of [`Replica::reply`].
     Reply(u16),
     /// A member requests a chunk of the stable snapshot: read [`Replica::part_len`] bytes, and send
     /// the frame from [`Replica::part`].
@@ -67,7 +69,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             (Admit::Defer, Party::Member(from)) => {
                 // Check the tag, so that a forged frame cannot make this replica query a member.
                 frame.authenticate(&self.config.group, &self.keys)?;
-                self.on_early(now, from);
+                self.on_deferred(now, from);
             }
             (Admit::Defer | Admit::Drop, _) => {}
         }
@@ -84,7 +86,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         // The replica may have changed since the frame was verified, so admit it again.
         match (self.admit(frame).ok()?, frame.sender()) {
             (Admit::Verify, _) => return self.on_frame(now, frame, &digest),
-            (Admit::Defer, Party::Member(from)) => self.on_early(now, from),
+            (Admit::Defer, Party::Member(from)) => self.on_deferred(now, from),
             (Admit::Defer | Admit::Drop, _) => {}
         }
         None
@@ -94,6 +96,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// that it can correct an earlier clock reading far in the future; see [`clocks::Latest`].
     pub fn handle_timeout(&mut self, now: Instant) {
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
+        // A reading before the latest one is not ignored, because it may correct the clock.
         if now >= self.now() && !is_due(self.poll_timeout()) {
             return;
         }
@@ -140,7 +143,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Remembers the sender of a deferred frame, to ask it for the message again later.
-    fn on_early(&mut self, now: Instant, from: u8) {
+    fn on_deferred(&mut self, now: Instant, from: u8) {
         self.advance_clock(now);
         self.deferred.insert(from);
         self.arm_tick();

@@ -1,9 +1,10 @@
 //! The normal case: pre-prepare, prepare, commit, `[Castro99 §4.2]`.
 //!
-//! The primary proposes a request for a slot. Each member votes for at most one request per slot
-//! and view, so at most one gets a quorum of prepares. A member that has stored such a certificate
-//! sends a commit. A quorum of commits decides the slot, because every later view will then learn
-//! of the certificate. Nothing is executed before that.
+//! The primary proposes a request for a slot (a sequence number). Each member votes for at most one
+//! request per slot and view, so at most one gets a quorum of prepares. That quorum is a *prepared
+//! certificate*, and a member that has stored one sends a commit. A quorum of commits decides the
+//! slot, because every later view will then learn of the certificate. Nothing is executed before
+//! that.
 //!
 //! # Deviations
 //!
@@ -14,12 +15,13 @@ use super::Replica;
 use super::slot::{SlotMessage, Stance};
 use crate::bytes::Writer;
 use crate::members::Set;
-use crate::request::Held;
+use crate::request::OwnedRequest;
 use crate::{Batching, Digest, Keys, Request, Sequence, Statement, Vote};
 
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
+    /// Handles a request from a client, or one that a peer has forwarded.
     pub(super) fn on_request(&mut self, request: &Request<'_>) {
         self.enqueue(request);
         self.maybe_propose();
@@ -38,6 +40,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Assigns the free slots to the oldest pending requests, if this replica is the primary.
     pub(super) fn maybe_propose(&mut self) {
+        // The primary proposes nothing while it pauses for a member that is fetching a snapshot.
         if !self.is_primary() || self.pause.deadline(&self.config).is_some() {
             return;
         }
@@ -56,10 +59,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Takes as many of the oldest requests as fit in one slot. Returns `None` unless at least two
-    /// fit.
+    /// Takes as many of the oldest requests as fit in one slot, and returns them as a batch.
+    /// Returns `None` if batching is off, or unless at least two fit.
     #[inline(never)]
-    fn take_batch(&mut self) -> Option<Held<B>> {
+    fn take_batch(&mut self) -> Option<OwnedRequest<B>> {
         if self.batching != Batching::Propose {
             return None;
         }
@@ -78,7 +81,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
 
         let batch = Request::batch(count, bytes.get(..len)?);
-        (count > 1).then(|| Held::new(Some(&batch)))
+        (count > 1).then(|| OwnedRequest::new(Some(&batch)))
     }
 
     /// Votes for a request as the primary, and schedules its pre-prepare.
@@ -89,9 +92,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             &Request::digest(request, &self.keys),
             None,
         );
-        self.mark(sequence, SlotMessage::PrePrepare, self.peers);
+        self.schedule(sequence, SlotMessage::PrePrepare, self.peers);
     }
 
+    /// Votes for the primary's proposal, unless this replica has voted in the slot already. `vote`
+    /// is the primary's own vote.
     pub(super) fn on_pre_prepare(
         &mut self,
         sequence: Sequence,
@@ -107,9 +112,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .is_some_and(|slot| slot.stance == Stance::Open)
         {
             self.accept(sequence, request, digest, Some(vote));
-            self.mark(sequence, SlotMessage::Prepare, self.peers);
+            self.schedule(sequence, SlotMessage::Prepare, self.peers);
             // Votes that were deferred because the slot's digest was in doubt can be judged now.
-            self.mark_deferred();
+            self.request_deferred();
         }
     }
 
@@ -128,8 +133,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         };
 
         // Votes that arrived before the proposal may be for another request.
-        let was_misled = slot.digest.is_some_and(|known| known != *digest);
-        if was_misled {
+        let has_other_votes = slot.digest.is_some_and(|known| known != *digest);
+        if has_other_votes {
             slot.clear_votes();
         }
         slot.hold(request);
@@ -138,7 +143,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             slot.prepares.add(vote, group);
         }
 
-        self.storage.mark(Self::bit(sequence));
+        self.storage.mark_changed(Self::bit(sequence));
         self.vote(sequence, digest);
         if let Some(request) = request {
             self.mark_ordered(request);
@@ -164,6 +169,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .for_each(|inner| self.queue.mark_ordered(&inner));
     }
 
+    /// Counts a peer's prepare, unless it contradicts an earlier vote of the same member.
     pub(super) fn on_prepare(&mut self, sequence: Sequence, digest: &Digest, vote: &Vote) {
         if !self.detect_equivocation(sequence, digest, vote) {
             self.count_prepare(sequence, digest, vote);
@@ -181,11 +187,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         slot.digest = Some(*digest);
         if slot.prepares.add(vote, group) && slot.stance == Stance::Voted {
             slot.prepared = Some((view, slot.prepares.complete(vote)));
-            self.storage.mark(Self::bit(sequence));
-            self.mark(sequence, SlotMessage::Commit, self.peers);
+            self.storage.mark_changed(Self::bit(sequence));
+            self.schedule(sequence, SlotMessage::Commit, self.peers);
         }
     }
 
+    /// Counts a commit, which may be this replica's own.
     pub(super) fn on_commit(&mut self, from: u8, sequence: Sequence, digest: &Digest) {
         if let Some(slot) = self.slot_mut(sequence) {
             slot.digest.get_or_insert(*digest);
@@ -194,8 +201,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// A quorum of commits decides a slot only if this member has the request: a digest cannot be
-    /// executed.
+    /// Decides the slot if it has a quorum of commits and this member has voted. Without its own
+    /// vote, the member has only the request's digest, which it cannot execute.
     fn maybe_decide(&mut self, sequence: Sequence) {
         let quorum = self.config.group.quorum();
         if let Some(slot) = self.slot_mut(sequence)

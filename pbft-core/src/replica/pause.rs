@@ -1,11 +1,13 @@
 //! Backpressure for members that lag: the primary pauses its proposals while they catch up.
 //!
-//! Members keep one snapshot and one window of slots. So a member catches up only if the group
-//! passes no checkpoint during its state transfer, and a busy group has to wait for that.
+//! Members keep only their latest snapshot and the requests after it. So a member that fetches a
+//! snapshot catches up only if the group takes no new checkpoint meanwhile, and a busy group has to
+//! wait for it. `repair` starts and ends a pause when a status shows that a member lags or has
+//! caught up, and `order` proposes nothing during one.
 //!
 //! Bounds: a pause lasts at most half the configured view timeout, so that no backup suspects the
-//! primary for it. The next one begins only after nine times as long. A Byzantine member that
-//! pretends to lag therefore costs at most a tenth of the time.
+//! primary for it. The next pause begins only after nine times the length of the last. A Byzantine
+//! member that pretends to lag therefore costs at most a tenth of the time.
 
 use crate::members::Set;
 use crate::{Config, Duration, Instant};
@@ -18,7 +20,7 @@ const REST_FACTOR: u64 = 9;
 pub(super) struct Pause {
     /// The members that have to catch up. Empty between pauses.
     awaited: Set,
-    /// When this pause began, or when the next one may begin.
+    /// During a pause, when it began. Between pauses, the earliest time for the next one.
     start: Instant,
 }
 

@@ -2,6 +2,10 @@
 //! each message when polled.
 //!
 //! Memory use is therefore independent of what others send, and an obsolete message is never built.
+//!
+//! Messages go out in three classes, in this order: *general* ones, which concern the replica as a
+//! whole (status, checkpoints, view changes, fetches and evidence), then those about one slot, and
+//! then forwarded requests. The *basis* is the quorum of view changes that forms a new view.
 
 use super::Replica;
 use super::slot::SlotMessage;
@@ -36,41 +40,41 @@ impl ControlMessage {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Unsent<const F: usize> {
     /// The pending recipients of each [`ControlMessage`].
-    tell: [Set; 5],
+    control: [Set; 5],
     /// For each member of the basis, the pending recipients of its view change.
     new_view: Table<Set, F>,
     /// The pending recipients of each proof of equivocation.
     pub(super) evidence: [Set; F],
-    /// Whether any *news* may be pending: one of the messages above, or a fetch.
-    pub(super) has_news: bool,
+    /// Whether any general message may be pending: one of those above, or a fetch.
+    pub(super) has_general: bool,
     /// Whether any request may have to be forwarded.
     pub(super) has_requests: bool,
-    /// The slots that may have a pending message.
+    /// The bit set of the slots that may have a pending message.
     slots: u64,
 }
 
 impl<const F: usize> Unsent<F> {
     pub(super) const NOTHING: Self = Unsent {
-        tell: [Set::EMPTY; 5],
+        control: [Set::EMPTY; 5],
         new_view: Table::new(Set::EMPTY),
         evidence: [Set::EMPTY; F],
-        has_news: false,
+        has_general: false,
         has_requests: false,
         slots: 0,
     };
 
     /// Schedules a message for the members in `to`.
-    pub(super) fn mark(&mut self, message: ControlMessage, to: Set) {
-        if let Some(unsent) = self.tell.get_mut(message as usize) {
+    pub(super) fn schedule(&mut self, message: ControlMessage, to: Set) {
+        if let Some(unsent) = self.control.get_mut(message as usize) {
             unsent.extend(to);
-            self.has_news |= !to.is_empty();
+            self.has_general |= !to.is_empty();
         }
     }
 
     /// Drops the pending view-change and new-view messages.
     pub(super) fn clear_view(&mut self) {
         self.new_view = Table::new(Set::EMPTY);
-        if let Some(unsent) = self.tell.get_mut(ControlMessage::ViewChange as usize) {
+        if let Some(unsent) = self.control.get_mut(ControlMessage::ViewChange as usize) {
             *unsent = Set::EMPTY;
         }
     }
@@ -100,7 +104,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         // A message that is obsolete or does not fit is skipped.
         loop {
             let (to, next) = self
-                .next_news()
+                .next_general()
                 .or_else(|| self.next_of_slots())
                 .or_else(|| self.next_request())?;
             let to = Party::Member(to);
@@ -142,7 +146,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Schedules a message about a slot for the members in `to`. Does nothing outside the window.
-    pub(super) fn mark(&mut self, sequence: Sequence, message: SlotMessage, to: Set) {
+    pub(super) fn schedule(&mut self, sequence: Sequence, message: SlotMessage, to: Set) {
         if let Some(unsent) = self
             .slot_mut(sequence)
             .and_then(|slot| slot.unsent.get_mut(message as usize))
@@ -153,7 +157,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Schedules the new-view message, which is one frame for each view change of the basis.
-    pub(super) fn mark_new_view(&mut self, to: Set) {
+    pub(super) fn schedule_new_view(&mut self, to: Set) {
         for member in self.basis.iter() {
             let mut unsent = self
                 .unsent
@@ -164,19 +168,23 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             unsent.extend(to);
             self.unsent.new_view.set(member, unsent);
         }
-        self.unsent.has_news = true;
+        self.unsent.has_general = true;
     }
 
-    /// The next message that is neither about a slot nor a request, and its recipient. These
-    /// messages wait until the view and the stable checkpoint are durable.
-    fn next_news(&mut self) -> Option<(u8, Next)> {
-        let is_due = self.unsent.has_news && self.storage.is_head_durable();
-        is_due.then(|| self.take_news())?
+    /// Returns the recipient of the next general message, and that message. General messages wait
+    /// until the view and the stable checkpoint are durable.
+    fn next_general(&mut self) -> Option<(u8, Next)> {
+        let is_due = self.unsent.has_general && self.storage.is_head_durable();
+        is_due.then(|| self.take_general())?
     }
 
+    /// Removes one recipient of a pending general message, and returns it with the message.
     #[inline(never)]
-    fn take_news(&mut self) -> Option<(u8, Next)> {
-        for (message, to) in ControlMessage::ALL.into_iter().zip(&mut self.unsent.tell) {
+    fn take_general(&mut self) -> Option<(u8, Next)> {
+        for (message, to) in ControlMessage::ALL
+            .into_iter()
+            .zip(&mut self.unsent.control)
+        {
             if let Some(to) = to.pop() {
                 return Some((to, Next::Control(message)));
             }
@@ -197,8 +205,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
         let mut evidence = unsent.evidence.iter_mut().enumerate();
         let next = evidence.find_map(|(index, to)| Some((to.pop()?, Next::Evidence(index))));
-        // Evidence comes last, so without any there is no news left.
-        unsent.has_news = next.is_some();
+        // Evidence comes last, so without any, no general message is left.
+        unsent.has_general = next.is_some();
         next
     }
 
@@ -272,6 +280,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// Builds a message about a slot. Returns `None` if the slot is not durable, or has no such
+    /// message.
     fn write_slot(
         &self,
         sequence: Sequence,

@@ -1,9 +1,10 @@
 //! The requests that wait to be executed, in order of arrival, `[Castro02]`.
 //!
-//! Each client has one entry. The primary proposes from the front, and a view change keeps the
-//! order. A request that replaces an earlier one of its client goes to the back, except at the
-//! primary. There it keeps its position, because the client could otherwise avoid its turn until
-//! the backups suspect the primary.
+//! Each client has one entry. The primary proposes from the front, the *head*, and a view change
+//! keeps the order. Backups forward their requests to the primary, and suspect it if the queue
+//! makes no progress. A request that replaces an earlier one of its client goes to the back, except
+//! at the primary. There it keeps its position, because the client could otherwise avoid its turn
+//! until the backups suspect the primary.
 //!
 //! # Deviations
 //!
@@ -14,7 +15,7 @@
 
 use crate::Request;
 use crate::members::Set;
-use crate::request::Held;
+use crate::request::OwnedRequest;
 
 /// One client's latest request, and its position in the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -22,7 +23,7 @@ struct Entry<const B: usize> {
     /// The number of the client's latest executed request.
     done: u64,
     /// The latest request. It waits if its number is above `done`.
-    request: Held<B>,
+    request: OwnedRequest<B>,
     /// The value of the arrival counter when the request arrived.
     arrived: u32,
     /// The value of the arrival counter when a request of this client was last executed.
@@ -38,7 +39,7 @@ struct Entry<const B: usize> {
 impl<const B: usize> Entry<B> {
     const NONE: Self = Entry {
         done: 0,
-        request: Held::NULL,
+        request: OwnedRequest::NULL,
         arrived: 0,
         served: 0,
         ticks: 0,
@@ -46,7 +47,8 @@ impl<const B: usize> Entry<B> {
         forward_to: Set::EMPTY,
     };
 
-    const fn waits(&self) -> bool {
+    /// Whether the entry holds a request that has not been executed.
+    const fn is_waiting(&self) -> bool {
         self.request.number() > self.done
     }
 }
@@ -71,7 +73,7 @@ impl<const C: usize, const B: usize> Queue<C, B> {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        !self.entries.iter().any(Entry::waits)
+        !self.entries.iter().any(Entry::is_waiting)
     }
 
     /// Whether this request, or a later one of its client, has been executed.
@@ -92,6 +94,7 @@ impl<const C: usize, const B: usize> Queue<C, B> {
             .is_some_and(|entry| entry.request.get().as_ref() == Some(request))
     }
 
+    /// Returns the latest request of a client, whether it is waiting or executed.
     pub(super) fn request(&self, client: usize) -> Option<Request<'_>> {
         self.entries.get(client)?.request.get()
     }
@@ -100,12 +103,12 @@ impl<const C: usize, const B: usize> Queue<C, B> {
     pub(super) fn push(&mut self, request: &Request<'_>, is_primary: bool) -> bool {
         let is_new = self.is_new(request);
         if is_new && let Some(entry) = self.entries.get_mut(usize::from(request.client)) {
-            let keeps_place = is_primary && entry.waits() && !entry.is_ordered;
+            let keeps_position = is_primary && entry.is_waiting() && !entry.is_ordered;
             *entry = Entry {
                 done: entry.done,
                 served: entry.served,
-                request: Held::new(Some(request)),
-                arrived: if keeps_place {
+                request: OwnedRequest::new(Some(request)),
+                arrived: if keeps_position {
                     entry.arrived
                 } else {
                     self.arrivals
@@ -118,15 +121,17 @@ impl<const C: usize, const B: usize> Queue<C, B> {
     }
 
     /// The oldest request that has no slot in this view.
-    pub(super) fn next_unordered(&self) -> Option<&Held<B>> {
+    pub(super) fn next_unordered(&self) -> Option<&OwnedRequest<B>> {
         let unordered = self
             .entries
             .iter()
-            .filter(|entry| entry.waits() && !entry.is_ordered);
+            .filter(|entry| entry.is_waiting() && !entry.is_ordered);
         let oldest = unordered.max_by_key(|entry| self.arrivals.wrapping_sub(entry.arrived))?;
         Some(&oldest.request)
     }
 
+    /// Records that a request has a slot in this view, unless the queue holds another request of
+    /// its client.
     pub(super) fn mark_ordered(&mut self, request: &Request<'_>) {
         if let Some(entry) = self.entries.get_mut(usize::from(request.client)) {
             entry.is_ordered |= entry.request.number() == request.number;
@@ -145,35 +150,35 @@ impl<const C: usize, const B: usize> Queue<C, B> {
     pub(super) fn complete(&mut self, request: &Request<'_>) -> bool {
         let arrivals = self.arrivals;
         let age = |count: u32| arrivals.wrapping_sub(count);
-        let waiting = self.entries.iter().filter(|entry| entry.waits());
+        let waiting = self.entries.iter().filter(|entry| entry.is_waiting());
         // The age of the head of the queue, which is the oldest waiting request.
-        let head = waiting.map(|entry| age(entry.arrived)).max().unwrap_or(0);
+        let head_age = waiting.map(|entry| age(entry.arrived)).max().unwrap_or(0);
 
         let entry = self.entries.get_mut(usize::from(request.client));
         let Some(entry) = entry.filter(|entry| request.number > entry.done) else {
             return false;
         };
 
-        let is_head = entry.waits() && age(entry.arrived) == head;
+        let is_head = entry.is_waiting() && age(entry.arrived) == head_age;
         // The client has not been served since the head arrived.
-        let is_first = age(entry.served) >= head;
+        let is_first_overtake = age(entry.served) >= head_age;
         entry.done = request.number;
         entry.served = arrivals;
         // The head is served only if the executed request was not an older one of its client.
-        is_first || (is_head && !entry.waits())
+        is_first_overtake || (is_head && !entry.is_waiting())
     }
 
-    /// Takes the latest executed number of each client from a snapshot.
+    /// Sets each client's latest executed number to `done(client)`, after a snapshot was loaded.
     pub(super) fn restore(&mut self, done: impl Fn(u16) -> u64) {
         for (client, entry) in (0..=u16::MAX).zip(&mut self.entries) {
             entry.done = done(client);
         }
     }
 
-    /// Counts a retransmit interval. Requests are forwarded to the primary at doubling intervals,
-    /// so that a long queue that moves causes little traffic.
+    /// Counts a retransmit interval. A waiting request is forwarded to `primary` after 2, 4, 8, …
+    /// intervals, so that a long queue that moves causes little traffic.
     pub(super) fn tick(&mut self, primary: Set) {
-        for entry in self.entries.iter_mut().filter(|entry| entry.waits()) {
+        for entry in self.entries.iter_mut().filter(|entry| entry.is_waiting()) {
             entry.ticks = entry.ticks.wrapping_add(1);
             if entry.ticks > 1 && entry.ticks.is_power_of_two() {
                 entry.forward_to.extend(primary);
@@ -183,7 +188,7 @@ impl<const C: usize, const B: usize> Queue<C, B> {
 
     /// Schedules every waiting request for all of `peers`.
     pub(super) fn forward_all(&mut self, peers: Set) {
-        let waiting = self.entries.iter_mut().filter(|entry| entry.waits());
+        let waiting = self.entries.iter_mut().filter(|entry| entry.is_waiting());
         waiting.for_each(|entry| entry.forward_to = peers);
     }
 

@@ -1,19 +1,21 @@
 //! The journal's record format, and recovery from it.
 //!
-//! A record holds the slots that changed. If the view or the stable checkpoint changed, it is a
-//! full record, with a head and all slots, and supersedes all earlier ones. The local disk is
-//! trusted, given the driver's checksum, so signatures are not verified again.
+//! A record holds the slots (the states of single sequence numbers) that have changed. If the view
+//! or the stable checkpoint has changed, it is a *full record*, which supersedes all earlier ones.
+//! That has all slots, and before them a *head*: the journal's identity, the view, the stable
+//! checkpoint, and the *basis*, which is the quorum of view changes that established the view. The
+//! local disk is trusted, given the driver's checksum, so signatures are not verified again.
 
 use core::fmt;
 
 use super::Replica;
-use super::checkpoint::Proven;
+use super::checkpoint::Certified;
 use super::slot::{Slot, Stance};
 use super::view::Change;
 use crate::bytes::{Reader, Writer};
 use crate::members::Set;
 use crate::proof::Certificate;
-use crate::request::Held;
+use crate::request::OwnedRequest;
 use crate::{
     Checkpoint, Config, ConfigError, Instant, Keys, Prepared, Quorum, Replicated, Request, Service,
     ViewChange,
@@ -36,7 +38,8 @@ pub struct Replay<'a, K, const F: usize, const W: usize, const C: usize, const B
     progress: Progress,
 }
 
-/// Whether a full record has been read, or the first error, which fails the whole recovery.
+/// The state of a recovery. `Ok` says whether a full record has been read. `Err` is the first
+/// error, which fails the whole recovery.
 type Progress = Result<bool, RestoreError>;
 
 /// Why a replica cannot be restored from storage.
@@ -117,7 +120,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// members. Pass the default state if the snapshot cannot be loaded.
     ///
     /// If `state` is not that of the stable checkpoint, it is reset to the default. The replica
-    /// keeps all its promises, and executes nothing while [`Replica::lag`] names a checkpoint.
+    /// remembers all its votes, and executes nothing while [`Replica::lag`] names a checkpoint.
     ///
     /// # Errors
     ///
@@ -181,7 +184,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
     /// Starts the recovery of a [vacant](Replica::vacant) replica. Never call it on one that has
-    /// read a record or has run: what that one holds would be mixed with the records.
+    /// read a record or has run: its state would be mixed with that of the records.
     ///
     /// # Errors
     ///
@@ -207,8 +210,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let from = &mut Reader(record);
 
         if from.flag().ok_or(RestoreError::Damaged)? {
-            let owner = from.array().ok_or(RestoreError::Damaged)?;
-            if *owner != self.owner() {
+            let stored = from.array().ok_or(RestoreError::Damaged)?;
+            if *stored != self.identity() {
                 return Err(RestoreError::Foreign);
             }
             self.read_head(from).ok_or(RestoreError::Damaged)?;
@@ -223,8 +226,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         has_head.then_some(true).ok_or(RestoreError::Damaged)
     }
 
-    /// The journal's identity: the group, the member and the capacities.
-    fn owner(&self) -> [u8; 20] {
+    /// The journal's identity: the group (14 bytes), the member (1), and the capacities `W` (1),
+    /// `C` (2) and `B` (2).
+    fn identity(&self) -> [u8; 20] {
         let mut bytes = [0; 20];
         let mut out = Writer::new(&mut bytes);
         // The fields add up to the length of the array, and `vacant` has checked the capacities.
@@ -238,7 +242,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Writes the head: the journal's identity, the view, the stable checkpoint and the new-view
     /// message.
     pub(super) fn write_head(&self, out: &mut Writer<'_>) -> Option<()> {
-        out.put(&self.owner())?;
+        out.put(&self.identity())?;
         out.view(self.view)?;
         out.flag(self.is_established)?;
         out.option(self.stable.unless_initial(), |stable, out| {
@@ -264,19 +268,19 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         (self.view, self.is_established) = (from.view()?, from.flag()?);
         let stable = from.option(|from| {
             let checkpoint = Checkpoint::read(from)?;
-            Some(Proven {
+            Some(Certified {
                 checkpoint,
                 certificate: Certificate::new(Quorum::read(from)?),
             })
         })?;
-        self.stable = stable.unwrap_or(Proven::FIRST);
+        self.stable = stable.unwrap_or(Certified::INITIAL);
         self.slots.fill(Slot::EMPTY);
 
         self.basis = Set::EMPTY;
         for _ in 0..from.u8()? {
             let change = ViewChange::read(from)?;
-            let is_sound = change.view == self.view && change.claims.len() == W;
-            (is_sound && change.vote.signer < self.config.group.members()).then_some(())?;
+            let is_valid = change.view == self.view && change.claims.len() == W;
+            (is_valid && change.vote.signer < self.config.group.members()).then_some(())?;
             self.changes.set(change.vote.signer, Change::new(&change));
             self.basis.insert(change.vote.signer);
         }
@@ -313,8 +317,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Some(())
     }
 
+    /// Reads one slot, and replaces the slot with its sequence number. Returns `None` if it is
+    /// malformed or outside the window.
     fn read_slot(&mut self, from: &mut Reader<'_>) -> Option<()> {
         let sequence = from.sequence()?;
+        // The list is in the order of the discriminants that `write_slots` stores.
         let stance =
             *[Stance::Open, Stance::Voted, Stance::Overruled].get(usize::from(from.u8()?))?;
         let is_decided = from.flag()?;
@@ -322,13 +329,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
         // Refuse a slot that this replica cannot have written: it votes only in an established
         // view, and has a certificate from the current view only after its own vote.
-        let is_sound = request.as_ref().is_none_or(Self::has_room_for)
+        let is_valid = request.as_ref().is_none_or(Self::has_room_for)
             && (self.is_established || stance == Stance::Open)
             && prepared.is_none_or(|prepared| {
                 prepared.view < self.view || (prepared.view == self.view && stance == Stance::Voted)
             });
-        *self.slot_mut(sequence).filter(|_| is_sound)? = Slot {
-            request: Held::new(request.as_ref()),
+        *self.slot_mut(sequence).filter(|_| is_valid)? = Slot {
+            request: OwnedRequest::new(request.as_ref()),
             prepared: prepared.map(|prepared| (prepared.view, Certificate::new(prepared.quorum))),
             is_decided,
             stance,
@@ -340,7 +347,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Rebuilds the state that is not stored: digests, this replica's signatures, and the queue.
     fn resume<S: Service>(&mut self, now: Instant, state: &Replicated<S, C, B>) {
         self.begin(now);
-        self.take_sessions(state);
+        self.restore_sessions(state);
         self.executed = self.low();
         self.decided = self.low();
 
@@ -358,6 +365,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 .as_ref()
                 .is_some_and(|(view, _)| *view == self.view);
             let request = held.get();
+
+            // Queue the slot's request again. It has a slot in this view only if this replica has
+            // voted for it.
             match (&request, stance) {
                 (Some(request), Stance::Voted) => self.mark_ordered(request),
                 (Some(request), Stance::Open | Stance::Overruled) => self.enqueue(request),

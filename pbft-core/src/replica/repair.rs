@@ -1,9 +1,10 @@
-//! Retransmission: members exchange their status, and send each other what is missing,
+//! Retransmission: members exchange their [`Status`], and send each other the missing messages,
 //! `[Castro02]`.
 //!
-//! No messages are retained for this; each is rebuilt from the state. A member queries all others
-//! while it has unfinished work, and otherwise only those whose status differed from its own. An
-//! idle group therefore falls silent, even if one member has left the view alone.
+//! No messages are retained for this; each is rebuilt from the state. At each *tick*, once per
+//! retransmit interval, a member queries all others while it has unfinished work, and otherwise
+//! only those whose status differed from its own. An idle group therefore falls silent, even if one
+//! member has left the view alone.
 
 use super::Replica;
 use super::poll::ControlMessage;
@@ -38,19 +39,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Notes that this replica's status has changed. No peer is known to match it any more.
     pub(super) fn mark_status_changed(&mut self) {
-        self.level = Set::EMPTY;
+        self.in_sync = Set::EMPTY;
         self.arm_tick();
     }
 
     /// Schedules this replica's status for the members in `to`, and asks for theirs in return.
     pub(super) fn request_status(&mut self, to: Set) {
-        self.unsent.mark(ControlMessage::Question, to);
+        self.unsent.schedule(ControlMessage::Question, to);
     }
 
-    /// Prompts the senders of early messages to resend them.
-    pub(super) fn mark_deferred(&mut self) {
+    /// Sends this replica's status to the members whose messages came too early, which prompts them
+    /// to send those messages again.
+    pub(super) fn request_deferred(&mut self) {
         self.unsent
-            .mark(ControlMessage::Status, core::mem::take(&mut self.deferred));
+            .schedule(ControlMessage::Status, core::mem::take(&mut self.deferred));
     }
 
     /// Runs a retransmit tick: queries peers, retries the state transfer, and forwards waiting
@@ -60,7 +62,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let mut asked = if self.is_busy() {
             peers
         } else {
-            peers.without(self.level)
+            peers.without(self.in_sync)
         };
         asked.extend(core::mem::take(&mut self.deferred));
         self.request_status(asked);
@@ -96,27 +98,30 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             slot.stance == Stance::Voted
                 && !(slot.is_decided && slot.prepared_view() == Some(self.view))
         };
-        // Fewer than f + 1 members cannot make the others follow.
+        // A view change counts only once f others have joined it, because fewer than f + 1 members
+        // cannot make the rest follow.
         let is_changing =
             !self.is_established && self.reached(self.view) >= self.config.group.liars_max();
         is_changing
             || self.ballot.is_own
-            || self.proven.is_some()
+            || self.certified.is_some()
             || !self.queue.is_empty()
             || self.slots.iter().any(is_unfinished)
     }
 
+    /// Builds this replica's status from its current state.
     pub(super) fn status(&self) -> Status {
         let mut status = Status {
             view: self.view,
             is_established: self.is_established,
             stable: self.low(),
             decided: self.decided,
+            // The top bit is not a member, but the flag that this replica suspects the primary.
             liars: self.liars().0 | (u16::from(self.is_suspecting()) * Status::SUSPECTING),
             ..Status::default()
         };
         for (index, slot) in self.slots.iter().enumerate() {
-            // An overruled slot has no use for prepares either.
+            // A slot whose decision overruled this replica's vote has no use for prepares either.
             let is_prepared =
                 slot.prepared_view() == Some(self.view) || slot.stance == Stance::Overruled;
             status.accepted |= u64::from(slot.stance != Stance::Open) << index;
@@ -139,9 +144,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         self.maybe_leave();
 
-        self.level = self.level.without(to);
+        self.in_sync = self.in_sync.without(to);
         if is_in_sync(status, &self.status()) {
-            self.level.insert(from);
+            self.in_sync.insert(from);
         }
 
         // The primary pauses for a member that is more than one checkpoint behind, until that
@@ -152,34 +157,35 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.pause.wait_for(from, self.now());
         }
 
+        // Schedule the answer, and the checkpoint messages that the peer lacks.
         if status.is_question {
-            self.unsent.mark(ControlMessage::Status, to);
+            self.unsent.schedule(ControlMessage::Status, to);
         }
         if status.stable < self.low() {
-            self.unsent.mark(ControlMessage::Stable, to);
+            self.unsent.schedule(ControlMessage::Stable, to);
         } else if status.stable == self.low() && self.ballot.is_own {
-            self.unsent.mark(ControlMessage::Checkpoint, to);
+            self.unsent.schedule(ControlMessage::Checkpoint, to);
         }
         // This is sent only if the peer's next slot is decided here.
-        self.mark(status.decided + 1, SlotMessage::Decided, to);
-        self.mark_evidence(Set(status.liars), to);
+        self.schedule(status.decided + 1, SlotMessage::Decided, to);
+        self.schedule_evidence(Set(status.liars), to);
 
         // A peer lacks the new view if it is in an earlier view, or has not established this one.
         // The primary sends it the new-view message. If the peer is the primary itself, it may
         // still need this replica's view change.
         let lacks_new_view = (status.view, status.is_established) < (self.view, true);
         if lacks_new_view && self.is_primary() {
-            self.mark_new_view(to);
+            self.schedule_new_view(to);
         } else if status.view == self.view
             && lacks_new_view
             && !self.is_established
             && from == self.primary()
         {
-            self.mark_change();
+            self.schedule_change();
         }
 
         if status.view == self.view {
-            self.mark_votes(status, to);
+            self.schedule_votes(status, to);
         }
     }
 
@@ -190,28 +196,32 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Schedules the votes that a member in the same view lacks.
-    fn mark_votes(&mut self, status: &Status, to: Set) {
-        let their_window = status.stable + 1..status.stable + 1 + W as u64;
+    /// Schedules the votes that a member in the same view lacks, for the slots in both windows.
+    fn schedule_votes(&mut self, status: &Status, to: Set) {
+        let peer_window = status.stable + 1..status.stable + 1 + W as u64;
         for sequence in self
             .window()
-            .filter(|sequence| their_window.contains(sequence))
+            .filter(|sequence| peer_window.contains(sequence))
         {
             let lacks = |slots: u64| slots & Self::bit(sequence) == 0;
             if lacks(status.prepared) {
+                // The primary repeats its proposal until the peer has voted. Any other case needs
+                // this replica's prepare.
                 match (self.is_primary(), lacks(status.accepted)) {
-                    (true, true) => self.mark(sequence, SlotMessage::PrePrepare, to),
-                    (true, false) | (false, true) => self.mark(sequence, SlotMessage::Prepare, to),
+                    (true, true) => self.schedule(sequence, SlotMessage::PrePrepare, to),
+                    (true, false) | (false, true) => {
+                        self.schedule(sequence, SlotMessage::Prepare, to)
+                    }
                     // The peer has voted but has no certificate. It may have been sent another
                     // proposal, which the relayed vote of the primary would expose.
                     (false, false) => {
-                        self.mark(sequence, SlotMessage::Prepare, to);
-                        self.mark(sequence, SlotMessage::Relay, to);
+                        self.schedule(sequence, SlotMessage::Prepare, to);
+                        self.schedule(sequence, SlotMessage::Relay, to);
                     }
                 }
             }
             if lacks(status.committed) {
-                self.mark(sequence, SlotMessage::Commit, to);
+                self.schedule(sequence, SlotMessage::Commit, to);
             }
         }
     }
@@ -239,13 +249,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         };
         // The slot is about to lose the request that this replica voted for. It must not vote for
         // another one in the same view.
-        if slot.stance == Stance::Voted && !slot.request.is(request) {
+        if slot.stance == Stance::Voted && !slot.request.is_same(request) {
             slot.stance = Stance::Overruled;
         }
         slot.hold(request);
         slot.is_decided = true;
         self.advance_decided();
         // The new status makes the peers report the next slot without waiting for a tick.
-        self.unsent.mark(ControlMessage::Status, self.peers);
+        self.unsent.schedule(ControlMessage::Status, self.peers);
     }
 }

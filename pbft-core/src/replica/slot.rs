@@ -1,6 +1,9 @@
 //! The state of one sequence number: a request, its latest certificate, and the votes of the
 //! current view.
 //!
+//! A *certificate* is a quorum of prepares for one request in one view. It outlives its view,
+//! because a view change must carry it into the next. [`order`](super::order) has the protocol.
+//!
 //! # Deviations
 //!
 //! The paper keeps every request and certificate until the checkpoint. A slot keeps one request,
@@ -11,7 +14,7 @@
 
 use crate::members::Set;
 use crate::proof::{Certificate, RawVote, Tally};
-use crate::request::Held;
+use crate::request::OwnedRequest;
 use crate::{Digest, Prepared, Request, View};
 
 /// How this member has voted on the slot in the current view.
@@ -34,7 +37,9 @@ pub(super) enum SlotMessage {
     Commit,
     /// The primary's vote, relayed to expose a primary that sent the receiver a different proposal.
     Relay,
+    /// The slot's certificate, sent to the next primary to back a view change.
     Certificate,
+    /// A report that the slot is committed, for a member that has missed the votes.
     Decided,
 }
 
@@ -53,15 +58,17 @@ impl SlotMessage {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Slot<const F: usize, const B: usize> {
     /// The request that was last proposed, certified or decided here. Initially the null request.
-    pub(super) request: Held<B>,
+    pub(super) request: OwnedRequest<B>,
     /// The certificate for `request` from the latest view that is known to have one.
     pub(super) prepared: Option<(View, Certificate<F>)>,
     /// Whether `request` is known to be committed.
     pub(super) is_decided: bool,
+    /// This member's own vote in the current view.
     pub(super) stance: Stance,
     /// The digest that the votes below are for. Until this member votes, it is the first one
     /// received.
     pub(super) digest: Option<Digest>,
+    /// The prepares of the current view that have been counted.
     pub(super) prepares: Tally<F>,
     /// The members whose commits have been counted.
     pub(super) commits: Set,
@@ -71,7 +78,7 @@ pub(super) struct Slot<const F: usize, const B: usize> {
 
 impl<const F: usize, const B: usize> Slot<F, B> {
     pub(super) const EMPTY: Self = Slot {
-        request: Held::NULL,
+        request: OwnedRequest::NULL,
         prepared: None,
         is_decided: false,
         stance: Stance::Open,
@@ -83,8 +90,8 @@ impl<const F: usize, const B: usize> Slot<F, B> {
 
     /// Stores a request, and drops the certificate if that is for another one.
     pub(super) fn hold(&mut self, request: Option<&Request<'_>>) {
-        if !self.request.is(request) {
-            (self.request, self.prepared) = (Held::new(request), None);
+        if !self.request.is_same(request) {
+            (self.request, self.prepared) = (OwnedRequest::new(request), None);
         }
     }
 
@@ -95,7 +102,7 @@ impl<const F: usize, const B: usize> Slot<F, B> {
 
     /// Whether the slot may still take this request. A decided slot never changes its request.
     pub(super) fn allows(&self, request: Option<&Request<'_>>) -> bool {
-        !self.is_decided || self.request.is(request)
+        !self.is_decided || self.request.is_same(request)
     }
 
     /// The view of the slot's certificate, if it has one.
@@ -103,6 +110,7 @@ impl<const F: usize, const B: usize> Slot<F, B> {
         self.prepared.as_ref().map(|(view, _)| *view)
     }
 
+    /// Borrows the slot's certificate, if it has one.
     pub(super) fn certificate(&self) -> Option<Prepared<'_>> {
         let (view, certificate) = self.prepared.as_ref()?;
         Some(Prepared {

@@ -1,4 +1,5 @@
-//! The view timer: when a member suspects the primary, and when it leaves the view.
+//! The view timer, PBFT's counterpart of an election timeout. It decides when a member suspects the
+//! primary, and [`view`](super::view) then decides when the member leaves the view.
 //!
 //! The timer runs while requests are pending, and restarts on [progress](super::queue). During a
 //! view change it runs from the moment that a quorum has entered the view. The timeout doubles with
@@ -9,11 +10,13 @@
 //! In the paper a member leaves as soon as its timer expires, and cannot come back. Here it first
 //! announces the expiry in its status and keeps voting. It leaves once f others suspect the primary
 //! or have left, which is exactly when a view change can begin. A member that is cut off or lags
-//! therefore keeps its vote. Safety does not depend on when a member leaves. Liveness holds because
-//! a request that at most f honest members have executed expires the timers of f + 1 others.
+//! therefore keeps its vote. Safety does not depend on when a member leaves. Liveness holds too: if
+//! at most f honest members have executed a request, then f + 1 other honest ones are still waiting
+//! for it, and their timers expire.
 //!
 //! Even slow progress halves the timeout. Otherwise a primary could inherit a long timeout and
-//! delay every request by almost that much, as in the attack of the Prime paper.
+//! delay every request by almost that much, as in the attack that the paper on the Prime protocol
+//! describes.
 
 use crate::members::Set;
 use crate::{Config, Duration, Instant};
@@ -51,10 +54,12 @@ impl ViewTimer {
         expired_peers: Set::EMPTY,
     };
 
+    /// The current timeout: the configured one after its doublings, up to the cap.
     fn timeout(&self, config: &Config) -> Duration {
         doubled(config.view_timeout, self.doublings).min(config.view_timeout_max)
     }
 
+    /// When the timer expires, or `None` if it is not running.
     pub(super) fn deadline(&self, config: &Config) -> Option<Instant> {
         (self.phase == Phase::Running).then(|| self.since.saturating_add(self.timeout(config)))
     }

@@ -1,17 +1,22 @@
-//! State transfer: a member that has missed slots fetches the snapshot of a certified checkpoint.
+//! State transfer: a member that has missed slots fetches the snapshot of a *certified* checkpoint,
+//! which is one that a quorum has signed. That checkpoint is the *target*, and the peer that sends
+//! the snapshot is the *source*. The API calls a snapshot chunk a *part*.
 //!
-//! It fetches from one source at a time, with several chunks in flight. The certificate gives the
-//! length and the digest, so a Byzantine source can waste one attempt but cannot plant a state. The
-//! member switches source if the current one is silent for a view timeout, sends wrong bytes, or
-//! takes too long. The first source gets one view timeout for the whole snapshot, and each slow
-//! source doubles the time for the next. So f slow sources cost at most 2^(f + 1) times the longer
-//! of the view timeout and an honest transfer. Any f + 1 silent sources include an honest one, so
-//! after that many both limits double: a round trip may take longer than the view timeout.
+//! The member fetches from one source at a time, with several chunks in flight. The certificate
+//! gives the length and the digest, so a Byzantine source can waste one attempt but cannot plant a
+//! state. The member switches source if the current one is silent for a view timeout, sends wrong
+//! bytes, or takes too long.
+//!
+//! The first source gets one view timeout for the whole snapshot, and each slow source doubles the
+//! time for the next. So f slow sources cost at most 2^(f + 1) times the longer of the view timeout
+//! and an honest transfer. Any f + 1 silent sources include an honest one, so after that many, both
+//! the limit on silence and the time for the whole snapshot double, in case a round trip takes
+//! longer than the view timeout.
 //!
 //! Members keep only their stable snapshot, and a transfer restarts when its source moves on. The
 //! primary of a busy group therefore [pauses](super::pause) for it.
 
-use super::checkpoint::Proven;
+use super::checkpoint::Certified;
 use super::poll::ControlMessage;
 use super::timer::doubled;
 use super::{Admit, Errand, Replica, RestoreError};
@@ -46,8 +51,9 @@ pub(super) struct Transfer {
     in_flight: u8,
     /// The length of the latest chunk, which is assumed for the next ones.
     part_len: u16,
-    /// The number of bytes received, and their digest.
+    /// The number of bytes received, which is the offset of the next chunk.
     offset: u64,
+    /// The hash chain over the bytes received.
     digest: Digest,
     /// Whether the driver is storing a chunk or saving the state. The certified checkpoint must not
     /// change meanwhile.
@@ -84,7 +90,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.advance_clock(now);
             self.transfer.is_writing = false;
             self.transfer.in_flight_max = PARTS_IN_FLIGHT_MAX.min(self.transfer.in_flight_max + 1);
-            self.unsent.has_news = true;
+            self.unsent.has_general = true;
         }
     }
 
@@ -107,7 +113,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
 
         self.advance_clock(now);
-        self.take_sessions(state);
+        self.restore_sessions(state);
         self.restart_timer();
         self.become_stable();
         self.request_status(self.peers);
@@ -148,7 +154,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Tells the queue which requests `state` has executed.
-    pub(super) fn take_sessions<S: Service>(&mut self, state: &Replicated<S, C, B>) {
+    pub(super) fn restore_sessions<S: Service>(&mut self, state: &Replicated<S, C, B>) {
         self.queue
             .restore(|client| state.latest(client).map_or(0, |(done, _)| done));
     }
@@ -160,38 +166,38 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Discards the local snapshot, and fetches it from the others.
     pub(super) fn fetch_stable(&mut self) {
-        (self.executed, self.proven) = (0, Some(self.stable));
+        (self.executed, self.certified) = (0, Some(self.stable));
         self.next_source();
-        self.mark_fetch();
+        self.schedule_fetch();
     }
 
     /// The checkpoint that has to be fetched: one that a quorum has signed, and that this replica's
     /// state does not match.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn target(&self) -> Option<Checkpoint> {
-        let checkpoint = self.proven.as_ref()?.checkpoint;
+        let checkpoint = self.certified.as_ref()?.checkpoint;
         (!self.ballot.is_own(&checkpoint)).then_some(checkpoint)
     }
 
     /// Decides on a checkpoint certificate. Only the source may change the target. Otherwise a
     /// Byzantine member could keep announcing a checkpoint whose snapshot no member has.
     pub(super) fn admit_stable(&self, from: u8, checkpoint: &Checkpoint) -> Admit {
-        let is_settled = self.transfer.is_writing || self.proven_own().is_some();
+        let is_target_fixed = self.transfer.is_writing || self.certified_own().is_some();
         let is_wanted = self.target().is_none_or(|target| {
             self.ballot.is_own(checkpoint)
                 || (from == self.transfer.source && target != *checkpoint)
         });
         // The stable checkpoint itself is of use only while its snapshot has to be replaced.
         let oldest = self.low() + u64::from(!self.lacks_state());
-        Admit::only_if(checkpoint.sequence >= oldest && !is_settled && is_wanted)
+        Admit::only_if(checkpoint.sequence >= oldest && !is_target_fixed && is_wanted)
     }
 
     /// Takes a peer's certified checkpoint as the next stable one. The bytes fetched for an earlier
     /// target are discarded.
     #[cold]
     pub(super) fn on_stable(&mut self, from: u8, checkpoint: Checkpoint, quorum: Quorum<'_>) {
-        let had_target = self.proven.is_some();
-        self.proven = Some(Proven {
+        let had_target = self.certified.is_some();
+        self.certified = Some(Certified {
             checkpoint,
             certificate: Certificate::new(quorum),
         });
@@ -202,7 +208,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 ..Transfer::NONE
             };
         } else if self.transfer.offset > 0 {
-            // Keep the source and its start time. Otherwise only slow sources would get long turns.
+            // Start again from the first byte, but keep the source and its start time. Otherwise a
+            // source could extend its turn by announcing one new checkpoint after another.
             self.transfer = Transfer {
                 source: self.transfer.source,
                 since: self.transfer.since,
@@ -215,7 +222,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         // This member may yet reach the next checkpoint by itself, so it fetches that one only
         // after a tick.
         if had_target || checkpoint.sequence > self.next_checkpoint() {
-            self.mark_fetch();
+            self.schedule_fetch();
         }
     }
 
@@ -229,7 +236,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ) -> Option<Errand<'a>> {
         let checkpoint = self.stable().filter(|_| !self.lacks_state())?;
         if checkpoint.sequence != sequence {
-            self.unsent.mark(ControlMessage::Stable, Set::one(from));
+            self.unsent.schedule(ControlMessage::Stable, Set::one(from));
             return None;
         }
         (offset < checkpoint.size).then_some(Errand::Serve {
@@ -269,7 +276,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if offset != self.transfer.offset || !has_room {
             // An earlier chunk was lost, or the disk is busy. Request this chunk again.
             if self.transfer.in_flight_max > 1 {
-                self.mark_fetch();
+                self.schedule_fetch();
             }
             return None;
         }
@@ -280,7 +287,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         // source.
         if end == checkpoint.size && digest != checkpoint.digest {
             self.next_source();
-            self.mark_fetch();
+            self.schedule_fetch();
             return None;
         }
 
@@ -316,8 +323,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
         // The timeout doubles after every f + 1 silent sources, because one of them was honest. The
         // time allowed for the whole snapshot also doubles with each slow source.
-        let tries = u8::try_from(config.group.liars_max() + 1).ok();
-        let doublings = tries.and_then(|tries| transfer.silent_sources.checked_div(tries));
+        let sources_per_doubling = u8::try_from(config.group.liars_max() + 1).ok();
+        let doublings =
+            sources_per_doubling.and_then(|sources| transfer.silent_sources.checked_div(sources));
         let timeout = doubled(
             config.view_timeout,
             doublings.unwrap_or(0).min(DOUBLINGS_MAX),
@@ -337,11 +345,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
         // Ask again if no chunk has arrived yet, or none for a whole interval.
         if self.transfer.offset == 0 || self.transfer.silent_ticks > 1 {
-            self.mark_fetch();
+            self.schedule_fetch();
         }
     }
 
-    /// The source, and the offset of the next chunk to request, which then counts as in flight.
+    /// Returns the source, and the offset of the next chunk to request, which then counts as in
+    /// flight. Returns `None` if no chunk may be requested now.
     pub(super) fn next_fetch(&mut self) -> Option<(u8, u64)> {
         let size = self.target()?.size;
         let transfer = &mut self.transfer;
@@ -368,9 +377,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Forgets the chunks in flight, and requests only the next one.
-    fn mark_fetch(&mut self) {
+    fn schedule_fetch(&mut self) {
         self.transfer.in_flight = 0;
         self.transfer.in_flight_max = 1;
-        self.unsent.has_news = true;
+        self.unsent.has_general = true;
     }
 }

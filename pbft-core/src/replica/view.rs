@@ -1,11 +1,11 @@
 //! The view change: the members replace a primary, and keep every request that may have been
 //! committed, `[Castro99 §4.4]`.
 //!
-//! A member that leaves a view signs a *claim* for each slot: the view of its prepared certificate.
-//! The next primary collects a quorum of these view changes, the *basis*, and broadcasts them as
-//! its new-view message. A backup then accepts a proposal for a slot only with a certificate at
-//! least as recent as every claim for that slot. If there is no claim, the primary may propose
-//! anything, and fills gaps with null requests.
+//! A member that leaves a view signs a *claim* for each slot: the view of its prepared certificate,
+//! which is a quorum of prepares for one request. The next primary collects a quorum of these view
+//! changes, the *basis*, and broadcasts them as its new-view message. A backup then accepts a
+//! proposal for a slot only with a certificate at least as recent as every claim for that slot. If
+//! there is no claim, the primary may propose anything, and fills gaps with null requests.
 //!
 //! This is safe because a request committed in view v has certificates at a quorum. Every later
 //! basis includes an honest member of that quorum. That member claims v or later, or has a
@@ -26,13 +26,15 @@ use super::slot::{SlotMessage, Stance};
 use crate::bytes::{VIEW_MAX, copy};
 use crate::members::Set;
 use crate::proof::Certificate;
-use crate::request::Held;
+use crate::request::OwnedRequest;
 use crate::{Instant, Keys, Prepared, Request, Sequence, Signature, View, ViewChange, Vote};
 
 /// A stored [`ViewChange`] for the current view.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Change<const W: usize> {
+    /// The sequence number of the signer's stable checkpoint.
     stable: Sequence,
+    /// For each slot after `stable`: the claimed view plus one, or 0 for no claim; little-endian.
     claims: [[u8; 4]; W],
     signature: Signature,
 }
@@ -54,6 +56,7 @@ impl<const W: usize> Change<W> {
         }
     }
 
+    /// Rebuilds the full message, given the view and the signer, which are not stored.
     pub(super) const fn get(&self, view: View, signer: u8) -> ViewChange<'_> {
         let vote = Vote {
             signer,
@@ -80,13 +83,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Leaves the view at once. The primary changes when f + 1 members have left. During a view
     /// change it does nothing, so a member that is cut off gets at most one view ahead.
     ///
-    /// A primary can delay each request by a little less than the view timeout. An application that
-    /// expects more of it calls this on all members, `[Clement09]`. A member that leaves alone goes
-    /// on executing, but votes again only in a later view.
+    /// A primary can delay each request by a little less than the view timeout without being
+    /// suspected. An application that finds the primary too slow calls this on all members,
+    /// `[Clement09]`. A member that leaves alone goes on executing, but votes again only in a later
+    /// view.
     pub fn suspect(&mut self, now: Instant) {
         if self.is_established {
             self.advance_clock(now);
-            self.become_changing(self.view + 1);
+            self.start_view_change(self.view + 1);
         }
     }
 
@@ -128,9 +132,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let expired = self.timer.expired_peers;
         // A member that has suspected the primary and then left must count only once.
         let others = self.peers.without(expired);
-        let left = self.views.count(others, |known| *known > self.view);
-        if self.timer.is_expired() && expired.len() + left >= self.config.group.liars_max() {
-            self.become_changing(self.view + 1);
+        let have_left = self.views.count(others, |known| *known > self.view);
+        if self.timer.is_expired() && expired.len() + have_left >= self.config.group.liars_max() {
+            self.start_view_change(self.view + 1);
         }
     }
 
@@ -163,18 +167,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .iter()
             .filter_map(|peer| self.views.get(peer).copied());
         match views.filter(has_honest).max() {
-            Some(view) if view > self.view => self.become_changing(view),
+            Some(view) if view > self.view => self.start_view_change(view),
             _ => self.maybe_start_change_timer(),
         }
     }
 
-    /// How many others have entered this view or a later one.
+    /// The number of other members that have entered this view or a later one.
     pub(super) fn reached(&self, view: View) -> usize {
         self.views.count(self.peers, |known| *known >= view)
     }
 
-    /// The view-change timer starts only once a quorum has entered the view, so that an isolated
-    /// member does not race ahead.
+    /// Starts the timer of a view change, but only once a quorum has entered the view, so that an
+    /// isolated member does not race ahead.
     fn maybe_start_change_timer(&mut self) {
         if !self.is_established && self.reached(self.view) + 1 >= self.config.group.quorum() {
             self.timer.start(self.now());
@@ -182,7 +186,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Leaves the current view for `view` or a later one, and begins the view change.
-    pub(super) fn become_changing(&mut self, view: View) {
+    pub(super) fn start_view_change(&mut self, view: View) {
         if view > VIEW_MAX {
             return;
         }
@@ -211,7 +215,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.queue.clear_ordered();
         self.unsent.clear_view();
 
-        self.storage.mark_all();
+        self.storage.mark_all_changed();
         self.request_status(self.peers);
         self.mark_status_changed();
         self.begin_change();
@@ -224,7 +228,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.maybe_establish();
         } else {
             self.sign_change();
-            self.mark_change();
+            self.schedule_change();
         }
     }
 
@@ -246,11 +250,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Schedules the view change and its certificates for the primary.
-    pub(super) fn mark_change(&mut self) {
+    pub(super) fn schedule_change(&mut self) {
         let primary = Set::one(self.primary());
-        self.unsent.mark(ControlMessage::ViewChange, primary);
+        self.unsent.schedule(ControlMessage::ViewChange, primary);
         for sequence in self.window() {
-            self.mark(sequence, SlotMessage::Certificate, primary);
+            self.schedule(sequence, SlotMessage::Certificate, primary);
         }
     }
 
@@ -277,13 +281,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if let Some(slot) = self.slot_mut(sequence) {
             slot.hold(request);
             slot.prepared = Some((prepared.view, Certificate::new(prepared.quorum)));
-            self.storage.mark(Self::bit(sequence));
+            self.storage.mark_changed(Self::bit(sequence));
             self.maybe_establish();
         }
     }
 
-    /// Whether the primary has a checkpoint or certificate for everything that a view change
-    /// claims.
+    /// Whether a view change is *backed*: the primary has a checkpoint and certificates at least as
+    /// recent as those that it claims.
     fn is_backed(&self, change: &Change<W>) -> bool {
         let prepared = |sequence| self.slot(sequence)?.prepared_view();
         change.stable <= self.low()
@@ -321,7 +325,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.sign_change();
         self.basis = basis;
         self.become_established();
-        self.mark_new_view(self.peers);
+        self.schedule_new_view(self.peers);
 
         // Propose again every slot up to the last claim: its request if that is prepared or
         // decided, and otherwise the null request.
@@ -332,7 +336,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             let slot = self
                 .slot(sequence)
                 .filter(|slot| slot.prepared.is_some() || slot.is_decided);
-            let held = slot.map_or(Held::NULL, |slot| slot.request);
+            let held = slot.map_or(OwnedRequest::NULL, |slot| slot.request);
             self.propose(sequence, held.get().as_ref());
         }
         self.maybe_propose();
@@ -343,8 +347,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.is_established = true;
         self.restart_timer();
         self.unsent.clear_view();
-        self.storage.mark_all();
-        self.mark_deferred();
+        self.storage.mark_all_changed();
+        self.request_deferred();
         self.mark_status_changed();
     }
 }

@@ -1,7 +1,8 @@
 //! Writes frames: [`begin`](Writer::begin), one message, [`seal`](Writer::seal).
 //!
 //! There is one function for each kind of message. A replica calls them directly with the data in
-//! its slots, so no [`Message`] is built on the way out.
+//! its slots, so no [`Message`] is built on the way out. Each returns `None` if the buffer is too
+//! short. The parent module reads the same format.
 
 use super::{CLIENT, SLOT_BYTES, kind};
 use crate::bytes::Writer;
@@ -11,6 +12,7 @@ use crate::{
     Status, View, ViewChange,
 };
 
+/// Encodes a party in two bytes: a member's index, or a client's id with the `CLIENT` bit set.
 fn encode_party(party: Party) -> Option<[u8; 2]> {
     match party {
         Party::Member(member) => Some([member, 0]),
@@ -29,7 +31,8 @@ impl<'a> Writer<'a> {
         Some(out)
     }
 
-    /// Appends the tag over the group and everything written so far, and returns the frame.
+    /// Appends the tag (the MAC) over the group and everything written so far, and returns the
+    /// frame.
     #[inline]
     pub(crate) fn seal(mut self, group: &Group, keys: &impl Keys, to: Party) -> Option<&'a [u8]> {
         let tag = keys.tag(to, &[group.name(), self.written()]);
@@ -37,6 +40,7 @@ impl<'a> Writer<'a> {
         Some(self.finish())
     }
 
+    /// Writes any message, through the function for its kind.
     pub(super) fn message(&mut self, message: &Message<'_>) -> Option<()> {
         let request = message.request();
         match *message {

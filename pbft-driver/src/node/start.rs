@@ -1,4 +1,8 @@
 //! Starting a node from its disk, in the caller's memory or by value.
+//!
+//! A start has two steps. `vacant` builds an uninitialised node, and `open` replays the journal
+//! into it and loads its snapshot. They are separate so that the node can be put in its final place
+//! first, which keeps copies of it off a microcontroller's stack.
 
 use pbft_core::{Config, Instant, Keys, Replica, Service};
 use raft_driver::Disk;
@@ -15,8 +19,8 @@ where
     K: Keys,
     M: AsMut<[u8]>,
 {
-    /// Resumes from the disk, or starts a new node if it is empty. The seed must differ at each
-    /// start.
+    /// Resumes from the disk, or starts a new node if it is empty. `seed` must differ at each
+    /// start: it tells this start's writes from those of earlier ones.
     ///
     /// If the journal is intact and the snapshot is missing or damaged, the node starts with the
     /// default state, reports [`SnapshotDamaged`](crate::Event::SnapshotDamaged), and fetches the
@@ -82,8 +86,8 @@ where
             replica: Replica::vacant(config, keys, seed),
             disk,
             buffer,
-            record: None,
-            job: None,
+            journal_write: None,
+            snapshot_write: None,
             has_stopped: false,
         }
     }
@@ -115,7 +119,8 @@ where
         let finished = replay.finish_or_fetch(now, &mut self.state.0);
         finished.map_err(Failure::Restore)?;
 
-        // A replica can lag this early only because its snapshot could not be loaded.
+        // `lag` is a checkpoint that has to be fetched. This early, there can be one only because
+        // its snapshot could not be loaded.
         self.reporter = Reporter::new(self.replica.lag());
         Ok(())
     }
