@@ -125,8 +125,8 @@ pub struct Transmit<T, const MEMBERS: usize> {
     pub message: Message<T, MEMBERS>,
 }
 
-/// Too many messages of this member are not stored everywhere. Nothing changed, and the payload is
-/// given back.
+/// A broadcast was refused, because `WINDOW` messages of this member are not yet stored by all
+/// members. Nothing changed, and the payload is given back.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

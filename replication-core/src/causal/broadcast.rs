@@ -3,6 +3,10 @@
 //! A member sends its own messages to each peer once they are stored, and the peer acknowledges
 //! them once it has stored them too. If a peer still lacks a message after a full timeout, the
 //! member sends `Ask`. When the `Answer` arrives, it sends the missing messages of every origin.
+//!
+//! The *origin* of a message is the member that broadcast it. Sets of messages are vector clocks
+//! (`Dense`): for each origin, the number of its messages in the set, counted from the first. The
+//! parent module explains the window that bounds the memory.
 
 use clocks::vector::Dense;
 use clocks::{Duration, Instant};
@@ -19,6 +23,7 @@ struct Peer<const MEMBERS: usize> {
     stored: Dense<MEMBERS>,
     /// The messages that the peer has, or that are in flight to it.
     sent: Dense<MEMBERS>,
+    /// Whether an `Ack` is still to be sent to the peer. The next two fields are alike.
     is_ack_due: bool,
     is_ask_due: bool,
     is_answer_due: bool,
@@ -54,18 +59,20 @@ pub struct Broadcast<T, const MEMBERS: usize, const WINDOW: usize> {
     /// The other members, without the excluded ones.
     others: MemberSet,
     /// For each origin, message `n` is in slot `n % WINDOW`.
-    places: [[Option<Stamped<T, MEMBERS>>; WINDOW]; MEMBERS],
+    windows: [[Option<Stamped<T, MEMBERS>>; WINDOW]; MEMBERS],
     /// The number of messages that this member has broadcast.
-    own: u64,
+    broadcast_count: u64,
+    /// The messages that `poll_deliver` has returned.
     delivered: Dense<MEMBERS>,
     /// The delivered messages that are durable.
     stored: Dense<MEMBERS>,
-    /// The value of `stored` when the timer was set.
+    /// The value of `stored` when the timer was set. It becomes `overdue` at the next timeout.
     recent: Dense<MEMBERS>,
     /// The value of `stored` a full timeout ago. Only these messages are retransmitted, as the rest
     /// may be in flight.
     overdue: Dense<MEMBERS>,
     peers: [Peer<MEMBERS>; MEMBERS],
+    /// The retransmission timer. It runs only while a peer lags.
     timer: Timer,
 }
 
@@ -85,8 +92,8 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         Ok(Self {
             me,
             others,
-            places: [const { [const { None }; WINDOW] }; MEMBERS],
-            own: 0,
+            windows: [const { [const { None }; WINDOW] }; MEMBERS],
+            broadcast_count: 0,
             delivered: Dense::new(),
             stored: Dense::new(),
             recent: Dense::new(),
@@ -109,7 +116,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
 
         self.delivered.merge(&message.stamp);
         self.stored.clone_from(&self.delivered);
-        self.own = count(&self.stored, self.me);
+        self.broadcast_count = count(&self.stored, self.me);
 
         // Treat the recovered messages as sent. They become overdue at the first timeout, and are
         // then sent again only to the peers that lack them.
@@ -129,20 +136,20 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
     /// [`Full`]; [`lagging`](Self::lagging) names the slow members.
     pub fn broadcast(&mut self, payload: T) -> Result<u64, Full<T>> {
         // A new message reuses the slot of the one `WINDOW` before it, which all must have stored.
-        if self.own >= count(&self.stable(), self.me).saturating_add(WINDOW as u64) {
+        if self.broadcast_count >= count(&self.stable(), self.me).saturating_add(WINDOW as u64) {
             return Err(Full(payload));
         }
 
-        self.own = self.own.saturating_add(1);
+        self.broadcast_count = self.broadcast_count.saturating_add(1);
         let origin = self.me;
         let mut stamp = self.delivered.clone();
-        set(&mut stamp, origin, self.own);
+        set(&mut stamp, origin, self.broadcast_count);
         self.hold(Stamped {
             origin,
             stamp,
             payload,
         });
-        Ok(self.own)
+        Ok(self.broadcast_count)
     }
 
     /// Permanently stops waiting for a member. Call it on all other members, and again after each
@@ -206,6 +213,8 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
             return;
         }
 
+        // Messages that were stored a full timeout ago become overdue. Ask each peer that is not
+        // known to have them all.
         self.overdue = core::mem::replace(&mut self.recent, self.stored.clone());
         for peer in &mut self.peers {
             peer.is_ask_due = !self.overdue.le(&peer.stored);
@@ -222,7 +231,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         self.timer.observe(now);
         let was_idle = self.lagging().is_empty();
 
-        // Acknowledge to each origin of which more messages are now stored.
+        // Send an acknowledgement to each origin that now has more of its messages stored here.
         let counts = self.stored.counters().iter().zip(delivered.counters());
         for (peer, (before, after)) in self.peers.iter_mut().zip(counts) {
             peer.is_ack_due |= before < after;
@@ -236,7 +245,8 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         }
     }
 
-    /// The next message whose causal predecessors have all been delivered.
+    /// Returns the next message whose causal predecessors have all been delivered, and counts it as
+    /// delivered.
     pub fn poll_deliver(&mut self) -> Option<&Stamped<T, MEMBERS>> {
         let (origin, number, next) = MemberSet::first(MEMBERS).iter().find_map(|origin| {
             let mut next = self.delivered.clone();
@@ -264,8 +274,8 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         (!self.lagging().is_empty()).then(|| self.timer.timeout(self.timer.due))
     }
 
-    /// How many messages of each member were delivered here. A [`Session`](super::Session) asks for
-    /// this.
+    /// How many messages of each member were delivered here. Pass this vector to a
+    /// [`Session`](super::Session).
     #[must_use]
     pub fn delivered(&self) -> &Dense<MEMBERS> {
         &self.delivered
@@ -356,7 +366,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
     /// Message `number` of `origin`, if its slot holds it.
     fn held(&self, origin: Member, number: u64) -> Option<&Stamped<T, MEMBERS>> {
         let slot = self
-            .places
+            .windows
             .get(origin.index())?
             .get(Self::slot_index(number))?;
         slot.as_ref().filter(|held| held.number() == number)
@@ -364,7 +374,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
 
     /// Puts a message into its slot, unless the slot holds the same or a later one.
     fn hold(&mut self, message: Stamped<T, MEMBERS>) {
-        let slots = self.places.get_mut(message.origin.index());
+        let slots = self.windows.get_mut(message.origin.index());
         if let Some(slot) = slots.and_then(|row| row.get_mut(Self::slot_index(message.number())))
             && slot
                 .as_ref()

@@ -1,4 +1,8 @@
 //! The four session guarantees `[Terry94]`.
+//!
+//! They keep a client's view consistent while it moves between members that have delivered
+//! different messages. The client's [`Session`] remembers the messages that it has read and
+//! written, and a member may serve the client only if it has delivered them.
 
 use core::ops::BitOr;
 
@@ -18,9 +22,9 @@ impl Guarantees {
     pub const NONE: Self = Self(0);
     /// A read sees all earlier writes of the session.
     pub const READ_YOUR_WRITES: Self = Self(1);
-    /// A read sees all that earlier reads of the session saw.
+    /// A read sees every write that earlier reads of the session saw.
     pub const MONOTONIC_READS: Self = Self(2);
-    /// A write comes after all that earlier reads of the session saw.
+    /// A write comes after every write that earlier reads of the session saw.
     pub const WRITES_FOLLOW_READS: Self = Self(4);
     /// A write comes after all earlier writes of the session.
     pub const MONOTONIC_WRITES: Self = Self(8);
@@ -65,7 +69,9 @@ impl BitOr for Guarantees {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Session<const MEMBERS: usize> {
     guarantees: Guarantees,
+    /// For each member, how many of its messages the client's reads have seen.
     read: Dense<MEMBERS>,
+    /// For each member, the number of the client's latest write there.
     written: Dense<MEMBERS>,
 }
 

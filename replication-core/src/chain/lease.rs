@@ -1,8 +1,12 @@
 //! The leases between the members of a chain.
 //!
-//! A pong grants a lease: for its duration, the sender takes no part in a commit of a later view
-//! unless the holder has that view too. Every later view gets its data from a member of this one.
-//! So nothing is committed without a member that holds leases from all the others.
+//! A member serves reads from its own state, so it must know that the chain has not moved on
+//! without it. Members therefore ping each other at every heartbeat, and a pong grants a lease. For
+//! the lease's duration, the grantor takes no part in a commit of a later *view* (membership of the
+//! chain), unless the holder has that view too. Every later view gets its data from a member of the
+//! current one. So while a member holds leases from all others, nothing is committed without it.
+//!
+//! An *incarnation* is one run of a member, from a start or a clock jump to the next.
 
 use clocks::{Duration, Instant, Latest};
 use quorum::{Member, MemberSet};
@@ -24,11 +28,11 @@ const ISOLATED_SUSPECT_AFTER: u8 = 21;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Peer {
     /// When the peer's latest message arrived. A new view or a clock jump resets it.
-    heard: Instant,
+    last_heard: Instant,
     /// When the lease granted by the peer expires.
     held_until: Instant,
     /// When the lease granted to the peer expires.
-    promised_until: Instant,
+    granted_until: Instant,
     /// The incarnation and clock reading of the peer's latest unanswered ping.
     ping: Option<(u64, Instant)>,
     /// The number of heartbeats since the peer's last pong.
@@ -39,22 +43,23 @@ struct Peer {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Leases<const MEMBERS: usize> {
+    /// The duration of a lease, as its grantor counts it.
     lease: Duration,
     /// The part of a lease that its holder can rely on if its clock is slow and the grantor's fast.
-    safe: Duration,
+    usable_lease: Duration,
     /// The incarnation that pings carry. Only a pong that echoes it grants a lease.
-    life: u64,
+    incarnation: u64,
     peers: [Peer; MEMBERS],
     /// Members that may still read in an earlier view, under a lease from this member.
-    behind: MemberSet,
+    old_holders: MemberSet,
     /// Members to which a ping is due.
     unpinged: MemberSet,
 }
 
 impl<const MEMBERS: usize> Leases<MEMBERS> {
     pub(super) fn new(config: &Config) -> Self {
-        // The allowance for the drift of both clocks, rounded up. The shift divides by 1,048,576,
-        // so the factor is 3 where 2 would do for a million.
+        // The two clocks can drift apart by 2 × `drift` millionths of the lease. The shift divides
+        // by 2²⁰, slightly more than a million, so a factor of 3 keeps the allowance large enough.
         let slack = config
             .lease
             .as_micros()
@@ -62,20 +67,21 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
             >> 20;
         Self {
             lease: config.lease,
-            safe: config
+            usable_lease: config
                 .lease
                 .saturating_sub(Duration::from_micros(slack + 1)),
-            life: config.life,
+            incarnation: config.life,
             peers: [Peer::default(); MEMBERS],
-            behind: MemberSet::EMPTY,
+            old_holders: MemberSet::EMPTY,
             unpinged: MemberSet::EMPTY,
         }
     }
 
-    /// After a restart, any member may hold a lease from the previous incarnation.
-    pub(super) fn assume_promises(&mut self, now: Instant) {
+    /// Assumes that every member holds a full lease from this one. After a restart, the leases that
+    /// the previous incarnation granted are unknown.
+    pub(super) fn assume_granted(&mut self, now: Instant) {
         for peer in &mut self.peers {
-            peer.promised_until = now.saturating_add(self.lease);
+            peer.granted_until = now.saturating_add(self.lease);
         }
     }
 
@@ -91,17 +97,17 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         // Change the incarnation, because pongs to earlier pings carry times from before the jump.
         // The step is too large to collide with a later start, even if the caller counts its
         // starts.
-        self.life = self.life.wrapping_add(1 << 48);
+        self.incarnation = self.incarnation.wrapping_add(1 << 48);
 
-        // If the clock returns from a short step back, that is not taken for another jump. So a
-        // granted lease must then also keep its old expiry.
-        let is_near = !self.is_jump(now, before);
+        // After a short step back, the clock may return to its old value, and that return is too
+        // short to count as a jump. So a granted lease must then last until its old expiry too.
+        let is_short_step = !self.is_jump(now, before);
         for peer in &mut self.peers {
-            peer.heard = now;
+            peer.last_heard = now;
             peer.held_until = Instant::ZERO;
-            peer.promised_until = if peer.promised_until > before {
-                if is_near {
-                    peer.promised_until.max(now.saturating_add(self.lease))
+            peer.granted_until = if peer.granted_until > before {
+                if is_short_step {
+                    peer.granted_until.max(now.saturating_add(self.lease))
                 } else {
                     now.saturating_add(self.lease)
                 }
@@ -115,14 +121,14 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
     /// it has granted remain.
     pub(super) fn enter_view(&mut self, now: Instant, me: Member) {
         for peer in &mut self.peers {
-            peer.heard = now;
+            peer.last_heard = now;
             peer.held_until = Instant::ZERO;
             peer.ping = None;
             peer.unanswered = 0;
         }
 
         // Start with all other members. `expire` keeps only those whose lease is still valid.
-        self.behind = MemberSet::first(MEMBERS) - MemberSet::single(me);
+        self.old_holders = MemberSet::first(MEMBERS) - MemberSet::single(me);
         self.unpinged = MemberSet::EMPTY;
         self.expire(now);
     }
@@ -133,17 +139,17 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         let Some(peer) = self.peers.get_mut(from.index()) else {
             return false;
         };
-        peer.heard = now;
-        self.behind.remove(from);
+        peer.last_heard = now;
+        self.old_holders.remove(from);
 
         match *body {
-            Body::Ping(life, sent) => {
-                peer.ping = Some((life, sent));
-                peer.promised_until = now.saturating_add(self.lease);
+            Body::Ping(incarnation, sent) => {
+                peer.ping = Some((incarnation, sent));
+                peer.granted_until = now.saturating_add(self.lease);
             }
             // The lease counts from the ping, because the pong may have been delayed.
-            Body::Pong(life, sent) if life == self.life && sent <= now => {
-                peer.held_until = peer.held_until.max(sent.saturating_add(self.safe));
+            Body::Pong(incarnation, sent) if incarnation == self.incarnation && sent <= now => {
+                peer.held_until = peer.held_until.max(sent.saturating_add(self.usable_lease));
                 peer.unanswered = 0;
                 return true;
             }
@@ -154,7 +160,7 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
 
     /// Stops waiting for the members whose lease from an earlier view has expired.
     pub(super) fn expire(&mut self, now: Instant) {
-        self.behind = self.select(self.behind, |peer| now < peer.promised_until);
+        self.old_holders = self.select(self.old_holders, |peer| now < peer.granted_until);
     }
 
     /// Schedules a ping to each of `others`.
@@ -162,40 +168,42 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         self.unpinged = others;
     }
 
+    /// Counts one more heartbeat without a pong, for each peer.
     pub(super) fn on_heartbeat(&mut self) {
         for peer in &mut self.peers {
             peer.unanswered = peer.unanswered.saturating_add(1);
         }
     }
 
-    /// The next ping or pong. A member that waits for old leases grants none, because a joining
-    /// member takes a pong as permission to proceed.
+    /// Returns the next ping or pong, and its receiver. Pongs are sent only if `may_grant` is set.
+    /// A member that waits for old leases grants none, because a joining member takes a pong as
+    /// permission to proceed.
     pub(super) fn poll<C>(&mut self, now: Instant, may_grant: bool) -> Option<(Member, Body<C>)> {
         if let Some(to) = self.unpinged.iter().next() {
             self.unpinged.remove(to);
-            return Some((to, Body::Ping(self.life, now)));
+            return Some((to, Body::Ping(self.incarnation, now)));
         }
         if self.is_waiting() || !may_grant {
             return None;
         }
         self.peers.iter_mut().enumerate().find_map(|(index, peer)| {
-            let (life, sent) = peer.ping.take()?;
-            Some((Member::new(index)?, Body::Pong(life, sent)))
+            let (incarnation, sent) = peer.ping.take()?;
+            Some((Member::new(index)?, Body::Pong(incarnation, sent)))
         })
     }
 
     /// Whether a lease that this member granted in an earlier view may still be in use.
     pub(super) fn is_waiting(&self) -> bool {
-        !self.behind.is_empty()
+        !self.old_holders.is_empty()
     }
 
     /// When the next lease from an earlier view expires.
     pub(super) fn timeout(&self) -> Option<Instant> {
-        let behind = self
-            .behind
+        let old_holders = self
+            .old_holders
             .iter()
             .filter_map(|member| self.peers.get(member.index()));
-        behind.map(|peer| peer.promised_until).min()
+        old_holders.map(|peer| peer.granted_until).min()
     }
 
     /// Whether this member holds a valid lease from each of `others`.
@@ -212,7 +220,9 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
             let Some(peer) = self.peers.get(member.index()) else {
                 continue;
             };
-            if now.saturating_since(peer.heard) >= self.lease || peer.unanswered >= SUSPECT_AFTER {
+            if now.saturating_since(peer.last_heard) >= self.lease
+                || peer.unanswered >= SUSPECT_AFTER
+            {
                 suspects.insert(member);
             } else if peer.unanswered < UNREACHABLE_AFTER {
                 is_isolated = false;

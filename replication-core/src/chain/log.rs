@@ -1,4 +1,8 @@
-//! A member's log window and its progress indexes.
+//! The log of one member of a chain, in memory.
+//!
+//! It holds a *window* of at most `WINDOW` commands: those that the application has not compacted
+//! into its durable state yet. Indexes start at 1. A command is first appended, then stored, then
+//! committed once the tail has it, then delivered to the application, and finally compacted.
 
 use heapless::Vec;
 
@@ -10,6 +14,7 @@ pub(super) struct Log<C, const WINDOW: usize> {
     pub(super) base: u64,
     /// The last index that was handed to the application.
     pub(super) delivered: u64,
+    /// The last index that is known to be committed.
     pub(super) committed: u64,
     /// The last index that is durable on this member.
     pub(super) stored: u64,
@@ -30,12 +35,14 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         }
     }
 
+    /// The index of the last command, or `base` if the window is empty.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn last(&self) -> u64 {
         self.base.saturating_add(self.commands.len() as u64)
     }
 
-    /// The highest index that the successor can have stored or any member can have committed.
+    /// The highest index that the successor can have stored, or any member can have committed. A
+    /// peer that reports more proves that this member has lost commands.
     pub(super) fn shared(&self) -> u64 {
         let sent = self.last().saturating_sub(self.unsent as u64);
         sent.min(self.stored).max(self.committed)
@@ -46,7 +53,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         self.commands.get(self.count_to(index)..).unwrap_or(&[])
     }
 
-    /// Appends a command and returns its index, or gives it back.
+    /// Appends a command and returns its index. If there is no room, it returns the command.
     pub(super) fn push(&mut self, command: C) -> Result<u64, C> {
         match self.last().checked_add(1) {
             Some(index) => self.commands.push(command).map(|()| index),
@@ -69,7 +76,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
     }
 
     /// Drops the commands up to `index`, which the application's durable state holds.
-    pub(super) fn advance(&mut self, index: u64) {
+    pub(super) fn compact_to(&mut self, index: u64) {
         let dropped = self.count_to(index);
         let mut position = 0;
         self.commands.retain(|_| {

@@ -1,4 +1,8 @@
 //! One member of a chain: it stores and forwards commands, serves reads, and follows view changes.
+//!
+//! The parent module explains the protocol. Commands travel from the *head* to each member's
+//! *successor*, and the *tail* commits them. A *view* is the chain's membership, numbered by its
+//! *epoch*. A new member is *joining* until it has caught up, and is then *confirmed*.
 
 use core::mem;
 
@@ -38,23 +42,28 @@ use crate::timer::Timer;
 pub struct Node<C, const MEMBERS: usize, const WINDOW: usize> {
     me: Member,
     view: View<MEMBERS>,
+    /// Whether `view` is durable. Until then the member sends nothing and commits nothing.
     is_view_stored: bool,
     log: Log<C, WINDOW>,
     leases: Leases<MEMBERS>,
-    /// `None` until the successor has sent a message in this view.
+    /// The successor's progress, or `None` until it has sent a message in this view.
     successor: Option<Progress>,
     /// The index that this member must store to have caught up: the stored index in its
     /// predecessor's first pong of this view.
-    goal: Option<u64>,
-    /// Whether this member is joining and has reached `goal`, so that it may ask to be confirmed.
+    catch_up_index: Option<u64>,
+    /// Whether this member is joining and has reached `catch_up_index`, so that it may ask to be
+    /// confirmed.
     has_caught_up: bool,
     /// The commit index last sent to the predecessor.
     acked: u64,
+    /// Set at each heartbeat, so that `poll_change` returns at most one change for it.
     is_change_due: bool,
+    /// Set at each heartbeat, so that `poll_snapshot` returns at most one member for it.
     is_snapshot_due: bool,
     storage: Storage,
     /// The tail commits nothing in a chain with fewer members than this.
     copies_min: usize,
+    /// Fires four times per lease, and holds the latest reading of the clock.
     heartbeat: Timer,
 }
 
@@ -80,7 +89,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
             log: Log::new(0),
             leases: Leases::new(&config),
             successor: None,
-            goal: None,
+            catch_up_index: None,
             has_caught_up: false,
             acked: 0,
             is_change_due: false,
@@ -91,8 +100,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// A member after a restart. The application's state holds the commands up to `applied`, which
-    /// is at least what was [compacted](Self::compact). Hand the stored records to
+    /// Creates a member after a restart. The application's state holds the commands up to
+    /// `applied`, which is at least what was [compacted](Self::compact). Hand the stored records to
     /// [`recover`](Self::recover) next.
     ///
     /// It forwards no command for one lease, because it has forgotten which leases it granted.
@@ -100,7 +109,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     pub fn restore(config: Config, applied: u64, now: Instant) -> Self {
         let mut node = Self::join(config, now);
         node.log = Log::new(applied);
-        node.leases.assume_promises(now);
+        node.leases.assume_granted(now);
         node
     }
 
@@ -205,7 +214,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     pub fn compact(&mut self, index: u64) {
         let index = index.min(self.log.delivered);
         if index > self.log.base {
-            self.log.advance(index);
+            self.log.compact_to(index);
             self.storage.on_compacted();
         }
     }
@@ -267,13 +276,13 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
             progress.on_stored(message.stored);
         } else if self.view.predecessor(self.me) == Some(from) {
             // Only a pong to this incarnation's ping is known to be recent, so only its stored
-            // index can serve as the goal.
+            // index can tell how far this member must catch up.
             let is_joining = self.view.joining() == Some(self.me) && !self.has_caught_up;
             if is_pong && (is_joining || !self.storage.is_verified) {
-                self.goal = self.goal.or(Some(message.stored));
+                self.catch_up_index = self.catch_up_index.or(Some(message.stored));
             }
             self.on_predecessor(&message.body);
-            self.check_goal();
+            self.check_caught_up();
         }
         self.maybe_commit();
     }
@@ -303,7 +312,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if ticket.epoch == self.view.epoch() {
             self.is_view_stored = true;
             self.log.stored = self.log.stored.max(ticket.last.min(self.log.last()));
-            self.check_goal();
+            self.check_caught_up();
             self.maybe_commit();
         }
     }
@@ -312,8 +321,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// [`can_install`](Self::can_install) allowed it. Call nothing else between the two.
     pub fn handle_installed(&mut self, snapshot: Snapshot) {
         if self.can_install(snapshot) {
-            self.log.advance(snapshot.index);
-            self.check_goal();
+            self.log.compact_to(snapshot.index);
+            self.check_caught_up();
             self.storage.on_compacted();
         }
     }
@@ -387,7 +396,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Some(self.view.change(Step::Remove(member)))
     }
 
-    /// A member that lacks compacted commands. Send it the application's state and
+    /// Returns the successor if it lacks compacted commands. Send it the application's state and
     /// [`snapshot`](Self::snapshot), by any means. The member is returned again after every
     /// heartbeat until it has the snapshot, so ignore it while a transfer runs.
     pub fn poll_snapshot(&mut self) -> Option<Member> {
@@ -448,7 +457,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// The other members; none if this one is not in the chain.
     #[inline(never)]
     fn others(&self) -> MemberSet {
-        let mut members = self.view.set();
+        let mut members = self.view.member_set();
         if members.remove(self.me) {
             members
         } else {
@@ -456,9 +465,14 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// Records that this member has caught up, once it has stored all commands up to `goal`.
-    fn check_goal(&mut self) {
-        if self.goal.take_if(|goal| *goal <= self.log.stored).is_some() {
+    /// Records that this member has caught up, once it has stored all commands up to
+    /// `catch_up_index`.
+    fn check_caught_up(&mut self) {
+        if self
+            .catch_up_index
+            .take_if(|index| *index <= self.log.stored)
+            .is_some()
+        {
             self.has_caught_up = self.view.joining() == Some(self.me);
             self.storage.is_verified = true;
         }
@@ -470,8 +484,9 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         self.storage.is_verified || self.view.head() == Some(self.me)
     }
 
-    /// Whether a later view may count on this member. A joining member is confirmed at its own
-    /// request, so a confirmation that it did not request was meant for storage that it has lost.
+    /// Whether this member has the complete copy that a later view may count on. A joining member
+    /// is confirmed at its own request, so a confirmation that it did not request was meant for
+    /// storage that it has lost.
     fn has_copy(&self) -> bool {
         if self.view.joining() == Some(self.me) {
             self.has_caught_up || self.storage.is_view_recovered
@@ -496,7 +511,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         self.view = view;
         self.is_view_stored = false;
         self.successor = None;
-        self.goal = None;
+        self.catch_up_index = None;
         self.acked = 0;
         self.heartbeat.due = self.heartbeat.now();
         self.leases.enter_view(self.heartbeat.now(), self.me);
@@ -513,6 +528,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
+    /// Pings the other members, checks for a stall, and schedules retransmissions.
     fn on_heartbeat(&mut self) {
         self.heartbeat.restart();
         self.leases.mark_pings(self.others());

@@ -1,4 +1,8 @@
 //! Replication progress and retransmission to the successor.
+//!
+//! Each member of a chain forwards commands to the next one, its *successor*, without waiting for
+//! replies. Every message of the successor reports the last index that it has stored. If those
+//! reports fall behind for a whole heartbeat interval, sending resumes from the reported index.
 
 use core::mem;
 
@@ -18,6 +22,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
+    /// Records the stored index in a message from the successor.
     pub(super) fn on_stored(&mut self, stored: u64) {
         self.stored = self.stored.max(stored);
         self.sent = self.sent.max(stored);

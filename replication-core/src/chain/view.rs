@@ -1,4 +1,9 @@
 //! The chain's membership, which a Raft group replicates.
+//!
+//! A [`View`] lists the members from the head to the tail, and its *epoch* grows with each change.
+//! A new member is appended as the tail, and is *joining* until it has caught up and is
+//! *confirmed*. At most one member joins at a time. The Raft group applies each committed
+//! [`Change`] to its view, and the application passes the result to every chain member.
 
 use core::fmt;
 
@@ -38,8 +43,8 @@ pub struct Change {
 pub enum ViewError {
     /// The change was made for another view. Check the current one.
     Stale,
-    /// A non-member: it is not in the chain, or not below `MEMBERS`; or no member is joining that
-    /// could be confirmed.
+    /// The member is not in the chain, or its index is not below `MEMBERS`. For [`Step::Confirm`],
+    /// no member is joining.
     #[doc(alias = "NonMember")]
     Stranger,
     /// The member is in the chain already.
@@ -142,6 +147,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
         match change.step {
             Step::Remove(member) if self.members.contains(&member) => {
                 next.members.retain(|other| *other != member);
+                // Only the tail can be joining, so its removal ends the join.
                 next.is_joining &= self.tail() != Some(member);
             }
             Step::Append(member) if self.members.contains(&member) => return Err(ViewError::Twice),
@@ -199,10 +205,11 @@ impl<const MEMBERS: usize> View<MEMBERS> {
         self.members.len() <= 1 + usize::from(self.is_joining) && self.head() == Some(member)
     }
 
-    pub(super) fn set(&self) -> MemberSet {
+    pub(super) fn member_set(&self) -> MemberSet {
         self.members.iter().copied().collect()
     }
 
+    /// The member after `member`, towards the tail.
     #[inline(never)]
     pub(super) fn successor(&self, member: Member) -> Option<Member> {
         self.members
@@ -212,6 +219,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
             .copied()
     }
 
+    /// The member before `member`, towards the head.
     #[inline(never)]
     pub(super) fn predecessor(&self, member: Member) -> Option<Member> {
         let backwards = self.members.iter().rev();
@@ -223,7 +231,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
 
     /// Validates a view, which may have been decoded from arbitrary bytes.
     pub(super) fn check(&self) -> Result<(), ViewError> {
-        let set = self.set();
+        let set = self.member_set();
         if !set.is_subset(MemberSet::first(MEMBERS)) {
             Err(ViewError::Stranger)
         } else if set.len() < self.members.len() {

@@ -1,9 +1,12 @@
 //! Counters: each replica keeps its own total, and the value is the sum `[Shapiro11 §3.1]`.
+//!
+//! A counter has one *slot* for each of `N` replicas. Only its replica raises a slot's total, so a
+//! join can take the maximum of each slot.
 
 use super::{ChangeError, Crdt, DetectLoss, Gap};
 use crate::Member;
 
-/// A number that only grows (G-counter). `8 * N` bytes.
+/// A number that only grows (G-counter). It takes `8 * N` bytes.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, GrowCounter}};
@@ -107,8 +110,8 @@ fn keep_grown(delta: &mut [u64], totals: &[u64], before: &[u64]) {
     }
 }
 
-/// A number that goes up and down (PN-counter): the difference of two [`GrowCounter`]s. `16 * N`
-/// bytes.
+/// A number that goes up and down (PN-counter): the difference of two [`GrowCounter`]s. It takes
+/// `16 * N` bytes.
 ///
 /// It can fall below zero through concurrent decrements, even if no single replica takes it there.
 /// [`Escrow`](super::Escrow) cannot.
@@ -149,6 +152,7 @@ impl<const N: usize> Counter<N> {
     /// All increments minus all decrements.
     #[must_use]
     pub fn value(&self) -> i128 {
+        // Both sums are far below 2¹²⁷, so the wrapped difference is exact as a signed number.
         let difference = self.up.value().wrapping_sub(self.down.value());
         difference.cast_signed()
     }

@@ -1,8 +1,12 @@
 //! The dot store behind the sets, flags, map and multi-value register.
 //!
-//! An entry's slot and sequence number are its *dot* `[Almeida18]`. A dot is first unseen, then
-//! holds a value, then is removed, and a join takes the latest of these stages. Entries are sorted
-//! by number, so a join is one pass and never searches for a value.
+//! Each of `N` replicas has a *slot*, and numbers its changes from 1. An entry's slot and sequence
+//! number are its *dot* `[Almeida18]`. A `Lane` holds one slot's live entries, at most `Q` (the
+//! *quota*), and the highest number seen from it. Those numbers together are the *causal context*.
+//!
+//! A dot is first unseen, then holds a value, then is removed, and a join takes the latest of these
+//! stages. So a dot that was seen and has no entry was removed, and needs no tombstone. Entries are
+//! sorted by number, so a join is one pass and never searches for a value.
 //!
 //! # Deviations
 //!
@@ -93,8 +97,8 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         Ok(())
     }
 
-    /// Drops the matching entries, as a change of `me` if there are any. Returns whether there
-    /// were.
+    /// Drops the matching entries, as a change of `me` if there are any. Returns whether there were
+    /// any.
     pub(super) fn remove(
         &mut self,
         me: Member,
@@ -109,7 +113,8 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         Ok(was_there)
     }
 
-    /// Retires a slot, as a change of `me`. Returns whether it was still in use.
+    /// Retires the slot of a replica that is gone for good, as a change of `me`. Returns whether it
+    /// was still in use.
     pub(super) fn retire(&mut self, me: Member, retired: Member) -> Result<bool, ChangeError> {
         let seen = |member: Member| self.lanes.get(member.index()).map(|lane| lane.seen);
         let (own, theirs) = seen(me).zip(seen(retired)).ok_or(ChangeError::NoPlace)?;
@@ -138,6 +143,7 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         has_changed
     }
 
+    /// All entries with their dots, ordered by slot and then by number.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Dot, &T)> + Clone {
         self.lanes.iter().enumerate().flat_map(|(slot, lane)| {
             lane.entries.iter().map(move |(number, value)| {
@@ -165,6 +171,7 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
 }
 
 impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
+    /// Merges `other` into this state, and returns whether anything changed.
     pub(super) fn join(&mut self, other: &Self) -> bool {
         let mut has_changed = false;
         for (own, theirs) in self.lanes.iter_mut().zip(&other.lanes) {
@@ -185,6 +192,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
         })
     }
 
+    /// Returns the entries that were added, and the numbers of those that were removed, since
+    /// `before`.
     pub(super) fn since(&self, before: &Self) -> Delta<T, N, Q> {
         let mut steps = [Step::EMPTY; N];
         let lanes = self.lanes.iter().zip(&before.lanes);
@@ -204,6 +213,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
         Delta { steps }
     }
 
+    /// Merges a delta, and returns whether anything changed. Fails if the delta builds on changes
+    /// that this state has not seen.
     pub(super) fn apply(&mut self, delta: &Delta<T, N, Q>) -> Result<bool, Gap> {
         // Check all slots before changing any, so that a refused delta changes nothing.
         for (own, step) in self.lanes.iter().zip(&delta.steps) {
@@ -257,9 +268,11 @@ impl<T, const Q: usize> Lane<T, Q> {
 }
 
 impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
-    /// A predicate for whether another state's entries, passed in order, survive a join with this
-    /// lane. If the lane is part of a delta, it lists no entries up to `base`, and `removed` has
-    /// the numbers up to there that are gone. For a whole state, `base` is 0.
+    /// Returns a predicate that says whether an entry of another state survives a join with this
+    /// lane. Pass it the entries in ascending order.
+    ///
+    /// If this lane is part of a delta, it lists no entries up to `base`, and `removed` has the
+    /// numbers up to there that are gone. For a whole state, `base` is 0 and `removed` is empty.
     fn keeps<'a>(&'a self, base: u64, removed: &'a [u64]) -> impl FnMut(&(u64, T)) -> bool {
         let mut entries = self.entries.as_slice();
         move |entry| {
@@ -315,7 +328,7 @@ pub struct Delta<T, const N: usize, const Q: usize> {
 struct Step<T, const Q: usize> {
     /// The number up to which the receiver must have seen this replica's changes.
     base: u64,
-    /// The entries after `base`.
+    /// The entries after `base`, and the highest number that the sender has seen.
     news: Lane<T, Q>,
     /// The numbers up to `base` that are gone.
     removed: Vec<u64, Q>,
@@ -340,7 +353,8 @@ pub(super) fn distinct<'a, T: Eq + 'a>(
     all.enumerate().filter(is_first).map(|(_, value)| value)
 }
 
-/// `Default`, `Crdt` and `DetectLoss` for a type that wraps [`Dots`], or wraps another such type.
+/// Implements `Default`, `Crdt` and `DetectLoss` for a type that wraps [`Dots`], or wraps another
+/// such type.
 macro_rules! forward {
     ([$($parameter:tt)*] $type:ty, $delta:ty $(, where $($element:ident),*)?) => {
         impl<$($parameter)*> Default for $type {

@@ -1,12 +1,16 @@
 //! A counter that never falls below zero, because each unit belongs to one replica `[Balegas15]`.
+//!
+//! Each replica has an *account*, in its slot of the state, with three kinds of totals that only
+//! grow: added, spent, and given to each other replica. A join takes the maximum of each total. A
+//! replica's balance follows from all accounts, and it may spend only that balance.
 
 use core::fmt;
 
 use super::{ChangeError, Crdt, DetectLoss, Gap, GrowCounter};
 use crate::Member;
 
-/// A stock that replicas spend without asking each other (bounded counter). `8 * N * (N + 2)`
-/// bytes.
+/// A stock that replicas spend without asking each other (bounded counter). It takes
+/// `8 * N * (N + 2)` bytes.
 ///
 /// A replica has the *rights* to what it has added or been given. It spends or transfers only
 /// those, so the total never falls below zero, whatever the others do concurrently. In return, a
@@ -57,6 +61,7 @@ impl<const N: usize> Account<N> {
         given: GrowCounter::new(),
     };
 
+    /// Raises each total to that of `other`, and returns whether any has grown.
     fn join(&mut self, other: &Self) -> bool {
         let has_changed = other.added > self.added || other.spent > self.spent;
         self.added = self.added.max(other.added);
@@ -131,8 +136,8 @@ impl<const N: usize> Escrow<N> {
     /// Gives all rights of a replica that is gone for good to `successor`, and returns their
     /// amount.
     ///
-    /// Stop the replica and join the states of all others first. What it has spent or transferred
-    /// without this state knowing can be spent again, and shows as its
+    /// Stop the replica and join the states of all others first. Any amount that it has spent or
+    /// transferred without this state knowing can be spent again, and shows as its
     /// [`overdraft`](Self::overdraft) if those changes arrive later. Any replica may repeat the
     /// call, to collect a transfer that was in flight, but all must name the same successor.
     ///
@@ -169,6 +174,7 @@ impl<const N: usize> Escrow<N> {
         self.debt(member.index())
     }
 
+    /// The overdraft of a slot: its balance negated, or zero if the balance is not negative.
     fn debt(&self, slot: usize) -> u64 {
         at_least_zero(self.balance(slot).wrapping_neg())
     }
@@ -204,6 +210,7 @@ impl<const N: usize> Escrow<N> {
     }
 }
 
+/// Reads a number as signed, and replaces a negative one by zero.
 fn at_least_zero(twos_complement: u64) -> u64 {
     twos_complement.cast_signed().max(0).cast_unsigned()
 }

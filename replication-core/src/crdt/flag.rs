@@ -1,5 +1,8 @@
-//! Boolean flags, implemented as sets that can hold one element. A change replaces its replica's
-//! previous entry, so the quota never refuses it.
+//! Boolean flags that `N` replicas can change concurrently.
+//!
+//! Each flag is a set whose only possible element is `()`, and it is on if the set holds that
+//! element. A set limits the entries of each replica by a *quota*, which is 1 here. A change
+//! replaces its replica's previous entry, so the quota never refuses it.
 
 use super::dots::{Delta, forward};
 use super::{AddWins, ChangeError, RemoveWins};

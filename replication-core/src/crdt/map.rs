@@ -1,6 +1,9 @@
 //! A map whose values are counters, registers, flags and sets (observed-remove map) `[Almeida18]`.
 //!
-//! All values share one dot store. If each had its own, a key that is removed and reused would
+//! Each *entry* is a key with one [`Field`], tagged with a *dot*: the replica that added it, and
+//! that replica's sequence number. Each of `N` replicas may hold `Q` entries, its *quota*.
+//!
+//! All values share one store of dots. If each had its own, a key that is removed and reused would
 //! count from 1 again, and a join would mistake its new changes for old ones.
 
 use clocks::hybrid::Time;
@@ -132,7 +135,7 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
 
     /// Switches the flag off, and returns whether it was on.
     pub fn disable(&mut self, me: Member, key: &K) -> Result<bool, ChangeError> {
-        self.take(me, key, &Field::Enabled)
+        self.remove_field(me, key, &Field::Enabled)
     }
 
     /// Adds an element to the set.
@@ -142,12 +145,12 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
 
     /// Removes an element from the set, and returns whether it was there.
     pub fn discard(&mut self, me: Member, key: &K, element: &T) -> Result<bool, ChangeError> {
-        self.take(me, key, &Field::Element(element.clone()))
+        self.remove_field(me, key, &Field::Element(element.clone()))
     }
 
     /// Removes a key with all its values, and returns whether it was there.
     pub fn remove(&mut self, me: Member, key: &K) -> Result<bool, ChangeError> {
-        self.retain(me, |own| own != key)
+        self.retain(me, |other| other != key)
     }
 
     /// Removes the keys for which `stays` is false, and returns whether there were any.
@@ -194,7 +197,8 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
     /// Whether the element is in the set.
     #[must_use]
     pub fn contains(&self, key: &K, element: &T) -> bool {
-        let is_element = |field: &Field<T>| matches!(field, Field::Element(own) if own == element);
+        let is_element =
+            |field: &Field<T>| matches!(field, Field::Element(held) if held == element);
         self.fields(key).any(|(_, field)| is_element(field))
     }
 
@@ -209,13 +213,13 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
     /// All entries under `key`.
     fn fields<'a>(&'a self, key: &'a K) -> impl Iterator<Item = (Dot, &'a Field<T>)> + Clone {
         let entries = self.0.iter();
-        entries.filter_map(move |(dot, (own, field))| (own == key).then_some((dot, field)))
+        entries.filter_map(move |(dot, (other, field))| (other == key).then_some((dot, field)))
     }
 
     /// Each replica's share of the counter under `key`.
     fn shares(&self, key: &K) -> impl Iterator<Item = (Dot, i64)> {
         self.0.iter().filter_map(move |(dot, entry)| match entry {
-            (own, Field::Share(share)) if own == key => Some((dot, *share)),
+            (other, Field::Share(share)) if other == key => Some((dot, *share)),
             _ => None,
         })
     }
@@ -224,8 +228,8 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
     fn put(&mut self, me: Member, key: &K, new: Field<T>) -> Result<(), ChangeError> {
         // A share replaces only the replica's own share. A register's value replaces all values of
         // that register. A flag or an element replaces its equals.
-        let replaces = |dot: Dot, (own, old): &(K, Field<T>)| {
-            own == key
+        let replaces = |dot: Dot, (other, old): &(K, Field<T>)| {
+            other == key
                 && match &new {
                     Field::Share(_) => matches!(old, Field::Share(_)) && dot.slot == me.index(),
                     Field::Value(_) => matches!(old, Field::Value(_)),
@@ -238,8 +242,9 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
     }
 
     /// Removes the entries under `key` that equal `field`, and returns whether there were any.
-    fn take(&mut self, me: Member, key: &K, field: &Field<T>) -> Result<bool, ChangeError> {
-        self.0.remove(me, |(own, old)| own == key && old == field)
+    fn remove_field(&mut self, me: Member, key: &K, field: &Field<T>) -> Result<bool, ChangeError> {
+        self.0
+            .remove(me, |(other, old)| other == key && old == field)
     }
 }
 
