@@ -8,18 +8,20 @@
 //! # The idea
 //!
 //! The protocol has two phases `[Gray78]`. First each participant votes. Before it votes yes, it
-//! stores what it needs to either commit or roll back, and from then on it may do neither on its
-//! own. Then the coordinator decides, and commits only if all voted yes.
+//! *prepares*: it stores enough to either commit or roll back, and from then on it may do neither
+//! on its own. A participant's stored record is called a [`Promise`]. Then the coordinator decides,
+//! and commits only if all voted yes.
 //!
 //! The cost is blocking. A participant that voted yes and hears nothing more is *in doubt*
 //! ([`Standing::InDoubt`]), and holds its locks until it learns the outcome. It asks the
-//! coordinator and, if that is silent, the other participants. If all that answer are in doubt too,
-//! they wait for the coordinator indefinitely.
+//! coordinator and, if the coordinator is silent, the other participants. If all of those that
+//! answer are in doubt too, they wait for the coordinator indefinitely.
 //!
 //! # Presumptions
 //!
-//! All coordinators must use the same [`Presumption`]. It determines only which records are stored
-//! and which decisions are acknowledged, and so the cost `[Mohan86]`. Participants work with any of
+//! A [`Presumption`] is the outcome that a coordinator assumes for a transaction of which it has no
+//! record. All coordinators must use the same one. It determines only which records are stored and
+//! which decisions are acknowledged, and so the cost `[Mohan86]`. Participants work with any of
 //! them.
 //!
 //! | | stored before `Prepare` | stored before commit is sent | stored before abort is sent | acknowledged | an unknown transaction |
@@ -31,8 +33,8 @@
 //! # Which participant
 //!
 //! [`ResourceManager`] refuses work that arrives late or twice, for which it needs transaction
-//! numbers that increase. [`Participant`] takes any numbers and leaves that to the caller. Both
-//! send the same messages, so one transaction can have both.
+//! numbers that increase. [`Participant`] takes any numbers, and leaves those checks to the caller.
+//! Both send the same messages, so one transaction can have both.
 //!
 //! # Operators
 //!
@@ -44,7 +46,8 @@
 //!
 //! # What the caller must ensure
 //!
-//! The machines see neither the storage nor the transport, so they cannot check these:
+//! The state machines see neither the storage nor the transport, so they cannot check these
+//! requirements:
 //!
 //! - **Storage keeps every record.** An empty or older store looks like one whose transactions have
 //!   ended. Checksum the records, and do not start a node whose store is damaged, lost or restored
@@ -52,9 +55,9 @@
 //! - **One process runs under each [`Member`]**, and the transport delivers only messages of this
 //!   cluster. Messages carry neither an incarnation nor a cluster id.
 //!
-//! A wrong clock can abort a transaction but never split it. Timers recover by the rule of
-//! [`clocks::Latest`], which needs further readings: call `handle_timeout` every few seconds,
-//! whatever `poll_timeout` says.
+//! A wrong clock can abort a transaction, but never give it two outcomes. Timers recover by the
+//! rule of [`clocks::Latest`], which needs further readings: call `handle_timeout` every few
+//! seconds, whatever `poll_timeout` says.
 //!
 //! # Non-blocking commit
 //!

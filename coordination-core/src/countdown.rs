@@ -1,11 +1,12 @@
-//! A single timeout, as an election, a saga or a deadlock detector needs it.
+//! A single timeout, shared by the elections, the sagas and the deadlock detector.
 //!
-//! A wait that starts at a wrong clock reading, far in the future, would last until that time has
-//! come. So a reading more than [`Latest::FAR`] before the start of a wait ends the wait.
+//! If the clock wrongly reads a time far in the future, a timeout that starts then would last until
+//! that time has really come. So a reading more than [`Latest::FAR`] before the start of a timeout
+//! makes it expire.
 //!
-//! A [`Latest`] waits for a second such reading, because it guards promises that must not end
-//! early. These timeouts guard none: if the low reading was the wrong one, one timeout expires
-//! early, as it does after a reading far ahead. They keep no latest time, which saves flash.
+//! The other state machines use [`Latest`], which waits for a second such reading, because a lease
+//! must not end early. These timeouts protect no lease: if the low reading was the wrong one, one
+//! timeout merely expires early. Not keeping a `Latest` saves flash.
 
 use clocks::{Duration, Instant, Latest};
 
@@ -13,6 +14,7 @@ use clocks::{Duration, Instant, Latest};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Countdown {
+    /// The clock reading at which the current wait began.
     started: Instant,
     due: Instant,
     period: Duration,
@@ -44,7 +46,7 @@ impl Countdown {
         }
     }
 
-    /// Expires one period after `now`.
+    /// Restarts the timeout, so that it expires one period after `now`.
     #[inline(never)]
     pub(crate) fn restart(&mut self, now: Instant) {
         self.started = now;
@@ -52,7 +54,7 @@ impl Countdown {
         self.extend();
     }
 
-    /// Expires one period later.
+    /// Postpones the expiry by one period.
     pub(crate) fn extend(&mut self) {
         self.due = self.due.saturating_add(self.period);
     }

@@ -4,14 +4,16 @@
 //!
 //! If processes may wait only for younger ones, or only for older ones, no cycle can form
 //! `[Rosenkrantz78]`. [`wait_die`] and [`wound_wait`] need a timestamp that all agree on and that a
-//! process keeps when it restarts, such as the hybrid time and the number of its first start. They
-//! send no messages, but abort some processes that were not deadlocked.
+//! process keeps when it restarts, such as the hybrid time of its first start, with its member
+//! number as a tie-breaker. They send no messages, but abort some processes that were not
+//! deadlocked.
 //!
 //! # Detection
 //!
-//! A process that has waited for long sends a probe to those it waits for, which forward it. If the
-//! probe returns, there is a cycle `[Chandy83]`. But a wait may have ended while the probe was in
-//! flight. The deadlock is then a phantom, and a process would be aborted needlessly.
+//! A process that has waited for long sends a probe to the processes that it waits for, which
+//! forward it. If the probe returns, there is a cycle `[Chandy83]`. But a wait may have ended while
+//! the probe was in flight. The deadlock is then a phantom, and a process would be aborted
+//! needlessly.
 //!
 //! Here each wait has a number, which the probe records. A probe that returns goes round a second
 //! time, and checks at both ends of each edge that the same wait still lasts. If so, all the waits
@@ -21,7 +23,7 @@
 //! cycles, it reports one per timeout; giving up all its waits breaks them all.
 //!
 //! As in the paper, a process forwards only the first probe of each search. Probes do not number
-//! their searches, so a process forgets at each of its own timeouts which initiators it has served.
+//! their searches, so a process forgets at each of its own timeouts whose probes it has forwarded.
 //! A lost probe, or one whose path has changed, therefore only delays the report. Give all
 //! processes the same timeout.
 //!
@@ -35,9 +37,10 @@
 //!
 //! # Bounds
 //!
-//! `MEMBERS` processes, some 30 bytes for each. A probe has 8 bytes for each member of the cycle.
-//! Between two of its timeouts, a process sends at most one probe per wait edge, initiator and
-//! [`Round`]. `tests/deadlock.rs` visits all orders of events of a few processes.
+//! A detector serves up to `MEMBERS` processes, and takes some 30 bytes for each. A probe has 8
+//! bytes for each member of the cycle. Between two of its timeouts, a process sends at most one
+//! probe per wait edge, initiator and [`Round`]. `tests/deadlock.rs` visits all orders of events of
+//! a few processes.
 
 mod detector;
 

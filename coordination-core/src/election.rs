@@ -15,8 +15,8 @@
 //!
 //! The leader repeats its announcement as a heartbeat. A *bid*, the token with which a member wants
 //! to lead, is stored before it is sent, so that no token is used twice. The ring compares bids
-//! instead of member numbers, so after a change that not all members have seen, the better informed
-//! one wins.
+//! instead of member numbers. So if only some members have seen the latest leader, one of those
+//! wins, because its bid is greater.
 //!
 //! A member whose bid is not stored within one timeout stands aside until it is, so that a hung
 //! disk does not keep the others from electing a leader.
@@ -51,14 +51,14 @@ pub struct Leader {
     pub token: Token,
 }
 
-/// The low bits of a token's grant number, which hold the leader's member number. The bits above
-/// them hold the epoch.
+/// The width of the member number in a leader's token. From the lowest bit up, a token has its
+/// shared flag (always 0 here), the member number, and the epoch.
 const MEMBER_BITS: u32 = 6;
 
 impl Leader {
     /// The leader that owns this token.
     fn of(token: Token) -> Self {
-        // The lowest bit of a token is its shared flag, and the grant number follows.
+        // Skip the shared flag, and keep the member number.
         let bits = (token.value() >> 1) % (1 << MEMBER_BITS);
         // Every value of `MEMBER_BITS` bits is a valid member.
         let member = usize::try_from(bits).ok().and_then(Member::new);
@@ -69,8 +69,8 @@ impl Leader {
     }
 }
 
-/// A member's next bid, which exceeds every token that it knows. `None` if the tokens are
-/// exhausted.
+/// A member's next bid: its own token for the epoch after that of `latest`, the greatest token that
+/// it knows. `None` if the tokens are exhausted.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 fn bid(latest: Option<Token>, me: Member) -> Option<Token> {
     let epoch = latest.map_or(0, |token| token.value() >> 1 >> MEMBER_BITS);

@@ -17,7 +17,7 @@
 //! holder can land between the two, before the resource has seen the new token.
 //!
 //! The greatest token must survive a restart of the resource, so a [`Fence`] admits a new token
-//! only once it is stored.
+//! only once it is stored. The stored record is called the [`Mark`].
 //!
 //! A fence cannot tell that its mark was lost or replaced by an older one, and would let earlier
 //! holders pass again. Keep the mark on the same storage as the data, with a checksum, and do not
@@ -47,7 +47,8 @@ use core::num::NonZeroU64;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Token(NonZeroU64);
 
-/// The lowest bit says whether others can have the lock at the same time.
+/// Bit 0 of a token: whether other clients can hold the lock at the same time. The bits above it
+/// hold the number of the grant.
 const SHARED: u64 = 1;
 
 impl Token {
@@ -97,6 +98,7 @@ impl fmt::Debug for Token {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Mark {
+    /// The greatest token of either kind.
     latest: Option<Token>,
     /// The greatest token that was not shared.
     exclusive: Option<Token>,
@@ -127,7 +129,8 @@ impl Mark {
         (u128::from(exclusive) << 64 | u128::from(latest)).to_le_bytes()
     }
 
-    /// Reads what [`to_bytes`](Self::to_bytes) wrote. `None` if no [`Fence`] makes such a mark.
+    /// Decodes the output of [`to_bytes`](Self::to_bytes). Returns `None` if no [`Fence`] could
+    /// have made such a mark.
     ///
     /// Erased flash (all `0xff`) gives `None`, and so may damaged bytes. Start from
     /// [`BLANK`](Self::BLANK) only if nothing was ever stored: it lets stale holders pass.
@@ -227,9 +230,9 @@ impl Fence {
         // An exclusive token must not be below any other, and a shared one not below an exclusive
         // one.
         let exclusive = (!token.is_shared()).then_some(token);
-        let rival = exclusive.map_or(self.seen.exclusive, |_| self.seen.latest);
+        let lowest_allowed = exclusive.map_or(self.seen.exclusive, |_| self.seen.latest);
         if let Some(latest) = self.seen.latest
-            && Some(token) < rival
+            && Some(token) < lowest_allowed
         {
             return Err(Refused::Stale { latest });
         }

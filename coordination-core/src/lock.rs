@@ -206,7 +206,7 @@ struct Claim<K> {
     owner: Owner,
     /// The maximum number of concurrent holders, from the claim's [`Mode`].
     limit: u16,
-    /// `None` while the claim waits.
+    /// The fencing token of the grant, or `None` while the claim waits.
     token: Option<Token>,
     /// The duration that the owner asked for.
     time: Duration,
@@ -263,7 +263,7 @@ impl<K: Copy + Eq> Claim<K> {
 pub struct Table<K, const CLAIMS: usize> {
     /// In order of arrival. For each lock, the holders precede the waiters.
     claims: Vec<Claim<K>, CLAIMS>,
-    /// The number of the latest grant.
+    /// The number of the latest grant, from which its token was made.
     grants: u64,
     /// The table's time: the sum of the intervals that all leaders have measured.
     elapsed: Duration,
@@ -299,7 +299,7 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
             self.latest = stamp;
         }
 
-        // Remove the newest first, so that an expired waiter is not granted the lock.
+        // Remove the newest expired claim first, so that an expired waiter is not granted the lock.
         while let Some(claim) = self.find_last(|claim, elapsed| claim.until <= elapsed) {
             self.remove(claim.lock, claim.owner);
         }
@@ -308,8 +308,8 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
     /// Claims a lock for `time`, or extends an existing claim to `time` from now. A waiting client
     /// must repeat this call, and a holder may.
     ///
-    /// A shorter `time` shortens the claim, so a holder drops its earlier [`Lease`] before it asks
-    /// for one.
+    /// A shorter `time` shortens the claim, so a holder must drop its earlier [`Lease`] before it
+    /// asks for less time.
     ///
     /// # Errors
     ///

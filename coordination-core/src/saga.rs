@@ -8,9 +8,9 @@
 //!
 //! # The idea
 //!
-//! Each step commits at once, and has a compensation `[GarciaMolina87]`. If a step fails, the
-//! earlier ones are compensated in reverse order. A saga is all-or-nothing at its end, but not
-//! isolated: intermediate states are visible.
+//! Each step commits at once, and has a compensation `[GarciaMolina87]`. Running either of them is
+//! a [`Task`]. If a step fails, the earlier ones are compensated in reverse order. A saga is
+//! all-or-nothing at its end, but not isolated: intermediate states are visible.
 //!
 //! Three edge cases need care:
 //!
@@ -35,15 +35,16 @@
 //!   to undo and reports [`Outcome::Done`], and the step is refused when it comes.
 //! - A step that reports [`Outcome::NoEffect`] has had none, and no earlier attempt can still have
 //!   one.
-//! - A saga, a station or a barrier cannot tell that its record was lost or replaced by an older
-//!   one. Keep the record with a checksum, and do not run on one that is damaged, lost or restored
-//!   until an operator has compared it with the services.
+//! - A saga, a [station](choreography::Station) or a barrier cannot tell that its record was lost
+//!   or replaced by an older one. Keep the record with a checksum, and do not run on one that is
+//!   damaged, lost or restored until an operator has compared it with the services.
 //! - One process at a time runs a saga or a station, and the transport keeps other clusters out.
 //!   Tasks and messages name neither their process nor their cluster.
 //!
 //! # Bounds
 //!
-//! Constant size and time; a write for each step, and for each attempt of an [`Orchestrator`].
+//! The state has a constant size, and calls take constant time. There is one write for each step,
+//! and one for each attempt of an [`Orchestrator`].
 
 mod barrier;
 pub mod choreography;
@@ -153,12 +154,13 @@ impl core::error::Error for NotStuck {}
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Saga {
+    /// The number of steps.
     steps: u16,
     state: State,
     /// Whether `state` is durable. No task is issued before it is.
     is_stored: bool,
     /// Whether `poll_task` has returned the current task.
-    is_given: bool,
+    is_task_issued: bool,
 }
 
 impl Saga {
@@ -173,7 +175,7 @@ impl Saga {
                 State::Acting(0)
             },
             is_stored: false,
-            is_given: false,
+            is_task_issued: false,
         }
     }
 
@@ -195,13 +197,13 @@ impl Saga {
                 _ => stored,
             },
             is_stored: true,
-            is_given: false,
+            is_task_issued: false,
         }
     }
 
     /// Reports the outcome of the current task. Duplicates and outcomes of other tasks are ignored.
     pub fn handle_outcome(&mut self, task: Task, outcome: Outcome) {
-        if self.is_given && self.task() == Some(task) {
+        if self.is_task_issued && self.task() == Some(task) {
             self.transition_to(self.state_after(task, outcome));
         }
     }
@@ -254,11 +256,11 @@ impl Saga {
 
     /// The task to run now. Each is returned once.
     pub fn poll_task(&mut self) -> Option<Task> {
-        if self.is_given || !self.is_stored {
+        if self.is_task_issued || !self.is_stored {
             return None;
         }
         let task = self.task()?;
-        self.is_given = true;
+        self.is_task_issued = true;
         Some(task)
     }
 
@@ -280,6 +282,6 @@ impl Saga {
     const fn transition_to(&mut self, state: State) {
         self.state = state;
         self.is_stored = false;
-        self.is_given = false;
+        self.is_task_issued = false;
     }
 }

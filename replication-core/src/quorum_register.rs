@@ -20,8 +20,9 @@
 //! shows that a write quorum has stored the value already. Operations complete as long as both
 //! quorums respond, and a crash needs no election.
 //!
-//! [`sloppy`] makes the opposite trade: it stays available while a few members are reachable,
-//! whichever they are, but is not linearizable.
+//! [`sloppy`] is the Dynamo-style variant, and shares these messages. If one of the register's
+//! replicas (an *owner*) is unreachable, a fallback node (a *stand-in*) takes its place. That keeps
+//! the register available, but is not linearizable.
 //!
 //! # Limits
 //!
@@ -89,7 +90,7 @@ pub struct Writer(pub u64);
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Tag {
-    /// Higher than that of every value that the writer has found.
+    /// Higher than the counter of every value that the writer has found.
     pub counter: u64,
     /// The client that wrote the value.
     pub writer: Writer,
@@ -106,7 +107,8 @@ pub struct Version<V> {
     pub value: V,
 }
 
-/// Identifies one operation, so that late replies to earlier ones are ignored.
+/// Identifies one operation, with both of its rounds, so that late replies to earlier operations
+/// are ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -123,7 +125,7 @@ pub struct Round {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message<V> {
-    /// Asks for the value.
+    /// Asks a replica for its latest value.
     Query(Round),
     /// Answers a query.
     Held {
@@ -138,9 +140,11 @@ pub enum Message<V> {
     Store(Version<V>),
     /// The value with this tag is durable at the sender. That answers every `Store` up to this tag.
     Stored(Tag),
-    /// Asks a [stand-in](sloppy::StandIn) to store a value for this owner.
+    /// Sloppy registers only: asks a [stand-in](sloppy::StandIn) to store a value on behalf of this
+    /// owner.
     Hint(Version<V>, Member),
-    /// The value with this tag is durable at a stand-in, which will hand it to these owners.
+    /// Answers a `Hint`: the value with this tag is durable at a stand-in, which will hand it to
+    /// these owners.
     Hinted(Tag, MemberSet),
 }
 

@@ -15,8 +15,9 @@
 //! they are needed, so nothing is kept between two exchanges.
 //!
 //! The initiator runs a [`Session`], which reports each differing key once, in order. Its requests
-//! are called *questions*. The responder calls [`answer()`] and has no state. The caller transfers
-//! the values, by sending or fetching each reported key.
+//! are called *questions*. Values are compared by their *digest*, a 64-bit hash. The responder
+//! calls [`answer()`] and has no state. The caller transfers the values, by sending or fetching
+//! each reported key.
 //!
 //! ```
 //! use replication_core::reconcile::{Range, Session, Side, Step, answer, digest};

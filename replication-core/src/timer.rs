@@ -1,10 +1,13 @@
-//! The periodic timer of this crate's state machines.
+//! The retransmission timer that this crate's state machines share.
 //!
-//! It survives a clock reading far in the future, by the rule of [`Latest`]: once later readings
-//! show that the latest time was wrong, the time is corrected, and the timer is due at once.
+//! A state machine passes it each clock reading. The timer tracks the latest time, and survives a
+//! wrong reading far in the future by the rule of [`Latest`]. After one reading far behind the
+//! latest time, that time is *in doubt*. A second such reading *corrects* the clock: the time goes
+//! back, and the timer is due at once.
 
 use clocks::{Duration, Instant, Latest, Reading};
 
+/// A periodic timer, and the current time of the state machine that owns it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Timer {
@@ -50,8 +53,8 @@ impl Timer {
         now >= self.now() && timeout.is_none_or(|timeout| now < timeout)
     }
 
-    /// When to wake for `deadline`. After a reading far behind the latest time, this is instead the
-    /// time at which to read the clock again.
+    /// Returns when to wake for `deadline`. While the latest time is in doubt, it returns the time
+    /// at which to read the clock again instead.
     pub(crate) fn timeout(&self, deadline: Instant) -> Instant {
         self.latest.poll_timeout().unwrap_or(deadline)
     }
@@ -61,8 +64,8 @@ impl Timer {
         self.latest.poll_timeout().is_none() && timeout.is_some_and(|at| at <= self.now())
     }
 
-    /// Handles a timeout for a state machine that has no other deadlines, and returns whether the
-    /// timer fired.
+    /// Implements `handle_timeout` for a state machine that has no other deadlines. `timeout` is
+    /// the result of its `poll_timeout`. Returns whether the timer fired, and restarts it if so.
     #[cfg(any(feature = "causal", feature = "quorum_register", feature = "reconcile"))]
     pub(crate) fn fire(&mut self, now: Instant, timeout: Option<Instant>) -> bool {
         if self.is_early(now, timeout) {

@@ -1,7 +1,12 @@
 //! The two-phase commit coordinator.
 //!
-//! It keeps a table with one entry for each transaction. Inputs update the entries, and the
-//! `poll_` methods derive the records to store and the messages to send from them.
+//! It keeps a table with one `TransactionState` (see `state.rs`) for each transaction. Inputs
+//! update the entries, and the `poll_` methods derive the records to store and the messages to send
+//! from them. The [`Presumption`] (presumed abort, commit or nothing) decides which records are
+//! needed.
+//!
+//! An *inquiry* is a request for the outcome from a participant that has voted yes and is still in
+//! doubt. `handlers.rs` handles votes and inquiries, and `operator.rs` has the calls for operators.
 
 #[cfg(feature = "paxos")]
 mod for_paxos;
@@ -127,8 +132,9 @@ impl core::error::Error for TooLate {}
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Coordinator<const TRANSACTIONS: usize> {
     rules: Rules,
+    /// The current time: the latest clock reading, corrected if it was far in the future.
     latest: Latest,
-    /// The participants that get no presumed answers.
+    /// The participants that an operator has declared gone. They are never told a presumed outcome.
     retired: MemberSet,
     /// The transactions, oldest first. A finished one stays until its slot is needed.
     table: Vec<TransactionState, TRANSACTIONS>,
@@ -175,7 +181,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         };
 
         let mut entry = TransactionState::new(transaction, participants, now);
-        // A record without participants may stem from an inquiry alone.
+        // A record without participants may have been created by an inquiry about an unknown
+        // transaction, which did not begin here.
         entry.is_own = !participants.is_empty();
         entry.become_telling(now, &self.rules, decision);
         self.insert(entry)?;
@@ -282,8 +289,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// Reports that a record is durable. Store the records of one transaction in the order given.
     ///
-    /// If storage already holds the opposite decision, pass that one, because the stored decision
-    /// wins.
+    /// If storage already holds the opposite decision, pass the stored record instead, because the
+    /// stored decision wins.
     pub fn handle_persisted(&mut self, now: Instant, stored: Record) {
         let now = self.observe(now);
         self.on_persisted(now, stored);
@@ -324,7 +331,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             .find_map(|entry| entry.record(&self.rules))
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         if let Some(answer) = self.answer.take() {
             return Some(answer);
@@ -336,7 +343,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 Phase::Asking => Message::Prepare,
                 Phase::Telling(decision) => Message::Decided {
                     decision,
-                    // The answer to an inquiry about an unknown transaction is only presumed.
+                    // An entry that an inquiry created has no participants to wait for, so it wants
+                    // no acknowledgement.
                     wants_answer: entry.is_own && rules.presumption.remembers(decision),
                 },
                 _ => return None,
@@ -367,8 +375,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         next
     }
 
-    /// The decision on a transaction that began here, from when it is final until its slot is
-    /// reused.
+    /// The decision on a transaction that began here. `None` until the decision is final, and again
+    /// once the transaction's slot in the table is reused.
     #[must_use]
     pub fn decision(&self, transaction: Transaction) -> Option<Decision> {
         let mut table = self.table.iter().filter(|entry| entry.is_own);

@@ -1,7 +1,11 @@
 //! The two-phase commit participant.
 //!
-//! It keeps a table with one `Part` for each transaction. A yes vote and an acknowledgement are
-//! sent only once the promise behind them is stored.
+//! The application joins a transaction, does its work and casts its vote. The participant then
+//! exchanges messages with the coordinator and, while it is *in doubt* (prepared, but without the
+//! outcome), with the other participants. `handlers.rs` handles their messages.
+//!
+//! It keeps a table with one `Part` for each transaction. A yes vote or an acknowledgement is sent
+//! only once the matching record, a [`Promise`], is stored.
 
 mod handlers;
 pub(super) mod manager;
@@ -45,9 +49,10 @@ struct Part {
     may_be_prepared: bool,
     /// The coordinator that waits for the vote or the acknowledgement.
     asked: Option<Member>,
-    /// The coordinator that has shown since the last inquiry that it still collects votes.
+    /// The coordinator that has sent `Prepare` since the last inquiry, which shows that it is still
+    /// collecting votes.
     collector: Option<Member>,
-    /// The nodes to which an inquiry is due.
+    /// The nodes to which `poll_transmit` must still send an inquiry about the outcome.
     unsent: Parties,
     /// The peers that have replied that they are in doubt too.
     uncertain: MemberSet,
@@ -71,8 +76,8 @@ impl Part {
     }
 
     /// Queues inquiries about the outcome. An inquiry at a peer or at another coordinator can abort
-    /// the transaction, so those are asked only when the coordinator that collects the votes is
-    /// silent.
+    /// the transaction, so those nodes are asked only when the coordinator that collects the votes
+    /// is silent.
     fn queue_inquiries(&mut self, now: Instant, patience: Duration) {
         self.unsent = match self.collector.take() {
             Some(collector) => Parties {
@@ -104,7 +109,8 @@ impl Part {
     }
 }
 
-/// Takes part in up to `TRANSACTIONS` transactions at a time, whatever the coordinator presumes.
+/// A two-phase commit participant in up to `TRANSACTIONS` transactions at a time. It works with any
+/// [`Presumption`](super::Presumption) of the coordinator.
 ///
 /// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
@@ -127,7 +133,9 @@ impl Part {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Participant<const TRANSACTIONS: usize> {
+    /// The timeout between two inquiries while in doubt.
     patience: Duration,
+    /// The current time: the latest clock reading, corrected if it was far in the future.
     latest: Latest,
     /// The transactions, oldest first. A finished one stays until its slot is needed.
     parts: Vec<Part, TRANSACTIONS>,
@@ -139,9 +147,9 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     /// Creates a participant. The timeout `patience` should cover a few round trips with a write
     /// each.
     ///
-    /// In doubt, it asks the coordinator after each `patience`. If that does not answer within
-    /// another `patience`, or after a restart, it asks all [`Parties`]. A peer that has not voted
-    /// yet then aborts.
+    /// In doubt, it asks the coordinator after each `patience`. If the coordinator does not answer
+    /// within another `patience`, or after a restart, it asks all [`Parties`]. A peer that has not
+    /// voted yet then aborts.
     #[must_use]
     pub const fn new(patience: Duration) -> Self {
         Self {
@@ -233,8 +241,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
 
         let asked = part.asked;
         match vote {
-            // Do not prepare before `Prepare` arrives. Under presumed commit, only that shows that
-            // the coordinator has stored `Began`.
+            // Do not prepare before `Prepare` arrives. Under presumed commit, only that message
+            // shows that the coordinator has stored `Began`.
             Vote::Yes if asked.is_none() => part.phase = Phase::Ready,
             Vote::Yes => part.phase = Phase::Voting,
             Vote::No => part.become_deciding(Decision::Abort, None),
@@ -334,14 +342,14 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         })
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         if let Some(answer) = self.answer.take() {
             return Some(answer);
         }
 
         self.parts.iter_mut().find_map(|part| {
-            // Both replies depend on a completed write.
+            // A yes vote and an acknowledgement both wait until their promise is stored.
             let answer = match part.phase {
                 Phase::Prepared => Some(Message::Voted(Vote::Yes)),
                 Phase::Over(_) => Some(Message::Acknowledged),
@@ -425,7 +433,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         self.parts.push(part).map_err(|_| Full)
     }
 
-    /// The transaction whose slot `transaction` would take. That is itself if it is in the table.
+    /// The transaction whose slot `transaction` would take: itself if it is in the table, or else
+    /// the oldest finished one if the table is full.
     fn displaced(&mut self, transaction: Transaction) -> Option<Transaction> {
         if self.find(transaction).is_some() {
             return Some(transaction);

@@ -4,11 +4,12 @@
 //! # The idea
 //!
 //! Under [`Presumption::Nothing`], every decision is stored before it is sent. Here "stored" means
-//! "chosen by Paxos": the coordinators run one [`Synod`](paxos_core::synod::Synod) for each
-//! transaction. The coordinator that began it proposes the result of the votes. Any other proposes
-//! to abort when a participant in doubt asks it. Each tells the participants what was chosen.
+//! "chosen by Paxos": the coordinators run one [`Synod`](paxos_core::synod::Synod), an instance of
+//! single-decree Paxos, for each transaction. The coordinator that began it proposes the result of
+//! the votes. Any other coordinator proposes to abort when a participant in doubt asks it. Each
+//! then tells the participants the chosen decision.
 //!
-//! A transaction ends while more than half of the coordinators can talk to each other. With one
+//! Transactions finish as long as a majority of the coordinators can talk to each other. With one
 //! coordinator this is two-phase commit. Participants are the usual
 //! [`Participant`](super::Participant), with all coordinators in their [`Parties`](super::Parties).
 //!
@@ -21,7 +22,7 @@
 //! When every participant has confirmed the outcome, the coordinator that began the transaction
 //! tells the others, and all delete their records. A record stays if that message is lost, or if
 //! that coordinator has crashed. This is safe. The application may delete such a record once no
-//! participant is in doubt of the transaction.
+//! participant is in doubt about the transaction.
 //!
 //! # Deviations
 //!
@@ -126,11 +127,12 @@ pub enum Record {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Coordinator<const TRANSACTIONS: usize> {
     config: Config<Threshold, Threshold>,
+    /// The RNG seed. Each Paxos instance combines it with its transaction id.
     seed: u64,
     /// Talks to the participants. It "stores" a decision by having Paxos choose it.
     two_phase: super::Coordinator<TRANSACTIONS>,
-    /// The cached Paxos instances. There are twice as many as its own transactions, or busy
-    /// coordinators would have no room to serve each other.
+    /// The cached Paxos instances. There are `2 * TRANSACTIONS` slots, or busy coordinators would
+    /// have no room to serve each other.
     choices: [[Option<Choice>; TRANSACTIONS]; 2],
 }
 
@@ -290,14 +292,15 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.choices().find_map(Choice::poll_persist)
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
         let Some(transmit) = self.two_phase.poll_transmit() else {
             return self.choices_mut().find_map(Choice::poll_transmit);
         };
         if self.decision(transmit.transaction).is_none() {
-            // This may only answer an inquiry. Other participants may still be in doubt, so the
-            // record stays.
+            // The message may be the reply to an inquiry about a transaction that did not begin
+            // here. Free its slot, but keep the stored record, because other participants may still
+            // be in doubt.
             self.two_phase.mark_forgotten(transmit.transaction);
         }
         Some(Transmit {
@@ -391,8 +394,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.choices_mut().for_each(Choice::maybe_write);
     }
 
-    /// The Paxos instance of a transaction. A new one takes a free slot, or evicts the oldest idle
-    /// one.
+    /// Returns the Paxos instance of a transaction. A new instance takes a free slot, or evicts the
+    /// oldest idle one. Returns `None` if every slot is busy.
     ///
     /// To Paxos, an eviction is a crash and a restart.
     fn open(&mut self, now: Instant, transaction: Transaction) -> Option<&mut Choice> {

@@ -1,4 +1,9 @@
-//! The coordinator's state for one transaction.
+//! The two-phase commit coordinator's state for one transaction.
+//!
+//! `coordinator.rs` keeps a table of these entries, one per *slot*. Which phases a transaction
+//! passes through depends on the [`Presumption`]: `stores` tells whether a decision is written
+//! before it is sent, and `remembers` whether it is kept until all participants have acknowledged
+//! it.
 
 use clocks::{Duration, Instant};
 use quorum::MemberSet;
@@ -9,7 +14,7 @@ use super::{Decision, Presumption, Record, Transaction};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Phase {
-    /// The `Began` record must be stored before `Prepare` is sent.
+    /// Presumed commit only: the `Began` record must be stored before `Prepare` is sent.
     Beginning,
     /// The votes are being collected.
     Asking,
@@ -32,14 +37,15 @@ pub(super) struct TransactionState {
     pub(super) participants: MemberSet,
     /// The participants whose vote or acknowledgement is missing.
     pub(super) missing: MemberSet,
-    /// The participants to which `Prepare` or the decision is due.
+    /// The participants to which `Prepare` or the decision must still be sent.
     pub(super) unsent: MemberSet,
     pub(super) phase: Phase,
     /// When to retransmit.
     pub(super) timer: Instant,
     /// The deadline for the votes.
     pub(super) until: Instant,
-    /// Whether the transaction began here. Otherwise an inquiry created this entry.
+    /// Whether the transaction began here. Otherwise this entry was created when a participant in
+    /// doubt inquired about an unknown transaction.
     pub(super) is_own: bool,
 }
 
@@ -61,6 +67,7 @@ impl TransactionState {
         }
     }
 
+    /// Starts to collect the votes. `patience` is the retransmission timeout.
     pub(super) fn become_asking(&mut self, now: Instant, patience: Duration) {
         self.phase = Phase::Asking;
         self.queue_for_missing(now, patience);

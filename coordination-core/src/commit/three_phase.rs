@@ -14,11 +14,12 @@
 //! # Assumptions
 //!
 //! No message is lost or duplicated, and no member pauses. All clocks run at one rate and never
-//! jump. Every message arrives within `patience` divided by the number of members, and all members
-//! start within that time too.
+//! jump. Every message arrives within the timeout `patience` divided by the number of members, and
+//! all members start within that time too.
 //!
-//! There is one machine for each transaction and member. It stores nothing, so a member that has
-//! crashed must not start another one. It asks the others for the outcome.
+//! Each member runs one [`Site`] for each transaction, and the coordinator is called the *leader*.
+//! A site stores nothing, so a member that has crashed must not start another one. It must ask the
+//! other members for the outcome.
 
 use clocks::{Duration, Instant, Latest, Reading};
 use quorum::{Member, MemberSet};
@@ -51,6 +52,7 @@ pub enum Message {
     Move(State),
 }
 
+/// Whether this member leads, and in which phase.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Role {
@@ -79,17 +81,20 @@ pub struct Site {
     heard: MemberSet,
     /// Whether some member is known to be pre-committed, which shows that all voted yes.
     is_unanimous: bool,
-    /// The members to which the latest request or the outcome is due.
+    /// The members to which the latest request or the outcome must still be sent.
     unsent: MemberSet,
-    /// The member to which a reply is due.
+    /// The leader, if it waits for this member's reply.
     asked: Option<Member>,
     /// When the current wait began.
     since: Instant,
+    /// The current time: the latest clock reading, corrected if it was far in the future.
     latest: Latest,
+    /// The timeout after which a silent member counts as crashed.
     patience: Duration,
 }
 
-/// All members with a lower number than the only one in this set.
+/// All members with a lower number than the single member of this set. Subtracting one from a
+/// single bit sets all bits below it.
 const fn before(member: MemberSet) -> MemberSet {
     MemberSet::from_bits(member.bits().wrapping_sub(1))
 }
@@ -108,8 +113,8 @@ impl Site {
             Vote::No => State::Decided(Decision::Abort),
         };
 
-        // The lowest member leads at once. This repeats `begin_phase`, because calling that would
-        // copy the value, and link `memcpy` for it.
+        // The lowest member leads at once. This repeats `begin_phase`, because calling it would
+        // copy the new `Site`, which links `memcpy` and costs flash.
         let (role, unsent) = if others.intersection(earlier).is_empty() {
             (Role::Asking, others)
         } else {
@@ -175,8 +180,8 @@ impl Site {
         self.since = now;
         match self.role {
             Role::Following => {
-                // Suspect the leader, which is the lowest bit. Take over if no earlier member is
-                // left.
+                // Suspect the leader: it is the lowest live member, so clear the lowest set bit.
+                // Take over if no earlier member is left.
                 let alive = self.alive.bits();
                 self.alive = MemberSet::from_bits(alive & alive.wrapping_sub(1));
                 if self.alive.intersection(self.earlier).is_empty() {
@@ -188,7 +193,7 @@ impl Site {
         self.maybe_advance();
     }
 
-    /// The next message.
+    /// The next message to send, and its receiver.
     pub fn poll_transmit(&mut self) -> Option<(Member, Message)> {
         if let Some(to) = self.asked.take() {
             return Some((to, Message::Tell(self.state)));

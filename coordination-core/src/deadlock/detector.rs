@@ -1,4 +1,9 @@
-//! Detects cycles in the distributed wait-for graph.
+//! Detects cycles in the distributed wait-for graph by edge chasing (Chandy-Misra-Haas).
+//!
+//! A process that has waited for one timeout becomes the *initiator* of a probe, which travels
+//! along the wait-for edges and records them. If the probe returns, it goes round a second time to
+//! confirm that the same waits still exist. [The parent module](super) explains why that rules out
+//! phantom deadlocks.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -55,27 +60,27 @@ pub struct Detector<const MEMBERS: usize> {
     waits: [Option<u32>; MEMBERS],
     /// For each other process, the wait number of its latest request.
     requests: [u32; MEMBERS],
-    /// The processes whose latest request is unanswered.
-    open: MemberSet,
+    /// The processes whose latest request is unanswered, so that they wait for this one.
+    waiters: MemberSet,
     /// The probe to send. A later one replaces it.
     probe: Option<Probe<MEMBERS>>,
-    /// The processes to which `probe` is due.
+    /// The processes to which `probe` must still be sent.
     unsent: MemberSet,
     /// The detected cycle, until it is polled.
-    circle: Option<Vec<Wait, MEMBERS>>,
-    /// The initiators whose first round this process has served since its latest timeout.
+    cycle: Option<Vec<Wait, MEMBERS>>,
+    /// The initiators whose first-round probe this process has handled since its latest timeout.
     searched: MemberSet,
-    /// The same for the second round.
+    /// The initiators whose second-round probe this process has handled since its latest timeout.
     confirmed: MemberSet,
     countdown: Countdown,
 }
 
 impl<const MEMBERS: usize> Detector<MEMBERS> {
-    /// Creates the detector of a process that is not waiting. It probes after each `patience` of
-    /// waiting.
+    /// Creates the detector of a process that is not waiting. While the process waits, it sends a
+    /// probe each time the timeout `patience` expires.
     ///
-    /// Wait numbers count up from `first`. After a restart that must exceed all earlier numbers:
-    /// use the number of starts times a million, for example.
+    /// Wait numbers count up from `first`. After a restart, `first` must exceed all earlier
+    /// numbers: use the number of starts times a million, for example.
     #[must_use]
     pub fn new(me: Member, first: u32, patience: Duration) -> Self {
         Self {
@@ -83,10 +88,10 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
             number: first,
             waits: [None; MEMBERS],
             requests: [0; MEMBERS],
-            open: MemberSet::EMPTY,
+            waiters: MemberSet::EMPTY,
             probe: None,
             unsent: MemberSet::EMPTY,
-            circle: None,
+            cycle: None,
             searched: MemberSet::EMPTY,
             confirmed: MemberSet::EMPTY,
             countdown: Countdown::new(Instant::ZERO, patience),
@@ -120,7 +125,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
             && number > *latest
         {
             *latest = number;
-            self.open.insert(from);
+            self.waiters.insert(from);
         }
     }
 
@@ -128,7 +133,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
     /// there is a later request.
     pub fn answer(&mut self, other: Member, number: u32) {
         if self.requests.get(other.index()) == Some(&number) {
-            self.open.remove(other);
+            self.waiters.remove(other);
         }
     }
 
@@ -175,7 +180,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
     /// A detected cycle, in which each process waits for the next. Only this process reports it,
     /// and should abort.
     pub fn poll_deadlock(&mut self) -> Option<Vec<Wait, MEMBERS>> {
-        self.circle.take()
+        self.cycle.take()
     }
 
     /// Restarts the timeout, and forgets which initiators were served.
@@ -197,10 +202,10 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         *self.waits.get(other.index())?
     }
 
-    /// Whether this process still keeps the other one waiting, in exactly this wait.
+    /// Whether `wait` is its member's latest request to this process, and is still unanswered.
     fn keeps_waiting(&self, wait: Wait) -> bool {
         let latest = self.requests.get(wait.member.index());
-        self.open.contains(wait.member) && latest == Some(&wait.number)
+        self.waiters.contains(wait.member) && latest == Some(&wait.number)
     }
 
     /// Queues a first-round probe with this path for all processes that this one waits for.
@@ -214,6 +219,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
 
     /// Handles a probe that searches for a cycle.
     fn on_first_round(&mut self, probe: Probe<MEMBERS>) {
+        // `first` is the initiator's edge, and `last` is the edge that leads to this process.
         let (Some(first), Some(last)) = (probe.path.first(), probe.path.last()) else {
             return;
         };
@@ -221,10 +227,12 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         // Only probes of higher initiators are forwarded, so of each cycle only the probe of the
         // highest member comes round.
         let is_own = first.member == self.me;
-        let is_new =
+        let should_forward =
             first.member > self.me && !probe.path.iter().any(|wait| wait.member == self.me);
         // The probe's last edge must still exist, and each initiator is served once per timeout.
-        if !((is_own || is_new) && self.keeps_waiting(*last) && self.searched.insert(first.member))
+        if !((is_own || should_forward)
+            && self.keeps_waiting(*last)
+            && self.searched.insert(first.member))
         {
             return;
         }
@@ -269,7 +277,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         // The initiator is first in the path. Once the probe is back there, all edges are
         // confirmed.
         if index == 0 {
-            self.circle = Some(probe.path);
+            self.cycle = Some(probe.path);
         } else {
             self.unsent = MemberSet::single(next.member);
             self.probe = Some(probe);

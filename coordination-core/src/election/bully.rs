@@ -1,4 +1,9 @@
 //! The bully algorithm: the highest member that responds becomes the leader.
+//!
+//! A member that misses its leader sends `Election` to all higher members. If none answers within
+//! one timeout, it bids and then announces `Victory`, which it repeats as a heartbeat. A *bid* is
+//! the fencing token with which a member wants to lead. It is stored before it is sent, so that no
+//! token is used twice.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -21,6 +26,7 @@ pub enum BullyMessage {
     Victory(Token),
 }
 
+/// This member's part in the current election.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Phase {
@@ -32,7 +38,7 @@ enum Phase {
     Yielding,
     /// No higher member replied. This one leads once its bid is stored.
     Bidding(Token),
-    /// The bid was not stored in time. The member is silent, so that one below it can win.
+    /// The bid was not stored in time. The member is silent, so that a lower member can win.
     Stalled(Token),
     /// Leading with this token, which is stored.
     Leading(Token),
@@ -52,9 +58,9 @@ pub struct Bully {
     leader: Option<Token>,
     /// The greatest token that this member has seen or bid.
     latest: Option<Token>,
-    /// The members to which an `Election` is due or, from a leader, a `Victory`.
+    /// The members that must still be sent an `Election` or, by a leader, a `Victory`.
     unsent: MemberSet,
-    /// The members to which an `Answer` is due.
+    /// The members that must still be sent an `Answer`.
     asked: MemberSet,
     countdown: Countdown,
 }
@@ -155,7 +161,7 @@ impl Bully {
         }
     }
 
-    /// The next message.
+    /// The next message to send, and its receiver.
     pub fn poll_transmit(&mut self) -> Option<(Member, BullyMessage)> {
         // An `Answer` would make lower members yield to a member that cannot lead.
         if let Phase::Stalled(_) = self.phase {
@@ -181,6 +187,7 @@ impl Bully {
         Some(self.countdown.poll_timeout())
     }
 
+    /// Handles a leader's announcement.
     fn on_victory(&mut self, now: Instant, from: Member, token: Token) {
         if Some(token) < self.latest {
             // The sender's token is stale, so tell it the latest.
@@ -212,6 +219,7 @@ impl Bully {
         }
     }
 
+    /// Makes a bid above all known tokens, which `poll_persist` then offers for storage.
     fn become_bidding(&mut self, now: Instant) {
         self.unsent = MemberSet::EMPTY;
         self.leader = None;
@@ -228,7 +236,8 @@ impl Bully {
         self.countdown.restart(now);
     }
 
-    /// Waits for three timeouts. A leader announces itself once in each, and may miss two.
+    /// Waits for three timeouts. A leader announces itself once per timeout, so two lost
+    /// announcements are tolerated.
     fn wait_for_leader(&mut self, now: Instant) {
         self.countdown.restart(now);
         self.countdown.extend();

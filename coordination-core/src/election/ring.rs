@@ -1,4 +1,9 @@
-//! The ring algorithm: the greatest bid travels round the ring and wins.
+//! Ring-based leader election (Chang and Roberts): the greatest bid travels round the ring and
+//! wins.
+//!
+//! A *bid* is the fencing token with which a member wants to lead. It is stored before it is sent,
+//! so that no token is used twice. A member whose bid returns has won, and sends `Elected` round
+//! the ring once per timeout as its heartbeat.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -23,7 +28,8 @@ pub enum RingMessage {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Write {
     Pending,
-    /// The write has taken more than a timeout. The member passes on all other bids.
+    /// The write has taken more than a timeout. The member forwards all other bids, so that its
+    /// hung disk does not block the election.
     Overdue,
     Stored,
 }
@@ -43,6 +49,7 @@ pub struct Ring {
     members: MemberSet,
     /// This member's bid, while it is a candidate.
     bid: Option<Token>,
+    /// Whether `bid` is durable yet.
     write: Write,
     /// The token of the current leader, if one is known.
     leader: Option<Token>,
@@ -78,7 +85,7 @@ impl Ring {
 
     /// Sets the live members of the ring. Each sends to the next one in this set.
     ///
-    /// Bids and announcements of other members are not passed on any more.
+    /// Bids and announcements of members outside this set are no longer forwarded.
     pub fn set_members(&mut self, members: MemberSet) {
         self.members = members;
     }
@@ -99,7 +106,8 @@ impl Ring {
                 self.latest = self.latest.max(self.leader);
                 self.announce(now, token);
             }
-            // Its own announcement or earlier bid has returned. No other member would remove it.
+            // This member's own announcement or earlier bid has returned. Drop it, because no other
+            // member would take it off the ring.
             RingMessage::Candidate(token) | RingMessage::Elected(token)
                 if Leader::of(token).member == self.me => {}
             // A late duplicate.
@@ -121,7 +129,8 @@ impl Ring {
                 self.leader = Some(token);
                 self.latest = Some(token);
                 self.unsent = Some(message);
-                // A leader announces itself once in each timeout, and may miss two.
+                // Wait for three timeouts. A leader announces itself once per timeout, so two lost
+                // announcements are tolerated.
                 self.countdown.restart(now);
                 self.countdown.extend();
                 self.countdown.extend();
@@ -159,7 +168,7 @@ impl Ring {
         }
     }
 
-    /// The next message, to the next member.
+    /// The next message to send, and its receiver: this member's successor in the ring.
     pub fn poll_transmit(&mut self) -> Option<(Member, RingMessage)> {
         let message = self.unsent.take()?;
         let (RingMessage::Candidate(token) | RingMessage::Elected(token)) = message;
@@ -185,6 +194,7 @@ impl Ring {
         Some(self.countdown.poll_timeout())
     }
 
+    /// Makes a new bid, which `poll_persist` then offers for storage.
     fn become_bidding(&mut self, now: Instant) {
         self.leader = None;
         self.bid = bid(self.latest.max(self.bid), self.me);

@@ -1,4 +1,8 @@
-//! The holder's side of a lock.
+//! The client's side of a distributed lock.
+//!
+//! The replicated lock table answers a request with a [`Grant`]: a fencing token and a duration.
+//! The client turns it into a [`Lease`], which expires by the client's own clock, a little earlier
+//! than the grant does in the table.
 
 use clocks::{Duration, Instant};
 
@@ -20,6 +24,7 @@ pub struct Lease {
     token: Token,
     /// When the request was first sent.
     sent: Instant,
+    /// When the lease expires by the holder's clock, or `Instant::ZERO` once it has expired.
     until: Instant,
 }
 
@@ -34,8 +39,9 @@ impl Lease {
     /// sleeps.
     #[must_use]
     pub const fn new<K: Copy>(grant: &Grant<K>, sent: Instant, drift: u32) -> Self {
-        // The holder's clock may be slow and the leader's fast. Units of 2^-20 avoid a division,
-        // and adding a sixteenth converts from ppm.
+        // The drift counts twice, because the holder's clock may be slow and the leader's fast. One
+        // ppm is about 1.049 parts per 2^20, so adding a sixteenth converts the unit and errs on
+        // the safe side.
         let drift = drift as u64;
         let time = grant.time.as_micros();
         let total_drift = 2 * (drift + drift / 16 + 1);

@@ -1,8 +1,10 @@
 //! Timestamps for the leader's commands, protected against wrong clock readings.
 //!
-//! A [`Table`] trusts its stamps: a stamp that is a day ahead ends every lease, and then no time
-//! passes for a day. The table cannot correct that itself, because replicas of all releases must
-//! compute the same state from the same log. So the leader corrects its clock before it stamps.
+//! The leader of the replicated log puts a [`Stamp`], its clock reading, on each lock command, and
+//! leases expire by these stamps. The lock [`Table`] trusts them: a stamp that is a day ahead ends
+//! every lease, and then no time passes for a day. The table cannot correct that itself, because
+//! replicas of all releases must compute the same state from the same log. So the leader corrects
+//! its clock before it stamps.
 //!
 //! A lease may safely last too long, but never too short. A [`Stamper`] therefore counts only steps
 //! of at most [`Latest::FAR`] between two readings, and asks to be called more often than that.
@@ -17,9 +19,10 @@ const TICK: Duration = Duration::from_micros(Latest::FAR.as_micros() / 2);
 
 /// Makes the [`Stamp`]s of a leader. Each server has one, which is neither stored nor replicated.
 ///
-/// A reading that is more than ten seconds ahead ends no lease and stops no lease from ending. A
-/// smaller error cannot be told from time that has passed; the fence protects the resource then.
-/// While there are claims, stamp at least every five seconds, whatever `poll_timeout` says.
+/// A reading that is more than ten seconds ahead neither ends a lease nor keeps one from ending. A
+/// smaller error looks like time that has passed; the fencing token protects the resource then.
+/// While any lock is held or awaited, stamp at least every five seconds, whatever `poll_timeout`
+/// says.
 ///
 /// ```
 /// use coordination_core::lock::{Mode, Owner, Stamper, Table};
@@ -44,7 +47,7 @@ const TICK: Duration = Duration::from_micros(Latest::FAR.as_micros() / 2);
 pub struct Stamper {
     /// The latest reading of the leader's clock.
     latest: Latest,
-    /// The time of the latest stamp.
+    /// The time in the latest stamp. It is a sum of accepted steps, not a clock reading.
     at: Instant,
 }
 

@@ -1,8 +1,9 @@
-//! Queries for the holders of locks.
+//! Queries for the holders of locks in the replicated lock [`Table`], and the call that withdraws a
+//! waiting request.
 //!
-//! The table knows the time of its latest command only, so it cannot tell a reader how long a grant
-//! still lasts. These answers therefore have no duration, and no [`Lease`](super::Lease) can be
-//! made of them.
+//! A *claim* is one client's request for one lock, either granted or waiting. The table knows only
+//! the time of its latest command, so it cannot tell a caller how long a grant still lasts. These
+//! answers therefore have no duration, and cannot be turned into a [`Lease`](super::Lease).
 
 use super::{Claim, Grant, Owner, Standing, Table};
 use crate::fence::Token;

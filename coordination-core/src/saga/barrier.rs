@@ -1,4 +1,8 @@
-//! The service's side of a saga: repeated tasks, and a compensation that overtakes its step.
+//! The service's side of a saga: it makes repeated tasks harmless, and handles a compensation that
+//! overtakes its step.
+//!
+//! A *task* is a request to run a step or to compensate it. The service passes each task to
+//! [`Barrier::admit`] before it does any work.
 
 use super::Outcome;
 use super::choreography::Task;

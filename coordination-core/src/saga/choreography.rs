@@ -7,10 +7,10 @@
 //! The first service learns the overall result: `Completed` or `Undone`.
 //!
 //! To cancel a saga, call [`Station::cancel`] at any service that has not done its step yet. The
-//! last service accepts until the saga is complete.
+//! last service accepts a cancellation until the saga is complete.
 //!
-//! Each service has one [`Station`] for each saga, and keeps it for as long as a late message could
-//! restart the saga.
+//! Each service has one state machine, a [`Station`], for each saga, and keeps it for as long as a
+//! late message could restart the saga.
 
 use core::fmt;
 
@@ -108,18 +108,19 @@ impl core::error::Error for Begun {}
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Station {
+    /// Whether this service is the last one in the chain.
     place: Place,
     state: State,
     /// Whether `state` is durable. No task or message is issued before it is.
     is_stored: bool,
     /// Whether `poll_task` has returned the current task.
-    is_given: bool,
+    is_task_issued: bool,
     /// Whether a later service is stuck.
     is_blocked: bool,
     /// Whether a reply to the previous service is due.
-    owes_answer: bool,
+    is_reply_due: bool,
     /// Whether a `Go` to the next service is due.
-    owes_go: bool,
+    is_go_due: bool,
     /// The timer for retransmitting `Go`.
     countdown: Countdown,
 }
@@ -133,11 +134,11 @@ impl Station {
             place,
             state: stored,
             is_stored: true,
-            is_given: false,
+            is_task_issued: false,
             is_blocked: false,
             // The messages from before a restart may have been lost, so they are sent again.
-            owes_answer: true,
-            owes_go: true,
+            is_reply_due: true,
+            is_go_due: true,
             countdown: Countdown::new(now, timeout),
         }
     }
@@ -160,13 +161,13 @@ impl Station {
         match (message, self.state) {
             (Message::Go, State::Idle) => self.transition_to(State::Acting),
             // The previous service repeats `Go` until it has the result.
-            (Message::Go, _) => self.owes_answer = true,
+            (Message::Go, _) => self.is_reply_due = true,
             (Message::Completed, State::Waiting) => self.transition_to(State::Completed),
             (Message::Undone, State::Waiting) => self.transition_to(State::Compensating),
             (Message::Stuck, State::Waiting) => {
                 // Pass the first report on at once. The station stays in `Waiting`, because an
                 // operator's retry may still produce a result.
-                self.owes_answer |= !self.is_blocked;
+                self.is_reply_due |= !self.is_blocked;
                 self.is_blocked = true;
             }
             _ => {}
@@ -175,7 +176,7 @@ impl Station {
 
     /// Reports the outcome of the current task. Duplicates and outcomes of other tasks are ignored.
     pub fn handle_outcome(&mut self, task: Task, outcome: Outcome) {
-        if !self.is_given || self.task() != Some(task) {
+        if !self.is_task_issued || self.task() != Some(task) {
             return;
         }
         self.transition_to(match (task, outcome) {
@@ -188,10 +189,10 @@ impl Station {
         });
     }
 
-    /// Gives out the current task again. Call it in place of
+    /// Makes [`poll_task`](Self::poll_task) return the current task again. Call it instead of
     /// [`handle_outcome`](Self::handle_outcome) to retry an attempt that timed out.
     pub const fn repeat_task(&mut self) {
-        self.is_given = false;
+        self.is_task_issued = false;
     }
 
     /// Refuses this service's step, or compensates it if it has begun; the services before it then
@@ -229,7 +230,7 @@ impl Station {
     /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.countdown.is_due(now) && self.state == State::Waiting {
-            self.owes_go = true;
+            self.is_go_due = true;
             self.countdown.restart(now);
         }
     }
@@ -245,19 +246,20 @@ impl Station {
     pub fn handle_persisted(&mut self, now: Instant, stored: State) {
         if stored == self.state && !self.is_stored {
             self.is_stored = true;
-            self.owes_answer = true;
-            self.owes_go = true;
+            // `poll_transmit` sends only the messages that the new state calls for.
+            self.is_reply_due = true;
+            self.is_go_due = true;
             self.countdown.restart(now);
         }
     }
 
     /// The task to run now. Each is returned once.
     pub fn poll_task(&mut self) -> Option<Task> {
-        if self.is_given || !self.is_stored {
+        if self.is_task_issued || !self.is_stored {
             return None;
         }
         let task = self.task()?;
-        self.is_given = true;
+        self.is_task_issued = true;
         Some(task)
     }
 
@@ -274,13 +276,13 @@ impl Station {
             State::Waiting if self.is_blocked => Some(Message::Stuck),
             State::Idle | State::Acting | State::Waiting | State::Compensating => None,
         };
-        if core::mem::take(&mut self.owes_answer)
+        if core::mem::take(&mut self.is_reply_due)
             && let Some(answer) = answer
         {
             return Some((Neighbour::Previous, answer));
         }
 
-        let sends_go = core::mem::take(&mut self.owes_go) && self.state == State::Waiting;
+        let sends_go = core::mem::take(&mut self.is_go_due) && self.state == State::Waiting;
         sends_go.then_some((Neighbour::Next, Message::Go))
     }
 
@@ -314,7 +316,7 @@ impl Station {
     const fn transition_to(&mut self, state: State) {
         self.state = state;
         self.is_stored = false;
-        self.is_given = false;
+        self.is_task_issued = false;
         self.is_blocked = false;
     }
 }

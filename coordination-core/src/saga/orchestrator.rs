@@ -1,8 +1,9 @@
 //! An orchestrated saga with timeouts, retries and cancellation.
 //!
-//! Each attempt is counted and stored before it begins, so a task that crashes its process uses up
-//! its attempts too. A step without attempts left is compensated; a compensation without attempts
-//! left is stuck.
+//! A *task* is a step or its compensation, which the caller runs at a service. Each attempt of a
+//! task is counted and stored before it begins, so a task that crashes its process uses up its
+//! attempts too. A step without attempts left is compensated; a compensation without attempts left
+//! leaves the saga *stuck* until an operator retries it.
 
 use core::fmt;
 
@@ -126,7 +127,7 @@ pub struct Orchestrator {
     retries: Retries,
     /// The attempt of the current task, counted from 1.
     attempt: u16,
-    /// Runs while an attempt is in flight.
+    /// The timeout of the attempt in flight, if there is one.
     countdown: Option<Countdown>,
 }
 

@@ -1,5 +1,8 @@
-//! Registers: one picks a winner among concurrent writes, the other keeps them all
-//! `[Shapiro11 §3.2]`.
+//! Register CRDTs `[Shapiro11 §3.2]`: [`LastWriter`] picks a winner among concurrent writes, and
+//! [`ManyValues`] keeps them all.
+//!
+//! `ManyValues` wraps the dot store of `dots.rs`, in which each of the `N` replicas writes only to
+//! its own *slot*, the one at its [`Member`] index. [The parent module](super) explains slots.
 
 use core::fmt;
 
@@ -12,12 +15,12 @@ use crate::Member;
 /// A register in which the write with the latest hybrid stamp wins (LWW). Concurrent writes are
 /// lost without notice.
 ///
-/// Writers need no slot, only different identifiers `I`, so there may be any number of them. Let
-/// the [clock](clocks::hybrid::Clock) observe the other [`stamp`](Self::stamp) before a join, and
-/// skip the join if the clock rejects it. Then a write beats all that its writer has seen, even if
-/// its wall clock is behind. Only [`overwrite`](Self::overwrite) gets past a stamp far in the
-/// future. If two writes have the same stamp, the greater value wins. To delete, make `T` an
-/// `Option`.
+/// Writers need no slot, only different identifiers `I`, so there may be any number of them. Before
+/// a join, let the [clock](clocks::hybrid::Clock) observe the other register's
+/// [`stamp`](Self::stamp), and skip the join if the clock rejects it. A new write then beats every
+/// write that its writer has seen, even if its wall clock is behind. Only
+/// [`overwrite`](Self::overwrite) can replace a value whose stamp is far in the future. If two
+/// writes have the same stamp, the greater value wins. To delete, make `T` an `Option`.
 ///
 /// ```
 /// use clocks::hybrid::{Stamp, Time};
@@ -70,10 +73,10 @@ impl<T: Clone, I: Ord> LastWriter<T, I> {
         Ok(())
     }
 
-    /// Replaces the value even if its stamp is later, for example because it came from a wrong
-    /// clock. The write then gets the time just after that stamp, and the caller's clock need not
-    /// observe it. Until real time gets there, a write beats those that its replica has seen, and
-    /// concurrent writes are not ordered by their clocks.
+    /// Replaces the value even if the register's stamp is later than `stamp`, for example because
+    /// it came from a wrong clock. The write then gets the time just after the register's stamp,
+    /// which the caller's clock need not observe. Until real time reaches that stamp, a write beats
+    /// the writes that its replica has seen, and concurrent writes are not ordered by their clocks.
     ///
     /// # Errors
     ///
@@ -167,7 +170,7 @@ impl<T: Clone + Eq, const N: usize> ManyValues<T, N> {
     ///
     /// # Errors
     ///
-    /// [`ChangeError`], but never for the quota; nothing changed.
+    /// [`ChangeError`], but never `Quota`; nothing changed.
     pub fn write(&mut self, me: Member, value: &T) -> Result<(), ChangeError> {
         self.0.change(me, |_, _| true, Some(value.clone()))
     }
@@ -181,10 +184,12 @@ impl<T: Clone + Eq, const N: usize> ManyValues<T, N> {
         self.0.remove(me, |_| true)
     }
 
-    /// The different current values, by the slot of their writer. More than one is a conflict.
+    /// The distinct current values, ordered by the slot of their writer. More than one value means
+    /// that writes were concurrent.
     pub fn values(&self) -> impl Iterator<Item = &T> {
         distinct(self.0.values())
     }
 }
 
+// Implements `Default`, `Crdt` and `DetectLoss` by delegating to the dot store.
 forward!([T, const N: usize] ManyValues<T, N>, Delta<T, N, 1>, where T);

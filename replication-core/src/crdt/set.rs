@@ -1,4 +1,9 @@
-//! Add-wins and remove-wins sets `[Almeida18]`.
+//! Set CRDTs `[Almeida18]`: when an addition and a removal are concurrent, [`AddWins`] keeps the
+//! element and [`RemoveWins`] drops it.
+//!
+//! Both wrap the dot store of `dots.rs`. Each of the `N` replicas writes only to its own *slot*,
+//! which has room for `Q` entries, its *quota*. A *dot* identifies a change by its slot and
+//! sequence number. A *context* is a version vector: the highest number seen from each slot.
 
 use clocks::vector::Dense;
 
@@ -76,13 +81,14 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> AddWins<T, N, Q> {
         self.0.values().any(|own| own == element)
     }
 
-    /// Each element once, in an order that is the same for equal states. Each step is a pass over
-    /// the elements before it.
+    /// Each element once, in an order that is the same for equal states. Each step scans the
+    /// earlier elements, to skip duplicates.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         distinct(self.0.values())
     }
 }
 
+// Implements `Default`, `Crdt` and `DetectLoss` by delegating to the dot store.
 forward!([T, const N: usize, const Q: usize] AddWins<T, N, Q>, Delta<T, N, Q>, where T);
 
 /// A set in which a removal also beats the additions that it has not seen, as a revoked permission
@@ -115,7 +121,7 @@ forward!([T, const N: usize, const Q: usize] AddWins<T, N, Q>, Delta<T, N, Q>, w
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct RemoveWins<T, const N: usize, const Q: usize>(Dots<(T, bool), N, Q>);
 
-/// How far a [`RemoveWins::revoke`] reaches. The element is out of the set in both cases.
+/// Whether a [`RemoveWins::revoke`] left a tombstone. The element is out of the set in both cases.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -129,8 +135,9 @@ pub enum Revoked {
     Unmarked,
 }
 
-/// The flag in an entry of a [`RemoveWins`]: whether its element was added or removed.
+/// An entry of a [`RemoveWins`] is a pair of an element and a flag. This flag marks an addition.
 const ADDED: bool = true;
+/// The flag of a tombstone.
 const REMOVED: bool = false;
 
 impl<T, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
@@ -195,10 +202,11 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     /// Retires the slot of a replica that is gone for good, as a change of `me`, and returns
     /// whether it was still in use. [`forget`](Self::forget) no longer waits for it.
     ///
-    /// Its changes that are known here stay. A change that arrives later loses its own entry, so
-    /// it cannot bring a forgotten element back. But it still removes the entries that it replaced:
-    /// a late addition can remove its element, and a late removal another replica's mark. So stop
-    /// the replica, join the states of all others first, and accept no state from it afterwards.
+    /// The retired replica's changes that are known here stay. A change that arrives later loses
+    /// its own entry, so it cannot bring a forgotten element back. But it still removes the entries
+    /// that it replaced: a late addition can remove its element, and a late removal another
+    /// replica's mark. So stop the replica, join the states of all others first, and accept no
+    /// state from it afterwards.
     ///
     /// # Errors
     ///
@@ -210,11 +218,12 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     /// Frees the entries of removed elements whose changes every replica has seen, and returns the
     /// number of these elements. The elements of the set stay the same.
     ///
-    /// `contexts` has the [`context`](Self::context) of a state that was joined from each replica
-    /// of the group, by slot, with that of `me`. Old contexts are safe and free less. Nothing is
-    /// freed if the list lacks a replica that has made a change, or if a replica had made changes
-    /// that are missing here. A timeout cannot replace this: it would bring removed elements back.
-    /// The context of a [retired](Self::retire) slot is ignored, and may be missing at the end.
+    /// `contexts[slot]` is the [`context`](Self::context) of a state that this replica has received
+    /// from that slot and joined. The list includes the context of `me`. Old contexts are safe and
+    /// free less. Nothing is freed if the list lacks a replica that has made a change, or if a
+    /// replica had made changes that are missing here. A timeout cannot replace this: it would
+    /// bring removed elements back. The context of a [retired](Self::retire) slot is ignored, and
+    /// may be missing at the end.
     ///
     /// # Errors
     ///
@@ -274,8 +283,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     /// Each element once, in an order that is the same for equal states. Each step is two passes
     /// over the entries.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
-        let named = self.0.values().map(|(element, _)| element);
-        distinct(named).filter(|element| self.contains(element))
+        let elements = self.0.values().map(|(element, _)| element);
+        distinct(elements).filter(|element| self.contains(element))
     }
 
     /// Replaces all entries of `element` by `entry`, as a change of `me`.

@@ -1,4 +1,7 @@
-//! Serialises a per-replica array as a list without its trailing unused slots.
+//! A `serde(with)` adapter for the arrays in which a CRDT keeps one *slot* of state per replica.
+//!
+//! An array is written as a list without its trailing unused slots. The encoding therefore does not
+//! depend on the capacity `N`, and a type with a larger `N` reads what a smaller one wrote.
 
 use core::fmt;
 use core::marker::PhantomData;
@@ -28,8 +31,9 @@ where
     from.deserialize_seq(Slots(PhantomData))
 }
 
-/// The part of a state that belongs to one replica. `UNUSED` stands for a slot that is left out.
+/// The part of a CRDT's state that belongs to one replica.
 pub(super) trait Slot {
+    /// The value that fills the slots that the list leaves out.
     const UNUSED: Self;
 
     fn is_unused(&self) -> bool;

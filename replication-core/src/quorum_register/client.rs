@@ -1,4 +1,9 @@
 //! The ABD client, whose reads and writes are linearizable.
+//!
+//! An operation has two rounds. The first queries a read quorum of replicas for the version with
+//! the highest tag. The second stores a version at a write quorum: a write stores its value under a
+//! higher tag, and a read writes back the version that it found. [The parent module](super)
+//! explains why.
 
 use core::mem;
 
@@ -14,7 +19,7 @@ use crate::timer::Timer;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Phase<V> {
     Idle,
-    /// The first round; with a value if this is a write.
+    /// The first round. The field is the value to write, or `None` in a read.
     Querying(Option<V>),
     /// The second round of a write.
     Storing,
@@ -42,20 +47,22 @@ enum Phase<V> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<V, R, W> {
     quorums: ReadWrite<R, W>,
-    // Fields that are cleared together are kept apart, because a run of zeros would link `memclr`.
+    // Fields that are cleared together are not adjacent, because zeroing them in one piece would
+    // link `memclr`, which costs flash.
     /// The counter of this client's last write. That write may have timed out, and its tag must not
     /// be used for another value.
     counter: u64,
     /// Members that have answered the query.
     answered: MemberSet,
+    /// The id of the current operation.
     round: Round,
-    /// Members that have stored `latest`, or something later.
-    current: MemberSet,
+    /// Members that have durably stored `latest`, or a version with a higher tag.
+    stored_at: MemberSet,
     /// When the operation times out.
     until: Instant,
-    /// Members to which the request of the current round is due.
+    /// Members to which `poll_transmit` must still send the request of the current round.
     unsent: MemberSet,
-    /// When the silent members are asked again.
+    /// The retransmission timer.
     timer: Timer,
     phase: Phase<V>,
     /// The latest version that this operation has found, or that it writes.
@@ -74,7 +81,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
             phase: Phase::Idle,
             latest: None,
             answered: MemberSet::EMPTY,
-            current: MemberSet::EMPTY,
+            stored_at: MemberSet::EMPTY,
             unsent: MemberSet::EMPTY,
             timer: Timer::new(Instant::ZERO, timeout),
             until: Instant::MAX,
@@ -123,10 +130,10 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
                 // quorum, a read needs no write-back.
                 if tag_of(version) > tag_of(&self.latest) {
                     self.latest.clone_from(version);
-                    self.current = MemberSet::EMPTY;
+                    self.stored_at = MemberSet::EMPTY;
                 }
                 if *is_stored && tag_of(version) == tag_of(&self.latest) {
-                    self.current.insert(from);
+                    self.stored_at.insert(from);
                 }
                 self.answered.insert(from);
                 self.unsent.remove(from);
@@ -136,7 +143,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
             (Message::Stored(tag), Phase::Storing | Phase::WritingBack)
                 if Some(*tag) >= tag_of(&self.latest) =>
             {
-                self.current.insert(from);
+                self.stored_at.insert(from);
                 self.unsent.remove(from);
                 self.maybe_finish();
             }
@@ -175,7 +182,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         match mem::replace(&mut self.phase, Phase::Idle) {
             Phase::Over(outcome) => {
                 self.answered = MemberSet::EMPTY;
-                self.current = MemberSet::EMPTY;
+                self.stored_at = MemberSet::EMPTY;
                 self.unsent = MemberSet::EMPTY;
                 self.latest = None;
                 Some(outcome)
@@ -195,6 +202,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         (!is_over).then(|| self.timer.timeout(self.timer.due.min(self.until)))
     }
 
+    /// Begins a write of `value`, or a read if it is `None`.
     fn begin_first_round(&mut self, now: Instant, value: Option<V>, until: Instant) {
         self.round.number = self.round.number.wrapping_add(1);
         self.timer.observe_until(now, &mut self.until);
@@ -215,6 +223,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         // A write needs a counter above both the highest one found and this client's last one.
         let found = tag_of(&self.latest).map_or(0, |tag| tag.counter);
         self.phase = match (value.take(), found.max(self.counter).checked_add(1)) {
+            // The register was never written, so a read has nothing to write back.
             (None, _) if self.latest.is_none() => Phase::Over(Outcome::Read(None)),
             (None, _) => Phase::WritingBack,
             (Some(_), None) => Phase::Over(Outcome::Exhausted),
@@ -223,7 +232,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
                 let tag = Tag { counter, writer };
                 self.latest = Some(Version { tag, value });
                 self.counter = counter;
-                self.current = MemberSet::EMPTY;
+                self.stored_at = MemberSet::EMPTY;
                 Phase::Storing
             }
         };
@@ -234,7 +243,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
 
     /// Ends the second round when a write quorum has stored `latest`.
     fn maybe_finish(&mut self) {
-        if !self.quorums.write().is_quorum(self.current) {
+        if !self.quorums.write().is_quorum(self.stored_at) {
             return;
         }
         self.phase = Phase::Over(match self.phase {
@@ -249,7 +258,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
     fn schedule_requests(&mut self) {
         self.unsent = match self.phase {
             Phase::Querying(_) => self.quorums.read().members() - self.answered,
-            Phase::Storing | Phase::WritingBack => self.quorums.write().members() - self.current,
+            Phase::Storing | Phase::WritingBack => self.quorums.write().members() - self.stored_at,
             Phase::Idle | Phase::Over(_) => MemberSet::EMPTY,
         };
         self.timer.restart();

@@ -1,4 +1,8 @@
 //! The ABD replica, which stores one copy of the register.
+//!
+//! It answers a client's `Query` with its latest version. On a `Store` it keeps the version with
+//! the higher tag, and replies once that version is durable. The stand-in of a sloppy register
+//! reuses this type, which is why some fields are `pub(super)`.
 
 use quorum::{Member, MemberSet};
 
@@ -23,9 +27,9 @@ pub struct Replica<V, const MEMBERS: usize> {
     pub(super) stored: Option<Tag>,
     /// The latest query of each member that has no answer yet.
     queries: [Option<Round>; MEMBERS],
-    /// Members whose reply waits for a write to storage.
+    /// Members whose `Stored` reply waits for a write to storage.
     pub(super) waiting: MemberSet,
-    /// Members to which a `Stored` reply is due.
+    /// Members to which `poll_transmit` must send a `Stored` reply.
     pub(super) due: MemberSet,
 }
 
@@ -72,6 +76,7 @@ impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
     /// Reports that the version with this tag, which [`poll_persist`](Self::poll_persist) gave, is
     /// durable.
     pub fn handle_persisted(&mut self, tag: Tag) {
+        // Ignore a repeated report, and a tag above that of any version that was offered.
         if self.stored < Some(tag) && Some(tag) <= tag_of(&self.held) {
             self.stored = Some(tag);
             self.due = self.due | self.waiting;
@@ -93,6 +98,7 @@ impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
 
     /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
+        // Acknowledge the durable writes first, and then answer the queries.
         if let Some(tag) = self.stored
             && let Some(to) = pop(&mut self.due)
         {

@@ -1,8 +1,8 @@
 //! A Dynamo-style register with sloppy quorums, hinted handoff and read repair. It is **not
 //! linearizable**.
 //!
-//! The *owners* of the register are [`Replica`](super::Replica)s. Three things keep it available
-//! `[DeCandia07 §4.6]`:
+//! The *owners* of the register are the [`Replica`](super::Replica)s that normally hold it, and a
+//! *stand-in* is a fallback node. Three mechanisms keep the register available `[DeCandia07 §4.6]`:
 //!
 //! - *Sloppy quorums.* The [`Client`] asks a [`StandIn`] instead of each silent owner.
 //! - *Hinted handoff.* A stand-in stores the value together with the owners that it is meant for,
@@ -12,8 +12,9 @@
 //!
 //! # Guarantees
 //!
-//! A completed write is durable on `write` members. When the faults end, `write` owners get that
-//! value or a later one. A read returns only values that were written.
+//! Let `W` be the size of a write quorum. A completed write is durable on `W` members. When the
+//! faults end, `W` owners get that value or a later one. A read returns only values that were
+//! written.
 //!
 //! # Limits
 //!
@@ -97,8 +98,8 @@ mod stored {
 
     impl<'de> Deserialize<'de> for Quorums {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            let read = Arguments::deserialize(deserializer)?;
-            Self::new(read.owners, read.stand_ins, read.sizes).map_err(D::Error::custom)
+            let args = Arguments::deserialize(deserializer)?;
+            Self::new(args.owners, args.stand_ins, args.sizes).map_err(D::Error::custom)
         }
     }
 }

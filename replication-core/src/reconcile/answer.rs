@@ -1,11 +1,19 @@
-//! The responder. It keeps no state, so it serves any number of peers and may restart at any time.
+//! The responder of range-based set reconciliation.
+//!
+//! A *question* from the initiating `Session` lists key ranges, each with the initiator's summary
+//! (a fingerprint of its keys). The responder compares each range with its own store, and replies
+//! with *claims*: the range is the same, one key differs, or these are its sub-ranges (*parts*)
+//! with their summaries or their single keys. `frame.rs` defines the claims.
+//!
+//! The responder keeps no state, so it serves any number of peers and may restart at any time.
 
 use super::frame::{ANSWER, Claim, QUESTION, Reader, Writer, check, len_min};
 use super::key::Range;
 use super::scan::{Stop, Verdict, compare, scan};
 use super::{Error, Side, Store};
 
-/// A range with up to this many keys is listed, which takes about as many bytes as splitting it.
+/// A range with up to this many keys is listed key by key, which takes about as many bytes as
+/// splitting it.
 pub(super) const LISTED_MAX: u8 = 16;
 /// A larger range is split into up to `2^3` parts. More parts need more bytes, fewer need more
 /// round trips.
@@ -59,6 +67,7 @@ pub fn answer<'a, const KEY: usize, S: Store>(
                     describe(&mut store, range, split(len, out.room()), 0, &mut out)?
                 }
             },
+            // `Open` only bridges a gap between ranges. `check` has rejected the other claims.
             Claim::Open | Claim::Only(_) | Claim::Same | Claim::Missing | Claim::Changed => {
                 Claim::Open
             }
@@ -76,11 +85,16 @@ fn split(len: usize, room: usize) -> Stop<'static> {
     }
     let fits = |halvings: &u32| PART_LEN << halvings <= room;
     let halvings = (2..=HALVINGS_MAX).rfind(fits).unwrap_or(1);
+    // The extra key per part keeps a remainder from becoming one more part.
     Stop::After((len >> halvings) + 1)
 }
 
-/// Writes all parts of a range but the last, and returns the claim for that one. The claim is
-/// `Open` if the frame is full or the session has no `room` for more.
+/// Splits `range` at each `stop`, writes the claims for all parts but the last, and returns the
+/// claim for the last part.
+///
+/// `room` is the number of listed keys that the initiator can hold, and counts as at least
+/// `LISTED_MAX`. If the parts exceed that or fill the frame, the returned claim is `Open`, and the
+/// initiator asks about the rest again.
 fn describe<S: Store, const KEY: usize>(
     store: &mut S,
     range: &Range<KEY>,

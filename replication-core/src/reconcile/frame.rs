@@ -1,19 +1,25 @@
-//! The wire format of questions and answers; `docs/WIRE.md` has the table.
+//! The wire format of range-based set reconciliation; `docs/WIRE.md` has the table.
 //!
-//! A frame is a header, a first key and a sequence of adjacent ranges, each with a claim and its
-//! end key. So a frame can stop after any range, and a full buffer needs no special case.
+//! The initiating `Session` sends a *question*, and the responder returns an *answer*. Both frames
+//! have a header, a first key and a sequence of adjacent key ranges. Each range is encoded as a
+//! *claim* (the sender's statement about its keys there) and the key at which the range ends. So a
+//! frame can stop after any range, and a full buffer needs no special case.
 
 use super::key::{Key, Range, is_before, shared_len};
 use super::{Malformed, Summary};
 
-/// The first byte has the version in its high four bits, and the kind in its low four.
+/// The first byte of a question. It has the format's version in its high four bits, and the kind in
+/// its low four.
 pub(super) const QUESTION: u8 = 0x10;
+/// The first byte of an answer.
 pub(super) const ANSWER: u8 = 0x11;
-/// The tag bit of a range without an upper bound.
+/// Set in the tag byte of a range without an upper bound. No end key follows then.
 const ENDLESS: u8 = 0x80;
+/// The kind (1 byte), the ticket (4) and the room (1).
 const HEADER_LEN: usize = 6;
 
-/// The size of the smallest usable frame buffer: the header, two keys, and a summary with its tag.
+/// The size of the smallest usable frame buffer: the header, two keys with two length bytes each,
+/// and one summary (16 bytes) with its tag.
 pub(super) const fn len_min(key_len: usize) -> usize {
     HEADER_LEN + 2 * (2 + key_len) + 17
 }
@@ -25,6 +31,7 @@ pub fn is_question(frame: &[u8]) -> bool {
     frame.first() == Some(&QUESTION)
 }
 
+/// The fixed-size start of a frame.
 #[derive(Clone, Copy)]
 pub(super) struct Header {
     /// `QUESTION` or `ANSWER`.
@@ -39,7 +46,7 @@ pub(super) struct Header {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Claim {
-    /// No information.
+    /// No information. It bridges a gap between ranges, or marks a range that was not answered.
     Open,
     /// The sender has no key in the range.
     Empty,
@@ -78,7 +85,8 @@ pub(super) struct Writer<'a, const KEY: usize> {
 }
 
 impl<'a, const KEY: usize> Writer<'a, KEY> {
-    /// The buffer has [`len_min`] bytes, so the first range always fits.
+    /// Writes the header, and the key `from` at which the first range begins. `buffer` must have at
+    /// least [`len_min`] bytes, so that the first range always fits.
     pub(super) fn new(buffer: &'a mut [u8], header: Header, from: &Key<KEY>) -> Self {
         let mut writer = Self {
             buffer,
@@ -92,7 +100,8 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
         writer
     }
 
-    /// Adds the range up to `until` if it fits. An empty range is left out.
+    /// Appends the range from the end of the previous one up to `until`, or sets `is_full` if it
+    /// does not fit. A range of zero width is left out.
     pub(super) fn push(&mut self, claim: &Claim, until: Option<&Key<KEY>>) {
         if self.is_full || !is_before(&self.at, until.map(|until| &**until)) {
             return;
@@ -131,7 +140,8 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
         self.buffer.get(..self.len).unwrap_or(&[])
     }
 
-    /// Writes a key with prefix compression against the previous one.
+    /// Writes a key with prefix compression: the number of bytes shared with the previous key, the
+    /// number of remaining bytes, and those bytes.
     fn put_key(&mut self, key: &Key<KEY>) {
         let shared = shared_len(&self.at, key);
         let rest = key.get(shared..).unwrap_or(&[]);
@@ -153,7 +163,8 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
     }
 }
 
-/// Validates a whole frame first, so that a damaged one is never partly applied.
+/// Validates a whole frame of the `expected` kind, and returns its header. Callers check before
+/// they read, so that a damaged frame is never partly applied.
 pub(super) fn check<const KEY: usize>(frame: &[u8], expected: u8) -> Result<Header, Malformed> {
     let &[kind, a, b, c, d, room] = frame.first_chunk().ok_or(Malformed)?;
     let mut reader = Reader::<KEY>::new(frame);
@@ -172,6 +183,7 @@ pub(super) fn check<const KEY: usize>(frame: &[u8], expected: u8) -> Result<Head
 
 /// Decodes a frame, one range at a time.
 pub(super) struct Reader<'a, const KEY: usize> {
+    /// The bytes that have not been read yet.
     rest: &'a [u8],
     /// The latest range read. Initially it is an empty range at the first key.
     pub(super) range: Range<KEY>,

@@ -1,4 +1,9 @@
-//! Keys and ranges of keys, held without an allocator.
+//! Keys and half-open ranges of keys for set reconciliation, held without an allocator.
+//!
+//! Sessions and frames bound their ranges with these keys. A bound need not be a key of any store:
+//! it is often the shortest prefix that separates two keys.
+//!
+//! The small helpers are not inlined on 32-bit targets, which saves flash on microcontrollers.
 
 use core::fmt;
 use core::num::NonZeroU32;
@@ -10,7 +15,7 @@ use core::ops::Deref;
 pub struct Key<const KEY: usize> {
     /// The length plus one. As a non-zero word, it lets a key and an `Option` of it be copied
     /// without `memcpy`.
-    end: NonZeroU32,
+    len_plus_one: NonZeroU32,
     /// The key, padded with zeros.
     bytes: [u8; KEY],
 }
@@ -20,7 +25,7 @@ impl<const KEY: usize> Key<KEY> {
     pub const FIRST: Self = {
         assert!(KEY <= 255, "a frame gives the length of a key in one byte");
         Self {
-            end: NonZeroU32::MIN,
+            len_plus_one: NonZeroU32::MIN,
             bytes: [0; KEY],
         }
     };
@@ -37,16 +42,16 @@ impl<const KEY: usize> Key<KEY> {
     pub(super) fn joined(front: &[u8], back: &[u8]) -> Option<Self> {
         let mut key = Self::FIRST;
         for byte in front.iter().chain(back) {
-            let used = key.used();
-            *key.bytes.get_mut(used)? = *byte;
-            key.end = key.end.saturating_add(1);
+            let len = key.used();
+            *key.bytes.get_mut(len)? = *byte;
+            key.len_plus_one = key.len_plus_one.saturating_add(1);
         }
         Some(key)
     }
 
     /// The length of the key.
     fn used(&self) -> usize {
-        (self.end.get() - 1) as usize
+        (self.len_plus_one.get() - 1) as usize
     }
 }
 
@@ -82,6 +87,7 @@ impl<const KEY: usize> Range<KEY> {
         until: None,
     };
 
+    /// The exclusive upper bound as bytes, or `None` if the range has no end.
     pub(super) fn end(&self) -> Option<&[u8]> {
         self.until.as_deref()
     }
@@ -91,7 +97,8 @@ impl<const KEY: usize> Range<KEY> {
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 #[cfg_attr(not(target_pointer_width = "32"), inline)]
 pub(super) fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
-    // Keys are short and mostly differ early: a call of `memcmp` costs more than this.
+    // Keys are short and mostly differ early, so comparing them here is cheaper than calling
+    // `memcmp`.
     end.is_none_or(|end| {
         // On a 64-bit CPU, compare the first eight bytes at once.
         #[cfg(target_pointer_width = "64")]

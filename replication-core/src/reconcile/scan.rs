@@ -1,4 +1,9 @@
-//! One pass over a range of the store. All reads go through here, so the loop is compiled once.
+//! Reads a key range of the caller's store, and compares it with the peer's summary.
+//!
+//! Both the initiator (`session.rs`) and the responder (`answer.rs`) use these functions. A
+//! *summary* is the fingerprint of a range, and `summary.rs` explains how the difference of two
+//! summaries identifies a single differing key. All reads go through `scan`, so that its loop is
+//! compiled only once.
 
 use super::key::{Key, Range, is_before, shared_len};
 use super::summary::{Summary, digest};
@@ -7,12 +12,14 @@ use super::{Error, Side, Store};
 /// Where a pass ends, if the range does not end first.
 #[derive(Clone, Copy)]
 pub(super) enum Stop<'a> {
-    /// At the first key after the beginning of the range.
+    /// At the first key that is greater than the start of the range. The pass covers at most one
+    /// key.
     Next,
-    /// After this many keys, at the shortest bound before the next one.
+    /// After this many keys. The bound is the shortest prefix of the next key that separates it
+    /// from them.
     After(usize),
     /// At the key that alone accounts for this difference of two summaries.
-    Named(&'a Summary),
+    Explains(&'a Summary),
 }
 
 /// The result of a pass.
@@ -21,7 +28,7 @@ pub(super) struct Part<const KEY: usize> {
     pub(super) summary: Summary,
     /// The number of those keys.
     pub(super) len: usize,
-    /// The digest of the last of those keys, or of the key at which `Stop::Named` has stopped.
+    /// The digest of the last of those keys, or of the key at which `Stop::Explains` has stopped.
     pub(super) digest: Option<u64>,
     /// Where the pass has stopped; `None` at the end of the range.
     pub(super) stop: Option<Key<KEY>>,
@@ -42,8 +49,8 @@ pub(super) fn scan<S: Store, const KEY: usize>(
     let end = range.end();
     let mut last = None;
     for item in store.items(&range.from) {
-        let (whole, value) = item.map_err(Error::Store)?;
-        let key = whole.as_ref();
+        let (owned_key, value_digest) = item.map_err(Error::Store)?;
+        let key = owned_key.as_ref();
         if !is_before(key, end) {
             break;
         }
@@ -59,17 +66,17 @@ pub(super) fn scan<S: Store, const KEY: usize>(
 
         // If the pass stops at this key, `stop_len` is the length of its prefix that serves as the
         // bound. A shorter bound makes a smaller frame.
-        let weight = digest(key);
+        let key_hash = digest(key);
         let stop_len = match stop {
             Stop::Next if is_before(&range.from, Some(key)) => Some(key.len()),
             Stop::After(len) if part.len == len => {
                 Some(shared_len(previous.unwrap_or(&[]), key) + 1)
             }
-            Stop::Named(difference) if difference.is_explained_by(weight) => {
-                part.digest = Some(value);
+            Stop::Explains(difference) if difference.is_explained_by(key_hash) => {
+                part.digest = Some(value_digest);
                 Some(key.len())
             }
-            Stop::Next | Stop::After(_) | Stop::Named(_) => None,
+            Stop::Next | Stop::After(_) | Stop::Explains(_) => None,
         };
         if let Some(len) = stop_len {
             let bound = key.get(..len).unwrap_or(key);
@@ -77,10 +84,12 @@ pub(super) fn scan<S: Store, const KEY: usize>(
             break;
         }
 
-        part.summary = part.summary.plus(Summary::from_weight(weight, value));
+        part.summary = part
+            .summary
+            .plus(Summary::from_weight(key_hash, value_digest));
         part.len = part.len.wrapping_add(1);
-        part.digest = Some(value);
-        last = Some(whole);
+        part.digest = Some(value_digest);
+        last = Some(owned_key);
     }
     Ok(part)
 }
@@ -96,10 +105,11 @@ pub(super) fn summarise<S: Store, const KEY: usize>(
     }
 }
 
-/// How a range of this store relates to the summary that the peer has of it.
+/// The result of comparing a range of this store with the peer's summary of it.
 pub(super) enum Verdict<const KEY: usize> {
+    /// The summaries are equal.
     Same,
-    /// Only this key differs, and this store has it.
+    /// Only this key differs, and this store has it. The side tells whether the peer has it too.
     One(Key<KEY>, Side),
     /// Several keys differ, or a single key that only the peer has. The fields are the local
     /// summary and key count.
@@ -118,14 +128,16 @@ pub(super) fn compare<S: Store, const KEY: usize>(
         return Ok(Verdict::Same);
     }
 
-    let part = scan(store, range, Stop::Named(&difference))?;
-    let (Some(key), Some(value)) = (part.stop, part.digest) else {
+    // Look for a key that alone explains the difference. If there is none, the pass reaches the end
+    // of the range, and has summarised all of it.
+    let part = scan(store, range, Stop::Explains(&difference))?;
+    let (Some(key), Some(value_digest)) = (part.stop, part.digest) else {
         return Ok(Verdict::Unknown(part.summary, part.len));
     };
 
     // If the key's whole contribution is the difference, the peer lacks the key. Otherwise the peer
     // has it with another digest.
-    if Summary::of(&key, value).sum == difference.sum {
+    if Summary::of(&key, value_digest).sum == difference.sum {
         return Ok(Verdict::One(key, Side::OnlyHere));
     }
     Ok(Verdict::One(key, Side::Both))

@@ -1,4 +1,8 @@
-//! The initiator, whose state is a short list of unsettled ranges.
+//! The initiator of range-based set reconciliation.
+//!
+//! Its state is a short sorted list of *spans*: key ranges whose comparison is not finished, or not
+//! *settled*. It sends the summaries of the open spans in a *question*. The peer's answer has a
+//! *claim* for each range or sub-range, which settles it, names a differing key, or splits it.
 //!
 //! Differences are reported only from the front of the list. So all earlier keys are done, and one
 //! key is enough to resume. If the list is full, its last two ranges merge into one that must be
@@ -17,8 +21,8 @@ use super::{Error, Malformed, Side, Store, Summary};
 use crate::timer::Timer;
 use crate::{Duration, Instant};
 
-/// The approximate size of the answer for one range. A question has no more ranges than a frame can
-/// answer.
+/// The approximate size of the answer for one range, in bytes. A question has no more ranges than a
+/// frame can answer.
 const ANSWER_LEN: usize = 96;
 
 /// One comparison of the local store with a peer's, for keys of up to `KEY` bytes.
@@ -42,7 +46,7 @@ pub struct Session<const KEY: usize, const RANGES: usize> {
     timer: Timer,
     /// Whether a question is in flight.
     is_asking: bool,
-    /// In rising order. The keys between them are settled.
+    /// The ranges still being compared, in ascending order. The keys between them are settled.
     spans: Vec<Span<KEY>, RANGES>,
 }
 
@@ -212,8 +216,8 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         })
     }
 
-    /// Applies the peer's claim about a prefix of an open range. Any other claim was not requested,
-    /// or its range was merged away.
+    /// Applies the peer's claim about `range`, which must be an open span or a prefix of one. Any
+    /// other claim is ignored: it was not requested, or its span was merged away.
     fn on_claim(&mut self, range: &Range<KEY>, state: State) {
         if self.spans.is_full() {
             self.drop_settled();
@@ -270,7 +274,8 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         true
     }
 
-    /// Inserts into a list that has room. `Vec::insert` would link a panic.
+    /// Inserts a span at `index`; the list must have room. `Vec::insert` is avoided, because it
+    /// would link panic code into the firmware.
     fn insert(&mut self, index: usize, mut span: Span<KEY>) {
         for later in self.spans.iter_mut().skip(index) {
             mem::swap(later, &mut span);
@@ -279,6 +284,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
     }
 
     /// Writes a question about as many open ranges as the answer frame and the list have room for.
+    /// Returns the frame, or `None` if no span is left.
     fn ask<'a, S: Store>(
         &mut self,
         store: &mut S,
@@ -310,7 +316,8 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
             out.push(&Claim::Open, Some(&range.from));
             out.push(&Claim::of(own), range.until.as_ref());
 
-            // Reserve room for the expected answer, and stop if another might not fit.
+            // Reserve spans and bytes for the expected answer, and stop if the answer for one more
+            // range might not fit. A range is expected to come back in `LISTED_MAX / 2` parts.
             free_spans = free_spans.saturating_sub(usize::from(LISTED_MAX / 2));
             answer_room = answer_room.saturating_sub(ANSWER_LEN);
             if out.is_full || free_spans < usize::from(LISTED_MAX) || answer_room < ANSWER_LEN {
@@ -322,7 +329,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
 }
 
 impl<const KEY: usize> Span<KEY> {
-    /// Compares a summary of the peer with the store.
+    /// If the span holds a summary from the peer, compares it with the store and updates the state.
     fn compare<S: Store>(&mut self, store: &mut S) -> Result<(), Error<S::Error>> {
         if let State::Summed(theirs) = self.state {
             self.state = match compare(store, &self.range, &theirs)? {
@@ -337,7 +344,7 @@ impl<const KEY: usize> Span<KEY> {
         Ok(())
     }
 
-    /// The first difference in this range, if it is known. The range then begins after it.
+    /// Returns the first differing key of this span, if it is known, and advances the span past it.
     fn take_difference<S: Store>(
         &mut self,
         store: &mut S,

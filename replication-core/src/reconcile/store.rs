@@ -1,17 +1,19 @@
-//! How the caller's keys are read: from a slice, from numbered records on flash, or from any sorted
-//! collection.
+//! The [`Store`] trait, through which set reconciliation reads the caller's sorted keys.
+//!
+//! Both the initiator and the responder take a store. This file implements the trait for a sorted
+//! slice, and for numbered records such as a table on flash ([`Indexed`]).
 
 use core::convert::Infallible;
 
 use super::Summary;
 use super::key::is_before;
 
-/// Keys in rising order of their bytes, each once and with a digest of its value.
+/// A source of unique keys in ascending byte order, each with a digest of its value.
 ///
 /// A digest is any number that differs when the values do, usually the [`digest`](super::digest) of
-/// the bytes. A version will do only if the key has one writer. For a plain set of keys it is a
-/// constant. Functions take a store by value, so implement this for a reference or a small view. A
-/// view may leave out keys, such as those that the peer does not hold.
+/// the bytes. A version number is a valid digest only if the key has one writer. For a plain set of
+/// keys it is a constant. Functions take a store by value, so implement this for a reference or a
+/// small view. A view may leave out keys, such as those that the peer does not hold.
 ///
 /// ```
 /// use std::{collections::BTreeMap, convert::Infallible, ops::Bound};
@@ -32,8 +34,8 @@ pub trait Store {
     /// The error of a failed read.
     type Error;
 
-    /// The keys from `from` on, with their digests. `from` need not be a key, and may be shorter
-    /// than any. The iterator is dropped at the end of the range that is being looked at.
+    /// Iterates over the keys at or after `from`, with their digests. `from` need not be a key of
+    /// the store; it may be a prefix of one. The caller drops the iterator at the end of its range.
     fn items(
         &mut self,
         from: &[u8],

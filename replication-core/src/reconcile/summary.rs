@@ -4,6 +4,9 @@
 //! `Σ h·g`, modulo 2^64. If two ranges differ in one key, the first sums differ by some `d` and the
 //! second by `d·g`. One pass over the keys finds the `g` that fits. This works for a missing key
 //! and for a changed digest alike.
+//!
+//! The code calls `g` the key's *weight*. A *digest* is the hash of a key's value. The two sides of
+//! a reconciliation exchange summaries, and `scan.rs` compares them.
 
 use clocks::Jitter;
 
@@ -35,7 +38,7 @@ impl Summary {
         Self::from_weight(digest(key), value)
     }
 
-    /// The summary of the key whose hash is `weight`.
+    /// The summary of one key, given the key's hash `weight` and the digest of its value.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn from_weight(weight: u64, value: u64) -> Self {
@@ -44,7 +47,7 @@ impl Summary {
         Self { sum, weighted }
     }
 
-    /// The summary of the keys of both.
+    /// The summary of the union of two disjoint sets of keys.
     #[inline]
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {

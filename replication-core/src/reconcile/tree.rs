@@ -4,7 +4,7 @@
 //!
 //! A node is the sum of its children and not a hash of them. So a write changes one path without
 //! reading any other key, and the tree is a [`Store`] of its leaves that a session compares like
-//! any other. It does not prove anything to a peer that distrusts it.
+//! any other. Unlike a cryptographic Merkle tree, it offers no proofs to a peer that distrusts it.
 
 use core::convert::Infallible;
 use core::ops::RangeInclusive;
@@ -47,10 +47,11 @@ use super::{Store, Summary};
 pub struct Tree<const LEAVES: usize> {
     /// The digest of each leaf; zero if it has no keys.
     leaves: [u64; LEAVES],
-    /// The root is node 1. The children of node `n` are `2n` and `2n + 1`, and node `LEAVES + i` is
-    /// leaf `i`.
+    /// The summaries of the inner nodes, in heap order. Index 0 is unused, and the root is node 1.
+    /// The children of node `n` are `2n` and `2n + 1`, and node `LEAVES + i` is leaf `i`.
     inner: [Summary; LEAVES],
-    /// Whether both sums of a key go into its leaf.
+    /// Whether a leaf's digest depends on both sums of each key's [`Summary`], or only on the
+    /// first.
     is_weighted: bool,
 }
 
@@ -108,7 +109,7 @@ impl<const LEAVES: usize> Tree<LEAVES> {
         self.node(1)
     }
 
-    /// The positions in a leaf that a session has reported.
+    /// The range of positions that belong to a leaf. `leaf` is the key that a session has reported.
     #[must_use]
     pub fn positions(leaf: &[u8]) -> RangeInclusive<u64> {
         let offset_mask = (1 << Self::SHIFT) - 1;
@@ -214,7 +215,8 @@ impl<const LEAVES: usize> Store for &Tree<LEAVES> {
     }
 }
 
-/// The first eight bytes as a number; missing ones are zero.
+/// Reads a leaf's key, or a range bound, as a position: its first eight bytes, big-endian and
+/// padded with zeros.
 fn position(key: &[u8]) -> u64 {
     let mut bytes = [0; 8];
     for (target, byte) in bytes.iter_mut().zip(key) {

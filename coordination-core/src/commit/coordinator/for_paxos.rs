@@ -1,10 +1,15 @@
 //! The internal methods through which Paxos Commit drives a two-phase commit coordinator.
+//!
+//! `paxos.rs` wraps a `Coordinator` and acts as its storage: a decision counts as stored once Paxos
+//! has chosen it. A *slot* is an index in the coordinator's table of transactions. An *inquiry* is
+//! a request for the outcome from a participant in doubt. For a transaction that did not begin
+//! here, it creates an entry that tries to have an abort chosen.
 
 use clocks::Instant;
 
 use super::{Coordinator, ForgetError, Phase, Record, Rules, Transaction, TransactionState};
 
-/// The number of timeouts for which a coordinator tries to decide after an inquiry.
+/// The number of retransmission timeouts for which a coordinator tries to decide after an inquiry.
 const GIVE_UP_TIMEOUTS: u64 = 32;
 
 impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
@@ -21,7 +26,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         })
     }
 
-    /// The next deadline of a decision that only an inquiry has triggered.
+    /// The earliest deadline from `give_up_at` among all entries.
     pub(in crate::commit) fn give_up_timeout(&self) -> Option<Instant> {
         let table = self.table.iter();
         table
@@ -67,5 +72,6 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 fn give_up_at(entry: &TransactionState, rules: &Rules) -> Option<Instant> {
     let is_for_inquiry = !entry.is_own && matches!(entry.phase, Phase::Deciding(_));
     let span = rules.patience.saturating_mul(GIVE_UP_TIMEOUTS);
+    // In such an entry, `until` is the time at which the inquiry arrived.
     is_for_inquiry.then(|| entry.until.saturating_add(span))
 }

@@ -1,4 +1,8 @@
 //! The coordinator's handling of votes and inquiries.
+//!
+//! `Coordinator::handle_message` calls these methods. An *inquiry* is a request for the outcome
+//! from a participant that has voted yes and is still in doubt. If the coordinator has no record of
+//! the transaction, its [`Presumption`] gives the answer.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet};
@@ -25,9 +29,9 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         entry.missing.remove(from);
         entry.unsent.remove(from);
 
-        // A participant that is done is not sent the decision. Under presumed commit, one that
-        // voted no must acknowledge the abort too, because its vote may be older than a promise
-        // that it has stored.
+        // A participant that is done is not sent the decision. Under presumed commit, a participant
+        // that voted no must acknowledge the abort too: it may have prepared after it sent that
+        // vote, and would later be told to commit.
         let is_done = match vote {
             Vote::Yes => false,
             Vote::No => rules.presumption != Presumption::Commit,
@@ -40,8 +44,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if vote == Vote::No {
             entry.become_deciding(now, &rules, Decision::Abort);
         } else if entry.missing.is_empty() {
-            // A read-only transaction needs no record, except that a stored `Began` means an abort
-            // until it is deleted.
+            // If all votes were read-only, no record is needed. The exception is presumed commit,
+            // where the stored `Began` record means an abort until it is deleted.
             if entry.participants.is_empty() && rules.presumption != Presumption::Commit {
                 entry.phase = Phase::Over(Decision::Commit);
             } else {
@@ -66,14 +70,14 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 };
                 decision
             }
-            // A retired participant gets no presumed answer, because an operator may have made the
-            // coordinator forget the real outcome.
+            // A participant that an operator has retired (see `set_retired`) gets no presumed
+            // answer, because the coordinator may have forgotten the real outcome.
             Some(_) => return,
             None if is_retired => return,
             None => match rules.presumption {
                 Presumption::Nothing => {
-                    // Reply once and expect no acknowledgement, because the inquiry may be a late
-                    // duplicate.
+                    // Decide to abort, and store that before replying. Reply once and expect no
+                    // acknowledgement, because the inquiry may be a late duplicate.
                     let mut entry = TransactionState::new(transaction, MemberSet::EMPTY, now);
                     entry.become_deciding(now, &rules, Decision::Abort);
                     entry.unsent = MemberSet::single(from);

@@ -1,4 +1,9 @@
-//! An operator's calls at a coordinator: list the open transactions, and forget one.
+//! An operator's calls at a two-phase commit coordinator: list the open transactions, and forget
+//! one.
+//!
+//! A transaction occupies a *slot* of the coordinator's fixed table until its participants have
+//! acknowledged the decision, so a participant that is gone for good would block that slot. The
+//! operator can *retire* the participant, and then forget the transaction.
 
 use core::fmt;
 
@@ -16,7 +21,7 @@ pub struct Pending {
     pub transaction: Transaction,
     /// The outcome, once it is final.
     pub decision: Option<Decision>,
-    /// The participants whose vote is missing or, after the decision, whose acknowledgement is.
+    /// The participants that have not voted or, after the decision, have not acknowledged it.
     pub missing: MemberSet,
 }
 
@@ -65,9 +70,9 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// A retired participant that returns is never told a presumed outcome. It learns the real one
     /// from a peer or stays in doubt. The set is configuration: store it before this call, and set
     /// it again at each start before any message is handled. Remove a participant from it only when
-    /// that participant is in doubt of nothing. Under presumed commit it must also have restarted
-    /// with a stored watermark that covers every transaction forgotten meanwhile, or late work
-    /// could commit alone.
+    /// that participant is not in doubt about any transaction. Under presumed commit it must also
+    /// have restarted with a stored [watermark](crate::commit::ResourceManager#the-watermark) that
+    /// covers every transaction forgotten meanwhile, or late work could commit alone.
     pub const fn set_retired(&mut self, participants: MemberSet) {
         self.retired = participants;
     }
@@ -96,7 +101,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         Ok(())
     }
 
-    /// A transaction that occupies a slot, and its final outcome.
+    /// Returns the entry of an unfinished transaction and its final decision, or the reason why the
+    /// transaction cannot be forgotten.
     pub(super) fn decided(
         &mut self,
         transaction: Transaction,

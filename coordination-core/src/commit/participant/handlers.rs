@@ -1,4 +1,9 @@
-//! The participant's handling of `Prepare`, of decisions, and of its peers' questions.
+//! The two-phase commit participant's handling of `Prepare`, of decisions, and of `Ask`, with which
+//! a peer in doubt asks for the outcome.
+//!
+//! `Participant::handle_message` calls these methods, and sends the reply that they return. A reply
+//! that must wait for a write is recorded in the transaction's `asked` field instead, and
+//! `poll_transmit` sends it later.
 
 use quorum::Member;
 
@@ -23,9 +28,9 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
                 part.collector = Some(from);
             }
             Phase::Over(None) => return Some(Message::Voted(Vote::ReadOnly)),
-            // Stay silent until the abort is stored; the coordinator asks again. After a "no" it
-            // may forget the transaction. A crash would then leave this participant in doubt, and a
-            // presumed commit would be wrong.
+            // Stay silent until the abort is stored; the coordinator asks again. After a "no" the
+            // coordinator may forget the transaction. A crash would then leave this participant in
+            // doubt, and a presumed commit would be wrong.
             Phase::Deciding(Decision::Abort) if part.may_be_prepared => {}
             Phase::Deciding(Decision::Abort) | Phase::Over(Some(Decision::Abort)) => {
                 return Some(Message::Voted(Vote::No));
@@ -60,8 +65,9 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
                 part.become_deciding(decision, asked);
             }
             Phase::Deciding(known) | Phase::Over(Some(known)) if known != decision => {
-                // Only a presumed answer to a late inquiry may differ from the known outcome. Such
-                // an answer follows a `Prepared`, comes from a coordinator, and wants no
+                // A coordinator that has forgotten the transaction answers a late inquiry with its
+                // presumed outcome. Only that answer may differ from the known outcome. Such an
+                // answer follows a `Prepared`, comes from a coordinator, and wants no
                 // acknowledgement.
                 let peers = part
                     .parties

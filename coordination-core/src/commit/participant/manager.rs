@@ -1,7 +1,9 @@
-//! A participant that refuses late work, and whose transactions an operator can force.
+//! A two-phase commit participant that refuses late work, and whose transactions an operator can
+//! force to an outcome.
 //!
-//! It wraps a `Participant`, and adds a stored watermark and a list of forced outcomes, which XA
-//! calls heuristic decisions.
+//! It wraps a `Participant`, and adds two things. The *watermark* is a stored transaction number
+//! that bounds all transactions about which it has sent a reply. The list of *heuristics* holds the
+//! forced outcomes, which XA calls heuristic decisions.
 
 mod values;
 
@@ -20,7 +22,8 @@ pub use values::{AdmitError, Branch, Change, Entry, HeuristicError};
 struct Heuristic {
     transaction: Transaction,
     forced: Decision,
-    /// `Forced` or `Mismatch`, or `Closed` until that is stored.
+    /// The transaction's record: `Forced`, then `Mismatch` if the real outcome differs. After
+    /// `forget` it is `Closed`, until that is stored.
     state: Change,
     /// Whether `state` is durable.
     is_stored: bool,
@@ -29,7 +32,7 @@ struct Heuristic {
 /// A participant in up to `TRANSACTIONS` transactions at a time that is safe under every
 /// presumption, however late or often the request for the work arrives.
 ///
-/// It has the calls of [`Participant`], and stores an [`Entry`] where that stores a [`Promise`].
+/// It has the same methods as [`Participant`], but stores an [`Entry`] instead of a [`Promise`].
 /// For operators it has [`transactions`](Self::transactions), [`force`](Self::force) and
 /// [`forget`](Self::forget). A call takes `TRANSACTIONS`² steps at most.
 ///
@@ -37,10 +40,10 @@ struct Heuristic {
 ///
 /// A participant that has voted no or acknowledged an abort lets the coordinator forget the
 /// transaction. If it did the work afterwards, a delayed `Prepare` would leave it in doubt, and a
-/// presumed commit would commit it alone. So no answer leaves before a number at least as great as
-/// its transaction's is stored, and [`join`](Self::join) refuses what may have been answered. The
-/// number is part of every entry. It costs a write of its own only before a read-only vote, or an
-/// answer about a transaction that was not joined.
+/// presumed commit would commit it alone. So a reply about a transaction is sent only once the
+/// stored *watermark* is at least that transaction's number, and [`join`](Self::join) refuses any
+/// transaction that may have been answered. The watermark is part of every entry. It costs a write
+/// of its own only before a read-only vote, or an answer about a transaction that was not joined.
 ///
 /// **Transaction numbers must increase**, over all coordinators that use this participant. Safety
 /// does not depend on that, but work with an old number is refused. Work may arrive out of order
@@ -81,14 +84,17 @@ pub struct ResourceManager<const TRANSACTIONS: usize> {
     /// The greatest transaction that was joined or answered.
     watermark: Option<Transaction>,
     /// The greatest transaction that may have been answered and is not in the table. `join` refuses
-    /// all up to it.
+    /// all numbers up to this one.
     floor: Option<Transaction>,
-    /// The greatest transaction whose answers must wait for the watermark to be stored.
-    needed: Option<Transaction>,
+    /// The watermark that must be stored even if no promise is written, so that a reply can be
+    /// sent.
+    required_watermark: Option<Transaction>,
     /// The watermark in storage.
-    stored: Option<Transaction>,
-    /// Answers that wait for the watermark. One that does not fit is lost, and is asked for again.
-    held: Vec<Transmit, TRANSACTIONS>,
+    stored_watermark: Option<Transaction>,
+    /// Replies that wait for the watermark to be stored. A reply that does not fit is dropped, and
+    /// the other node asks again.
+    held_replies: Vec<Transmit, TRANSACTIONS>,
+    /// The forced outcomes that have not been closed yet.
     heuristics: Vec<Heuristic, TRANSACTIONS>,
 }
 
@@ -100,9 +106,9 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
             participant: Participant::new(patience),
             watermark: None,
             floor: None,
-            needed: None,
-            stored: None,
-            held: Vec::new(),
+            required_watermark: None,
+            stored_watermark: None,
+            held_replies: Vec::new(),
             heuristics: Vec::new(),
         }
     }
@@ -112,14 +118,15 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
     ///
     /// # Errors
     ///
-    /// [`Full`]: more transactions are open than there is room for. Do not go on without this one.
+    /// [`Full`]: more transactions are open than there is room for. The resource manager must not
+    /// run without this entry.
     pub fn recover(&mut self, now: Instant, stored: Entry) -> Result<(), Full> {
         if let Some(change) = stored.change {
             self.recover_change(now, change)?;
         }
         self.mark_stored(stored.watermark);
         // Before the restart, any transaction up to the watermark may have been answered.
-        self.floor = self.stored;
+        self.floor = self.stored_watermark;
         Ok(())
     }
 
@@ -170,7 +177,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         self.participant.vote(transaction, vote)?;
         // The other votes store a promise, which carries the watermark.
         if vote == Vote::ReadOnly {
-            raise(&mut self.needed, Some(transaction));
+            raise(&mut self.required_watermark, Some(transaction));
         }
         Ok(())
     }
@@ -195,7 +202,11 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         // it. The transaction must not be joined afterwards, even after a restart.
         let may_be_answered = matches!(message, Message::Prepare | Message::Decided { .. });
         if may_be_answered && self.participant.find(transaction).is_none() {
-            for number in [&mut self.watermark, &mut self.floor, &mut self.needed] {
+            for number in [
+                &mut self.watermark,
+                &mut self.floor,
+                &mut self.required_watermark,
+            ] {
                 raise(number, Some(transaction));
             }
         }
@@ -234,6 +245,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
     /// confirms it or a later one supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Entry> {
+        // An operator's change comes first, and then the participant's next promise.
         let unstored = self
             .heuristics
             .iter()
@@ -254,26 +266,27 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
 
         // Without a change, a write is due only if an answer waits for the watermark.
         let watermark = self.watermark?;
-        (change.is_some() || self.needed > self.stored).then_some(Entry { watermark, change })
+        (change.is_some() || self.required_watermark > self.stored_watermark)
+            .then_some(Entry { watermark, change })
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
-        let stored = self.stored;
+        let stored = self.stored_watermark;
         // `InDoubt` promises nothing, so it need not wait.
         let can_send = |transmit: &Transmit| {
             Some(transmit.transaction) <= stored || transmit.message == Message::InDoubt
         };
-        if let Some(ready) = self.held.iter().copied().find(can_send) {
-            self.held.retain(|held| *held != ready);
+        if let Some(ready) = self.held_replies.iter().copied().find(can_send) {
+            self.held_replies.retain(|held| *held != ready);
             return Some(ready);
         }
 
         loop {
             let next = self.participant.poll_transmit()?;
             // After a forced abort the work is undone, so withhold the yes vote, and the
-            // coordinator aborts too. A "no" would let a coordinator of release a278bbd8 forget the
-            // transaction, and then presume a commit.
+            // coordinator aborts too. A "no" would let a coordinator of an older release (a278bbd8)
+            // forget the transaction, and then presume a commit.
             if next.message == Message::Voted(Vote::Yes)
                 && self.forced(next.transaction) == Some(Decision::Abort)
             {
@@ -282,7 +295,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
             if can_send(&next) {
                 return Some(next);
             }
-            self.held.push(next).unwrap_or(());
+            self.held_replies.push(next).unwrap_or(());
         }
     }
 
@@ -408,8 +421,9 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         self.heuristics.push(heuristic).map_err(|_| Full)
     }
 
+    /// Records that `watermark` is durable.
     fn mark_stored(&mut self, watermark: Transaction) {
-        raise(&mut self.stored, Some(watermark));
+        raise(&mut self.stored_watermark, Some(watermark));
         raise(&mut self.watermark, Some(watermark));
     }
 

@@ -1,4 +1,5 @@
-//! A participant's stored promises, the status of its transactions, and its errors.
+//! The public types of a two-phase commit `Participant`: its stored records ([`Promise`]), the
+//! status of its transactions ([`Standing`]), and its errors.
 
 use core::fmt;
 

@@ -1,7 +1,8 @@
-//! One coordinator's Paxos instance for one transaction.
+//! One coordinator's Paxos instance for one transaction, in Paxos Commit.
 //!
-//! An instance is read from storage when it is needed, and can be evicted from RAM while no read or
-//! write is in flight.
+//! A `Choice` wraps a `Synod` (single-decree Paxos) that chooses between commit and abort. The
+//! `Coordinator` in `paxos.rs` caches a fixed number of them. An instance is read from storage when
+//! it is needed, and can be evicted from RAM while no read or write is in flight.
 
 use clocks::Instant;
 use paxos_core::synod::{self, Synod};
@@ -20,10 +21,11 @@ pub(super) struct Choice {
     /// When it was loaded into RAM.
     pub(super) since: Instant,
     phase: Phase,
-    /// Whether its timers may stem from a wrong clock reading.
+    /// Whether its timers may stem from a wrong clock reading, so that it must be reloaded.
     is_stale: bool,
 }
 
+/// The lifecycle of an instance.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[expect(
@@ -31,7 +33,8 @@ pub(super) struct Choice {
     reason = "there is no heap, and most choices are in that phase"
 )]
 enum Phase {
-    /// Its record is being read from storage. The latest message is held until then.
+    /// Its record is being read from storage. The field holds the latest message and its sender
+    /// until the read completes.
     Fetching(Option<(Member, synod::Message<Decision>)>),
     /// Paxos is running.
     Agreeing {
@@ -39,8 +42,8 @@ enum Phase {
         /// The write in flight, and the ticket that confirms it to the synod.
         writing: Option<(Memory, Ticket)>,
     },
-    /// No participant is or will be in doubt, so it is harmless if late messages start another
-    /// instance.
+    /// Every participant has stored the outcome. None can be in doubt again, so it is harmless if
+    /// late messages start another instance.
     Over {
         decision: Decision,
         /// The coordinators that still have to be told.
@@ -60,7 +63,8 @@ impl Choice {
         }
     }
 
-    /// Proposes a decision, unless it already has. Returns the chosen one, once that is known.
+    /// Proposes `wanted`, unless this instance has made a proposal already. Returns the chosen
+    /// decision once it is known, which may differ from `wanted`.
     pub(super) fn propose(&mut self, now: Instant, wanted: Decision) -> Option<Decision> {
         match &mut self.phase {
             Phase::Fetching(_) => None,
@@ -181,8 +185,8 @@ impl Choice {
         }
     }
 
-    /// Whether no read or write is in flight. After an eviction, a late completion could be
-    /// mistaken for one of the reloaded instance.
+    /// Whether no read or write is in flight. Only an idle instance may be evicted, or a late
+    /// completion could be mistaken for one of the reloaded instance.
     pub(super) fn is_idle(&self) -> bool {
         self.poll_fetch().is_none() && self.poll_persist().is_none()
     }
@@ -216,7 +220,8 @@ impl Choice {
         self.maybe_restart();
     }
 
-    /// A stale choice is read from storage again, with new timers, once no write is in flight.
+    /// Reloads a stale instance from storage, which gives it new timers, once no write is in
+    /// flight.
     fn maybe_restart(&mut self) {
         if self.is_stale && matches!(self.phase, Phase::Agreeing { writing: None, .. }) {
             *self = Self::new(self.since, self.transaction);

@@ -1,5 +1,10 @@
 //! The client of a sloppy register: it asks the owners, falls back to stand-ins, and repairs stale
 //! owners after a read.
+//!
+//! The *owners* are the replicas that normally hold the register. A *stand-in* stores a write for a
+//! silent owner, and hands it over later. An owner is *covered* once it has the latest version, or
+//! a stand-in holds that version for it. An operation has its outcome when a quorum has answered,
+//! and continues in the background until every owner is covered.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -32,12 +37,14 @@ pub struct Client<V> {
     quorums: Quorums,
     /// Members that the caller's failure detector suspects.
     suspected: MemberSet,
+    /// The id of the current operation.
     round: Round,
     /// The highest counter that this client has written or seen.
     counter: u64,
     task: Task,
-    /// Whether the outcome is still to come.
-    is_open: bool,
+    /// Whether the operation has no outcome yet, because too few members have answered.
+    awaits_quorum: bool,
+    /// The outcome, until `poll_outcome` takes it.
     outcome: Option<Outcome<V>>,
     /// The latest version that this operation has found, or that it writes.
     latest: Option<Version<V>>,
@@ -45,13 +52,13 @@ pub struct Client<V> {
     answered: MemberSet,
     /// Owners that have `latest`, or that a stand-in will hand it to.
     covered: MemberSet,
-    /// Owners that are to be asked now.
+    /// Owners to which `poll_transmit` must still send a request.
     unsent: MemberSet,
-    /// Owners for which a stand-in is to be asked now.
-    replaced: MemberSet,
+    /// Silent or suspected owners for which `poll_transmit` must still ask a stand-in.
+    needs_stand_in: MemberSet,
     /// Stand-ins that this operation has not tried yet.
     untried: MemberSet,
-    /// When the silent members are asked again.
+    /// The retransmission timer.
     timer: Timer,
     /// When the operation times out.
     until: Instant,
@@ -67,13 +74,13 @@ impl<V: Clone> Client<V> {
             round: Round { writer, number: 0 },
             counter: 0,
             task: Task::Idle,
-            is_open: false,
+            awaits_quorum: false,
             outcome: None,
             latest: None,
             answered: MemberSet::EMPTY,
             covered: MemberSet::EMPTY,
             unsent: MemberSet::EMPTY,
-            replaced: MemberSet::EMPTY,
+            needs_stand_in: MemberSet::EMPTY,
             untried: MemberSet::EMPTY,
             timer: Timer::new(Instant::ZERO, timeout),
             until: Instant::ZERO,
@@ -92,17 +99,17 @@ impl<V: Clone> Client<V> {
     ///
     /// [`Busy`].
     pub fn read(&mut self, now: Instant, until: Instant) -> Result<(), Busy> {
-        if self.is_open || self.outcome.is_some() {
+        if self.awaits_quorum || self.outcome.is_some() {
             return Err(Busy(()));
         }
         self.begin(now, Task::Reading, None, until);
         Ok(())
     }
 
-    /// Begins a write, which times out at `until`. The value with the highest `stamp` wins. A stamp
-    /// is raised above all that this client has written, read or seen at an owner. So a stamp from
-    /// a wrong clock hides only the next write of each other client, and none if that client reads
-    /// first.
+    /// Begins a write, which times out at `until`. The value with the highest `stamp` wins. `stamp`
+    /// is raised above every stamp that this client has written, read or seen at an owner. So a
+    /// stamp from a wrong clock hides only the next write of each other client, and none if that
+    /// client reads first.
     ///
     /// # Errors
     ///
@@ -114,7 +121,7 @@ impl<V: Clone> Client<V> {
         stamp: u64,
         until: Instant,
     ) -> Result<(), Busy<V>> {
-        if self.is_open || self.outcome.is_some() {
+        if self.awaits_quorum || self.outcome.is_some() {
             return Err(Busy(value));
         }
         let Some(next) = self.counter.checked_add(1) else {
@@ -176,18 +183,18 @@ impl<V: Clone> Client<V> {
         }
 
         if self.timer.now() >= self.until {
-            if self.is_open {
+            if self.awaits_quorum {
                 self.outcome = Some(Outcome::TimedOut);
             }
             self.task = Task::Idle;
-            self.is_open = false;
+            self.awaits_quorum = false;
             return;
         }
 
         // Retransmit, and turn to a stand-in for each silent owner. Once every stand-in has been
         // tried, start over with all of them.
         self.ask(self.quorums.owners - self.covered);
-        self.replaced = self.quorums.owners - self.answered;
+        self.needs_stand_in = self.quorums.owners - self.answered;
         if (self.untried - self.answered).is_empty() {
             self.untried = self.quorums.stand_ins;
         }
@@ -213,7 +220,7 @@ impl<V: Clone> Client<V> {
         }
 
         let Some((to, owner)) = self.next_stand_in() else {
-            self.replaced = MemberSet::EMPTY;
+            self.needs_stand_in = MemberSet::EMPTY;
             return None;
         };
         let message = if is_writing {
@@ -237,23 +244,24 @@ impl<V: Clone> Client<V> {
         (self.task != Task::Idle).then(|| self.timer.timeout(self.timer.due.min(self.until)))
     }
 
+    /// Resets the state for a new operation. `latest` is the version to write, or `None` in a read.
     fn begin(&mut self, now: Instant, task: Task, latest: Option<Version<V>>, until: Instant) {
         self.round.number = self.round.number.wrapping_add(1);
         self.timer.observe_until(now, &mut self.until);
         self.until = until;
         self.task = task;
         self.latest = latest;
-        self.is_open = true;
+        self.awaits_quorum = true;
         self.answered = MemberSet::EMPTY;
         self.covered = MemberSet::EMPTY;
 
         // Ask every owner. For a suspected one, also ask a stand-in without waiting for a timeout.
         self.ask(self.quorums.owners);
-        self.replaced = self.quorums.owners & self.suspected;
+        self.needs_stand_in = self.quorums.owners & self.suspected;
         self.untried = self.quorums.stand_ins - self.suspected;
     }
 
-    /// Whether `tag` is that of `latest`, or a higher one.
+    /// Whether `tag` is at least as high as the tag of `latest`.
     #[inline(never)]
     fn covers_latest(&self, tag: &Tag) -> bool {
         Some(*tag) >= tag_of(&self.latest)
@@ -266,22 +274,25 @@ impl<V: Clone> Client<V> {
         self.timer.restart();
     }
 
-    /// The next stand-in to ask, and the owner that it replaces.
+    /// Picks the next stand-in to ask. Returns it and the owner that it replaces, or `None` if no
+    /// stand-in is needed or left.
     fn next_stand_in(&mut self) -> Option<(Member, Member)> {
         self.untried = self.untried - self.answered;
-        let uncovered = (self.replaced - self.covered).iter().next();
+        let uncovered = (self.needs_stand_in - self.covered).iter().next();
         let (to, owner) = match uncovered {
-            // If no untried stand-in is left, one that has the value takes one more hint.
+            // If no untried stand-in is left, a stand-in that already has the value takes the hint
+            // for this owner too.
             Some(owner) if self.task == Task::Writing => {
                 let mut holders = self.quorums.stand_ins & self.answered;
                 (pop(&mut self.untried).or_else(|| pop(&mut holders))?, owner)
             }
-            // Too few members have answered, so one more is asked even for an owner that is
-            // covered.
-            _ if self.is_open => (pop(&mut self.untried)?, self.replaced.iter().next()?),
+            // Too few members have answered, so ask another stand-in, even if the owner is covered.
+            _ if self.awaits_quorum => {
+                (pop(&mut self.untried)?, self.needs_stand_in.iter().next()?)
+            }
             _ => return None,
         };
-        self.replaced.remove(owner);
+        self.needs_stand_in.remove(owner);
         Some((to, owner))
     }
 
@@ -311,7 +322,7 @@ impl<V: Clone> Client<V> {
     /// is covered.
     fn maybe_finish(&mut self) {
         let Quorums { read, write, .. } = self.quorums;
-        if self.is_open {
+        if self.awaits_quorum {
             self.outcome = match self.task {
                 Task::Reading if read.is_enough(self.answered) => Some(Outcome::Read(
                     self.latest.clone().map(|version| version.value),
@@ -325,7 +336,7 @@ impl<V: Clone> Client<V> {
                 }
                 Task::Idle | Task::Reading | Task::Writing => return,
             };
-            self.is_open = false;
+            self.awaits_quorum = false;
         }
         if self.quorums.owners.is_subset(self.covered) {
             self.task = Task::Idle;

@@ -1,4 +1,8 @@
 //! Hinted handoff: a stand-in stores a write for unreachable owners, and delivers it to them later.
+//!
+//! The *owners* are the replicas that normally hold the register, and a *stand-in* is a fallback
+//! node. A sloppy client sends it a `Hint` message with the value and a silent owner. The stand-in
+//! then sends that owner a `Store` after each interval, until the owner replies `Stored`.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -38,7 +42,7 @@ pub struct StandIn<V, const MEMBERS: usize> {
     owners: MemberSet,
     /// The owners in the latest durable hint.
     stored_owners: MemberSet,
-    /// The owners to which an offer of the value is due.
+    /// The owners to which `poll_transmit` must still offer the value.
     unsent: MemberSet,
     /// When the value is offered again.
     timer: Timer,
@@ -89,6 +93,7 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
     /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.timer.fire(now, self.poll_timeout()) {
+            // Offer the value only to the owners that the durable hint names too.
             self.unsent = self.owners & self.stored_owners;
         }
     }
@@ -97,6 +102,7 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
     /// [`poll_persist`](Self::poll_persist) gave, is durable.
     pub fn handle_persisted(&mut self, tag: Tag, owners: MemberSet) {
         let replica = &mut self.replica;
+        // Ignore a late report, and a tag above that of any version that was offered.
         if Some(tag) < replica.stored || replica.version().is_none_or(|held| held.tag < tag) {
             return;
         }

@@ -1,4 +1,9 @@
-//! A resource manager's stored entries, its list of transactions, and its errors.
+//! The public types of a `ResourceManager`: its stored entries, its list of transactions, and its
+//! errors.
+//!
+//! A resource manager is a two-phase commit participant with two additions. Its *watermark* is a
+//! stored transaction number with which it refuses late work. And an operator can *force* the
+//! outcome of a transaction that is in doubt, which XA calls a heuristic decision.
 
 use core::fmt;
 
@@ -7,13 +12,13 @@ use crate::commit::{Decision, Parties, Promise, Standing, Transaction};
 /// A record that a [`ResourceManager`](super::ResourceManager) has to store, in one atomic write
 /// with its effects on the data.
 ///
-/// Keep the latest entry of all, for its watermark, and the latest change of each transaction. A
+/// Keep the most recent entry, for its watermark, and the latest change of each transaction. A
 /// transaction's change may be deleted once it is a [`Promise::Decided`] or a [`Change::Closed`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Entry {
-    /// After a restart, no transaction up to this one is joined. It never decreases.
+    /// After a restart, `join` refuses every transaction up to this number. It never decreases.
     pub watermark: Transaction,
     /// The new state of one transaction, or `None` if only the watermark has moved.
     pub change: Option<Change>,
@@ -51,7 +56,7 @@ impl Change {
     }
 }
 
-/// A resource manager's part in a transaction that has not ended.
+/// A resource manager's part in a transaction that has not ended: a transaction branch in XA.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
