@@ -4,10 +4,10 @@
 //! seem to have been silent for that long. Their heartbeats are unread in its own queue, and a
 //! detector that checks the clock first would declare them failed.
 //!
-//! An event loop knows when it asked to be woken. If it wakes much later, it has observed nothing
-//! since its last wake-up, so that time is not counted. If it oversleeps twice in a row, time
-//! advances to the deadline that it waited for. A loop that is always late therefore still detects
-//! failures, only more slowly.
+//! [`Awake`] gives the detectors a *pause-free time* instead. An event loop knows when it asked to
+//! be woken. If it wakes much later, it has observed nothing since its last wake-up, so that time
+//! is not counted. If it oversleeps twice in a row, time advances to the deadline that it waited
+//! for. A loop that is always late therefore still detects failures, only more slowly.
 //!
 //! A reading far in the future looks like such a pause. When [`Latest`] finds that the clock was
 //! corrected, time continues from where it was, so the detectors never see the jump back.
@@ -50,8 +50,9 @@ pub struct Awake {
     now: Instant,
     /// How late a wake-up may be without counting as a pause.
     tolerance: Duration,
-    /// A pause that starts before this pause-free time is the second in a row, and partly counts.
-    rested: Instant,
+    /// A pause that starts before this pause-free time is the second in a row, and counts up to the
+    /// deadline that it overslept.
+    repeat_window_end: Instant,
 }
 
 impl Awake {
@@ -64,7 +65,7 @@ impl Awake {
             latest: Latest::new(now),
             now,
             tolerance,
-            rested: Instant::ZERO,
+            repeat_window_end: Instant::ZERO,
         }
     }
 
@@ -89,10 +90,14 @@ impl Awake {
         if self.now > due.saturating_add(self.tolerance) {
             // The process was paused. The first pause does not count at all. The second in a row
             // counts up to the deadline, so that a loop that is always late still makes progress.
-            self.now = if before < self.rested { due } else { before };
+            self.now = if before < self.repeat_window_end {
+                due
+            } else {
+                before
+            };
             // A pause that starts within `tolerance` of this one is the second in a row.
             let window = self.tolerance.saturating_add(Duration::from_micros(1));
-            self.rested = before.saturating_add(window);
+            self.repeat_window_end = before.saturating_add(window);
         }
         self.now
     }

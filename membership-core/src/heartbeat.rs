@@ -12,9 +12,9 @@
 //! # Deviations
 //!
 //! The paper averages the latest arrivals. Here each one moves the estimate by an eighth of its
-//! error. A heartbeat that is off by more than the allowance resets the estimate, since the sender
-//! was suspended or restarted. The duration of a false positive is not a parameter: it ends with
-//! the next heartbeat.
+//! error. A heartbeat that is off by more than [`Schedule::allowance`] resets the estimate, since
+//! the sender was suspended or restarted. The duration of a false positive is not a parameter: it
+//! ends with the next heartbeat.
 //!
 //! # Bounds
 //!
@@ -113,18 +113,20 @@ impl Schedule {
     }
 }
 
-/// A lower bound on the mean time between false positives, for an interval of `parts` / `PARTS` of
-/// the detection time.
+/// A lower bound on the mean time between false positives, in microseconds, for an interval of
+/// `parts` / `PARTS` of the detection time. `interval` is the same length in microseconds, and
+/// `variance` is in units of 2^-32 of the squared detection time.
 ///
 /// A false positive requires every heartbeat that could prevent it to be lost or late. With a
-/// variance of V, the probability of being more than `slack` late is at most V / (V + slack²).
+/// variance of V, the probability of being more than `slack` late is at most V / (V + slack²), by
+/// Cantelli's inequality.
 const fn recurrence(parts: u64, interval: u64, variance: u64, lost_ppm: u32) -> u64 {
     let mut between = interval;
     // Each iteration accounts for one heartbeat, which is expected `slack` parts before the
     // deadline.
     let mut slack = PARTS - parts;
     while slack > 0 && between < RECURRENCE_MAX {
-        // The shift converts squared parts to the units of the variance.
+        // A part is 2^-6 of the detection time, so a squared part is 2^20 units of the variance.
         let square = (slack * slack) << 20;
         // The heartbeat is lost or late with a probability of at most `fails / all`.
         let lost = square.saturating_mul(lost_ppm as u64) / 1_000_000 + 1;
@@ -191,14 +193,16 @@ impl Monitor {
             allowance,
         } = self.schedule;
 
-        // For a first, repeated or older number, `missing` wraps into the upper half of the range.
+        // `missing` counts the heartbeats that were skipped. For a first, repeated or older number,
+        // it wraps into the upper half of the range.
         let previous = self.number.unwrap_or(number);
         let missing = number.wrapping_sub(previous).wrapping_sub(1);
         let is_newer = missing < u32::MAX / 2;
         let is_ignored = if number == previous {
             self.number.is_some() && now < self.deadline()
         } else {
-            // Reserve a quarter of the allowance for the next heartbeat's delay.
+            // Ignoring an older number is safe only if the heartbeat after it would still arrive
+            // before the deadline. A quarter of the allowance is reserved for its delay.
             let spare = allowance.as_micros() - allowance.as_micros() / 4;
             !is_newer && now < self.expected && spare >= interval.as_micros()
         };

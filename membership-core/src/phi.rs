@@ -20,9 +20,9 @@
 //! deviations, so an outage does not desensitise the monitor. It adapts to a real change of rate
 //! within a few dozen heartbeats.
 //!
-//! So short a memory often underestimates the deviation by a tenth, and those moments cause most
-//! false positives. The learned deviation therefore counts a fifth more. Up to Φ = 8, false
-//! positives are then rarer than Φ says, and at Φ = 12 they are several times as frequent.
+//! Such a short average often underestimates the deviation by a tenth, which causes most false
+//! positives. The learned deviation is therefore increased by a fifth. Up to Φ = 8, false positives
+//! are then rarer than Φ says, and at Φ = 12 they are several times as frequent.
 //!
 //! # Bounds
 //!
@@ -49,7 +49,7 @@ const CURVE: [u16; 61] = [
 ];
 /// Log2 of the number of interpolation steps between two entries of `CURVE`.
 const ENTRY_STEP_BITS: u32 = 8;
-/// Log2 of the number of steps per standard deviation.
+/// Log2 of the number of steps per standard deviation, which spans four entries of `CURVE`.
 const DEVIATION_STEP_BITS: u32 = ENTRY_STEP_BITS + 2;
 /// The number of standard deviations that `CURVE` covers.
 const CURVE_END: u32 = 15;
@@ -57,8 +57,9 @@ const CURVE_END: u32 = 15;
 /// suffices.
 const PRECISION: u32 = 18;
 
-/// A suspicion level: with normally distributed intervals, 1 is a false positive in at most one
-/// case of 10, and 8 in at most one of 10^8. The [module](self) describes higher levels.
+/// A suspicion level, stored in thousandths. With normally distributed intervals, 1 is a false
+/// positive in at most one case of 10, and 8 in at most one of 10^8. The [module](self) describes
+/// higher levels.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -181,14 +182,16 @@ impl Config {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Monitor {
     /// The time of the latest heartbeat, or of the monitor's creation.
-    heard: Latest,
+    last_heard: Latest,
     /// The mean interval. This and the following durations are in microseconds.
     mean: u32,
     /// The mean absolute deviation of the intervals.
-    distance: u32,
+    mean_deviation: u32,
+    /// See [`Config::deviation_min`].
     deviation_min: u32,
+    /// See [`Config::pause`].
     pause: u32,
-    /// Whether `heard` is the time of a heartbeat, from which an interval can be measured.
+    /// Whether `last_heard` is the time of a heartbeat, from which an interval can be measured.
     has_heard: bool,
 }
 
@@ -197,9 +200,9 @@ impl Monitor {
     #[must_use]
     pub const fn new(now: Instant, config: Config) -> Self {
         Self {
-            heard: Latest::new(now),
+            last_heard: Latest::new(now),
             mean: micros(config.interval),
-            distance: micros(config.interval) / 4,
+            mean_deviation: micros(config.interval) / 4,
             deviation_min: micros(config.deviation_min),
             pause: micros(config.pause),
             has_heard: false,
@@ -209,15 +212,15 @@ impl Monitor {
     /// Records a heartbeat. After a reading far in the future, the second heartbeat corrects the
     /// time.
     pub fn handle_heartbeat(&mut self, now: Instant) {
-        let interval = micros(now.saturating_since(self.heard.now()));
-        let is_current = self.heard.observe(now) == Reading::Current;
+        let interval = micros(now.saturating_since(self.last_heard.now()));
+        let is_current = self.last_heard.observe(now) == Reading::Current;
         // The first heartbeat ends no interval, and a reading that went back measures none.
         if !(core::mem::replace(&mut self.has_heard, true) && is_current) {
             return;
         }
 
         // Clamp an outlier, so that one outage does not desensitise the monitor.
-        let usual = self.distance.max(self.deviation_min).max(1);
+        let usual = self.mean_deviation.max(self.deviation_min).max(1);
         let distance = interval.abs_diff(self.mean);
         let distance = distance.min(usual.saturating_mul(OUTLIER));
 
@@ -227,17 +230,18 @@ impl Monitor {
         } else {
             self.mean.saturating_add(distance / INVERSE_WEIGHT)
         };
-        self.distance = if distance < self.distance {
-            self.distance - (self.distance - distance) / INVERSE_WEIGHT
+        self.mean_deviation = if distance < self.mean_deviation {
+            self.mean_deviation - (self.mean_deviation - distance) / INVERSE_WEIGHT
         } else {
-            self.distance + (distance - self.distance) / INVERSE_WEIGHT
+            self.mean_deviation + (distance - self.mean_deviation) / INVERSE_WEIGHT
         };
     }
 
     /// The current suspicion level. It does not decrease until the next heartbeat.
     #[must_use]
     pub fn phi(&self, now: Instant) -> Phi {
-        let Ok(silence) = u32::try_from(now.saturating_since(self.heard.now()).as_micros()) else {
+        let Ok(silence) = u32::try_from(now.saturating_since(self.last_heard.now()).as_micros())
+        else {
             return Phi::MAX;
         };
         let Some(late) = silence.checked_sub(self.expected()) else {
@@ -258,7 +262,7 @@ impl Monitor {
     #[must_use]
     pub fn deadline(&self, threshold: Phi) -> Instant {
         if threshold == Phi::default() {
-            return self.heard.now();
+            return self.last_heard.now();
         }
 
         // This inverts `phi`, and rounds up.
@@ -268,7 +272,7 @@ impl Monitor {
         let silence = late + u64::from(self.expected());
         // Φ is at its maximum once the silence no longer fits in 32 bits.
         let silence = Duration::from_micros(silence.min(1 << u32::BITS));
-        self.heard.now().saturating_add(silence)
+        self.last_heard.now().saturating_add(silence)
     }
 
     /// The longest silence that raises no suspicion.
@@ -281,7 +285,7 @@ impl Monitor {
     /// For a normal distribution it is 1.2533 times the mean absolute deviation. Using 3/2 adds a
     /// margin for the error of that estimate.
     fn deviation(&self) -> (u32, u32) {
-        let learned = self.distance.saturating_add(self.distance / 2);
+        let learned = self.mean_deviation.saturating_add(self.mean_deviation / 2);
         let deviation = learned.max(self.deviation_min).max(1);
         let shift = (u32::BITS - PRECISION).saturating_sub(deviation.leading_zeros());
         ((deviation >> shift).max(1), shift)
@@ -294,6 +298,7 @@ const fn micros(time: Duration) -> u32 {
     if micros > u32::MAX as u64 {
         return u32::MAX;
     }
+    // This truncates without a cast, which the crate's lints deny.
     let [.., a, b, c, d] = micros.to_be_bytes();
     u32::from_be_bytes([a, b, c, d])
 }

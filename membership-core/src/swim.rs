@@ -14,6 +14,9 @@
 //! acks, or has to refute suspicions, lengthens its own timeouts. The suspicion timeout also
 //! shrinks with each independent confirmation.
 //!
+//! Each member can publish a *note*, a small piece of metadata that is gossiped with its status. A
+//! member that has failed or left is called *gone*.
+//!
 //! A member's status is one number, and the greater number wins. It is ordered first by incarnation
 //! (the count of refutations) and then by state: alive, suspected by one, two, three or more
 //! members, failed, left. All members therefore converge despite lost, duplicated and late frames.

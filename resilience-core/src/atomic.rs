@@ -1,10 +1,10 @@
 //! An atomic circuit breaker, token bucket and steady clock, shared by threads and interrupt
 //! handlers.
 //!
-//! The state of a [`Breaker`](crate::Breaker) or a [`Bucket`](crate::Bucket) is one word. These
-//! types follow the same rules and replace that word atomically. They are lock-free: an update is
-//! retried only because another one succeeded. [`clocks::atomic`] provides the storage for each
-//! kind of target, including those without compare-and-swap.
+//! The state of a [`Breaker`](crate::Breaker) or a [`Bucket`](crate::Bucket) is one 64-bit word.
+//! These types follow the same rules and replace that word atomically. They are lock-free: an
+//! update is retried only because another one succeeded. [`clocks::atomic`] provides the storage
+//! for each kind of target, including those without compare-and-swap.
 //!
 //! Each call passes its own `now`, and these need not be in order, since a thread may be preempted
 //! after reading the clock. A stale time can only cause a rejection. To recover from a reading far
@@ -12,8 +12,8 @@
 //!
 //! On targets with a 32-bit compare-and-swap, at most
 //! [`CONTEXTS_MAX`](clocks::atomic::CONTEXTS_MAX) threads and handlers can be inside a call at
-//! once. A further one is told to retry immediately, and any outcome that it reports is lost, so a
-//! probe counts as failed.
+//! once. Any further caller is told to retry immediately, and any outcome that it reports is lost,
+//! so a probe counts as failed.
 
 use clocks::atomic::{Native, Refused, Storage};
 use clocks::{Instant, Latest};
@@ -83,7 +83,8 @@ pub struct AtomicSteadyClock<S = Native> {
     now: S,
     /// The steady time minus the latest reading, wrapping. It changes only when the clock jumps.
     offset: S,
-    /// One more than the previous reading if that was far behind, and otherwise 0.
+    /// The previous reading in microseconds plus one, if it was far behind the latest reading.
+    /// Otherwise 0.
     behind: S,
 }
 
@@ -96,7 +97,8 @@ fn replace<S: Storage, E>(
     crowded: impl FnOnce() -> E,
     next: impl Fn(u64) -> Result<u64, E>,
 ) -> Result<u64, E> {
-    // `advance` writes nothing after an error, so an unchanged word is passed out as one.
+    // `advance` skips the write if its closure fails. So an unchanged word leaves the closure as
+    // `Err(Ok(word))`, and a real error as `Err(Err(error))`. `Refused::Clock` wraps both.
     let advanced = storage.advance(|number| match next(number) {
         Ok(new) if new == number => Err(Ok(new)),
         Ok(new) => Ok(new),
@@ -194,6 +196,7 @@ impl<S: Storage> AtomicBreaker<S> {
     #[inline]
     #[must_use]
     pub fn is_open(&self, now: Instant, rules: &breaker::Rules) -> bool {
+        // An update that changes nothing is a plain read.
         let word = self.change(|word| word);
         word.is_some_and(|word| breaker::admit(word, now, rules).is_err())
     }
@@ -235,7 +238,7 @@ impl<S: Storage> AtomicSteadyClock<S> {
     }
 
     /// Rebuilds a `SteadyClock` from the three words, passes it the reading, and writes it back.
-    /// Fails if too many threads are inside a call.
+    /// Returns the steady time in microseconds. Fails if too many threads are inside a call.
     fn try_observe(&self, reading: Instant) -> Result<u64, ()> {
         let load = |storage: &S| storage.load().map_err(|_| ());
         // The time is read before the offset and written after it. So a time is never combined with

@@ -4,9 +4,10 @@
 //! rejects them immediately for a while, and then admits a probe. In many implementations, a probe
 //! whose caller is cancelled or crashes leaves the breaker half-open forever.
 //!
-//! Here a permit is a lease. One probe is in flight at a time, and it counts as failed if it does
-//! not report in time. Each permit identifies the period in which it was issued, and reports from
-//! earlier periods are ignored.
+//! Here each call needs a [`Permit`], which is a lease. One probe is in flight at a time, and it
+//! counts as failed if it does not report in time. Each permit identifies the period in which it
+//! was issued (one stretch of being closed, or one probe), and reports from earlier periods are
+//! ignored.
 //!
 //! Failures accumulate as a debt: each adds one, and [`Rules::successes`] successes repay one. The
 //! debt shrinks while the failure rate is below `1 / (successes + 1)`, and otherwise grows until
@@ -172,9 +173,15 @@ impl Breaker {
     }
 }
 
-// A word holds a time in its upper bits, and the state and counters in its lower bits. Time and
-// state together identify a period uniquely. The transitions below are pure functions of the word,
-// so that `AtomicBreaker` can share them. In their matches, state 0 is `CLOSED`.
+// A breaker is one `u64`, called its word:
+//
+//   bits 22 to 63: a time, in ticks of 1,024 microseconds (see `word.rs`)
+//   bits 20 and 21: the state, which is `CLOSED`, `OPEN` or `PROBING`
+//   bits 0 to 19: the counters
+//
+// Time and state together identify a period uniquely, so a `Permit` is the word without its
+// counters. The transitions below are pure functions of the word, so that `AtomicBreaker` can share
+// them. In their matches, state 0 is `CLOSED`.
 
 /// Closed since the word's time. The counter is the debt, in units of successes.
 pub(crate) const CLOSED: u64 = 0;
@@ -207,7 +214,7 @@ const fn counters(word: u64) -> u32 {
     low(word) & COUNTER_MASK
 }
 
-/// The low 32 bits.
+/// The low 32 bits, without a truncating cast, which the crate's lints deny.
 #[inline]
 const fn low(word: u64) -> u32 {
     let [.., a, b, c, d] = word.to_be_bytes();
@@ -237,7 +244,7 @@ pub(crate) fn admit(word: u64, now: Instant, rules: &Rules) -> Result<u64, Open>
     }
 }
 
-/// Admits a probe if the open period has ended.
+/// Admits a probe if the open period has ended, and returns the new word. `now` is in ticks.
 fn probe(mut word: u64, now: u64, rules: &Rules) -> Result<u64, Open> {
     while now >= time(word) {
         if state(word) == OPEN {

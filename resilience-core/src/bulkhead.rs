@@ -4,8 +4,9 @@
 //! services. A counter of calls in flight limits them, but leaks a slot whenever a caller forgets
 //! to decrement it, until none is left.
 //!
-//! Here each slot is a lease that expires at the call's deadline, or earlier if the caller releases
-//! it. A full bulkhead has no queue, because waiting turns fast failures into late answers.
+//! Here each slot (a [`Place`] in the API) is a lease that expires at the call's deadline, or
+//! earlier if the caller releases it. A full bulkhead has no queue, because waiting turns fast
+//! failures into late answers.
 //!
 //! # Bounds
 //!
@@ -42,7 +43,9 @@ const GENERATION_MASK: u64 = (1 << REST_BITS) - 1;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bulkhead<const PLACES: usize> {
-    /// For each slot, the tick at which its lease expires, with its generation in the low bits.
+    /// One word per slot. The upper 42 bits are the time at which its lease expires, in ticks of
+    /// 1,024 microseconds; the slot is free from then on. The low 22 bits are its generation, which
+    /// grows with each lease.
     places: [u64; PLACES],
 }
 
@@ -62,7 +65,7 @@ pub struct Place {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full {
-    /// The latest time at which a slot becomes free.
+    /// When the first lease expires. A slot becomes free earlier if a call leaves.
     pub until: Instant,
 }
 

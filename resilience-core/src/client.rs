@@ -30,7 +30,8 @@
 //! [`Client::cancel`] frees both at once.
 //!
 //! A clock reading far ahead ends the calls whose deadlines it passes. Later calls are served as
-//! usual; see [`SteadyClock`].
+//! usual, because a client runs on *steady time*, which follows the caller's clock but never goes
+//! back; see [`SteadyClock`].
 
 mod latency;
 mod now;
@@ -122,6 +123,7 @@ pub struct Client<const CALLS: usize> {
     rules: Rules,
     /// The source of steady time, on which all the parts below run.
     clock: SteadyClock,
+    /// The service's recent latency, which tells a short deadline from a hung service.
     latency: Latency,
     /// The number of calls waiting for the rate limit.
     queued: usize,
@@ -141,9 +143,9 @@ pub struct Call {
     /// The end of the current stage, by the caller's clock.
     timeout: Instant,
     /// `deadline` in steady time.
-    ends: Deadline,
+    steady_deadline: Deadline,
     /// `timeout` in steady time.
-    until: Instant,
+    steady_timeout: Instant,
     /// The call's slot in the bulkhead.
     place: Place,
     /// The number of retries so far, which is also the number of the current attempt.
@@ -152,6 +154,7 @@ pub struct Call {
     stage: Stage,
 }
 
+/// The progress of a call. `stages.rs` has the transitions.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Stage {
@@ -159,13 +162,14 @@ enum Stage {
     Waiting,
     /// Like `Waiting`, but counted in the rate limit's queue.
     Queued,
-    /// An attempt has been in flight since the given time.
+    /// An attempt is in flight. The fields are the breaker's permit, the attempt's start in steady
+    /// time, and whether it waited for the rate limit.
     Trying(Permit, Instant, Wait),
     /// The call has ended, for this reason.
     Over(NoAnswer),
 }
 
-/// An instruction to send the request now.
+/// Tells the caller to send the request now.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -278,23 +282,24 @@ impl<const CALLS: usize> Client<CALLS> {
     ) -> Result<Option<Attempt>, NoAnswer> {
         let now = &Now::observe(&mut self.clock, now);
 
-        // A call that began at a wrong low reading must not outlast its deadline.
-        call.ends = call
-            .ends
+        // If the call began at a clock reading that was wrongly low, its deadline in steady time is
+        // too late. Convert the deadline again, and keep the earlier one.
+        call.steady_deadline = call
+            .steady_deadline
             .min(Deadline::new(now.to_steady(call.deadline.at())));
         // If the stage that has ended is an attempt, it has timed out.
-        if now.steady >= call.until {
+        if now.steady >= call.steady_timeout {
             self.fail(now, call, Duration::ZERO);
         }
 
-        // `fail` may have scheduled a retry, so `call.until` is compared again.
-        let is_due =
-            now.steady >= call.until && matches!(call.stage, Stage::Waiting | Stage::Queued);
+        // `fail` may have scheduled a retry, so the timeout is compared again.
+        let is_due = now.steady >= call.steady_timeout
+            && matches!(call.stage, Stage::Waiting | Stage::Queued);
         if is_due && let Err(why) = self.begin_attempt(now, call) {
             self.set_stage(now, call, Stage::Over(why));
         }
 
-        call.timeout = now.to_reading(call.until);
+        call.timeout = now.to_reading(call.steady_timeout);
         match call.stage {
             // Only an attempt that has just begun is returned, so each is sent once.
             Stage::Trying(..) if is_due => Ok(Some(Attempt {
@@ -310,12 +315,13 @@ impl<const CALLS: usize> Client<CALLS> {
     pub fn handle_success(&mut self, now: Instant, mut call: Call) {
         let now = &Now::observe(&mut self.clock, now);
         if let Stage::Trying(permit, began, _) = &call.stage {
-            let took = now.steady.min(call.until).saturating_since(*began);
+            let took = now.steady.min(call.steady_timeout).saturating_since(*began);
             self.latency.record_answer(took);
             self.breaker
                 .handle_success(now.steady, permit.clone(), &self.rules.breaker);
         }
-        // This frees the slot. The call is consumed, so the reason is never seen.
+        // Ending the call frees its slot. The call is consumed, so the reason `Failed` is never
+        // seen.
         self.set_stage(now, &mut call, Stage::Over(NoAnswer::Failed));
     }
 
@@ -351,6 +357,7 @@ impl<const CALLS: usize> Client<CALLS> {
         self.admit(&now, now.steady).is_err()
     }
 
+    /// Starts a call with at most `retries_max` retries, and gives it a slot in the bulkhead.
     fn begin(
         &mut self,
         now: Instant,
@@ -369,16 +376,16 @@ impl<const CALLS: usize> Client<CALLS> {
         if deadline.is_over(now.reading) {
             return Err(NoAnswer::Late);
         }
-        let ends = Deadline::new(now.to_steady(deadline.at()));
-        let place = self.lease_slot(now, ends, now.steady)?;
+        let steady_deadline = Deadline::new(now.to_steady(deadline.at()));
+        let place = self.lease_slot(now, steady_deadline, now.steady)?;
 
         self.clock = clock;
         self.retries.handle_call();
         Ok(Call {
             deadline,
             timeout: now.reading,
-            ends,
-            until: now.steady,
+            steady_deadline,
+            steady_timeout: now.steady,
             place,
             retries: 0,
             retries_max,

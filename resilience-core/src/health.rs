@@ -11,7 +11,7 @@
 
 use clocks::{Instant, TimerKey, TimerTable};
 
-/// How many results in a row change a [`Check`]; 0 counts as 1.
+/// The thresholds of a [`Check`]: how many results in a row change its state. 0 counts as 1.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -53,7 +53,7 @@ impl Default for Rules {
 pub struct Check {
     is_good: bool,
     /// The number of consecutive results that contradict the current state.
-    contrary: u8,
+    contrary_streak: u8,
 }
 
 impl Check {
@@ -62,7 +62,7 @@ impl Check {
     pub const fn new() -> Self {
         Self {
             is_good: false,
-            contrary: 0,
+            contrary_streak: 0,
         }
     }
 
@@ -88,14 +88,14 @@ impl Check {
     /// Records a result, and changes the state after `threshold` contrary ones in a row.
     #[inline]
     fn handle(&mut self, is_success: bool, threshold: u8) {
-        self.contrary = if is_success == self.is_good {
+        self.contrary_streak = if is_success == self.is_good {
             0
         } else {
-            self.contrary.saturating_add(1)
+            self.contrary_streak.saturating_add(1)
         };
-        if self.contrary >= threshold.max(1) {
+        if self.contrary_streak >= threshold.max(1) {
             self.is_good = is_success;
-            self.contrary = 0;
+            self.contrary_streak = 0;
         }
     }
 }
@@ -135,7 +135,7 @@ impl Check {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Liveness<K: TimerKey, const COUNT: usize> {
     /// The deadline of each task's next heartbeat.
-    signs: TimerTable<K, COUNT>,
+    deadlines: TimerTable<K, COUNT>,
 }
 
 impl<K: TimerKey, const COUNT: usize> Liveness<K, COUNT> {
@@ -143,25 +143,25 @@ impl<K: TimerKey, const COUNT: usize> Liveness<K, COUNT> {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            signs: TimerTable::new(),
+            deadlines: TimerTable::new(),
         }
     }
 
     /// Records a heartbeat of `task`, whose next one is due before `by`.
     pub fn promise(&mut self, task: K, by: Instant) {
-        self.signs.set(task, by);
+        self.deadlines.set(task, by);
     }
 
     /// Stops monitoring a task, because it has ended or may wait indefinitely.
     pub fn excuse(&mut self, task: K) {
-        self.signs.clear(task);
+        self.deadlines.clear(task);
     }
 
     /// Whether no heartbeat is overdue.
     #[inline]
     #[must_use]
     pub fn is_alive(&self, now: Instant) -> bool {
-        self.signs.next().is_none_or(|by| now < by)
+        self.deadlines.next().is_none_or(|by| now < by)
     }
 
     /// The task whose heartbeat has been overdue longest, if any.
@@ -171,14 +171,14 @@ impl<K: TimerKey, const COUNT: usize> Liveness<K, COUNT> {
             return None;
         }
         let mut tasks = (0..COUNT).filter_map(K::from_index);
-        tasks.find(|task| self.signs.deadline(*task) == self.signs.next())
+        tasks.find(|task| self.deadlines.deadline(*task) == self.deadlines.next())
     }
 
     /// The earliest heartbeat deadline.
     #[inline]
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.signs.next()
+        self.deadlines.next()
     }
 }
 

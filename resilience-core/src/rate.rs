@@ -26,8 +26,8 @@ const FINE: u64 = 1 << FINE_BITS;
 
 /// A rate limit: a sustained rate and a burst size.
 ///
-/// A full bucket grants its burst on top of what it gains meanwhile. For a limit that must hold in
-/// every window of time, use [`Rate::within`].
+/// A full bucket grants its burst in addition to the tokens that it gains meanwhile. For a limit
+/// that must hold in every window of time, use [`Rate::within`].
 ///
 /// ```
 /// use resilience_core::{Duration, Rate};
@@ -83,7 +83,8 @@ impl Rate {
     pub const fn within(window: Duration, count: u32, burst: u32) -> Self {
         let burst = if burst < count { burst } else { count };
         let burst = if burst > 1 { burst } else { 1 };
-        // After the burst, gaining one token too many must take longer than the window.
+        // A window may gain `count - burst` tokens on top of the burst. Choose the interval so that
+        // gaining one more takes longer than the window.
         let too_many = count.saturating_sub(burst) as u64 + 1;
         let interval = window.as_micros().saturating_mul(FINE) / too_many;
         Self::new(interval.saturating_add(1), burst as u64)
@@ -115,8 +116,9 @@ impl From<Rate> for (u64, u64) {
     }
 }
 
-/// A token bucket: what is left of a [`Rate`]. When the rate changes, call
-/// [`change_rate`](Self::change_rate), or the tokens that were taken are refilled at the old one.
+/// A token bucket, which tracks the tokens that are left under a [`Rate`]. When the rate changes,
+/// call [`change_rate`](Self::change_rate), or the tokens that were taken are refilled at the old
+/// one.
 ///
 /// Take its time from a [`SteadyClock`](crate::SteadyClock), or one reading far ahead can keep it
 /// empty until that time.
@@ -136,7 +138,10 @@ impl From<Rate> for (u64, u64) {
 #[doc(alias("TokenBucket", "RateLimiter", "GCRA"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub struct Bucket(u64);
+pub struct Bucket(
+    /// When the bucket is full again, in 1/1,024 of a microsecond.
+    u64,
+);
 
 /// Why no tokens were taken.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -237,6 +242,7 @@ pub(crate) fn convert(full_at: u64, now: Instant, old: &Rate, new: &Rate) -> u64
         return full_at;
     }
 
+    // Count the missing tokens at the old rate. An interval of 0 means that there was no limit.
     let missing = match old.interval {
         0 => 0,
         interval => full_at.saturating_sub(fine(now)).div_ceil(interval),
@@ -250,8 +256,8 @@ pub(crate) fn convert(full_at: u64, now: Instant, old: &Rate, new: &Rate) -> u64
 /// The state of a bucket that has been full since time zero.
 pub(crate) const FULL: u64 = 0;
 
-/// The time at which the bucket is full again after taking `count` tokens, provided that they are
-/// available by `latest`.
+/// Takes `count` tokens from a bucket that is full at `full_at`, provided that they are available
+/// by `latest`. Returns the new `full_at`. `AtomicBucket` shares this function.
 #[inline]
 pub(crate) fn book(
     full_at: u64,
@@ -279,7 +285,8 @@ pub(crate) fn book(
     }
 }
 
-/// The time at which the tokens booked last become available.
+/// The time at which the most recently booked tokens become available: `full_at` minus the time
+/// that an empty bucket takes to fill.
 #[inline]
 fn available_at(full_at: u64, rate: &Rate) -> Instant {
     let fill_time = rate.interval.wrapping_mul(rate.burst);

@@ -79,7 +79,7 @@ impl Default for Rules {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Retries {
     jitter: Jitter,
-    /// The spent part of the budget, in units of calls.
+    /// The spent part of the budget. A retry adds `calls_per_retry`, and each new call repays 1.
     debt: u32,
 }
 

@@ -1,29 +1,31 @@
-//! A clock filter that lets the small state machines recover from a wrong clock reading.
+//! A clock filter that lets a token bucket, a circuit breaker or a bulkhead recover from a wrong
+//! clock reading.
 //!
 //! A bucket, a breaker and a bulkhead store the times at which their waits end. After one reading a
 //! day ahead they would refuse for a day, and in 8 bytes they have no room to notice that.
 //!
-//! One [`SteadyClock`] reads the clock for all of them. When [`Latest`] finds that the clock was
-//! corrected, steady time continues from where it was. So the machines never see time run back, and
-//! nothing in them has to be changed, however many there are.
+//! One [`SteadyClock`] reads the clock for all of them, and gives them *steady time*. When
+//! [`Latest`] finds that the clock was corrected, steady time continues from where it was. So they
+//! never see time go back, and their stored times stay valid, however many of them there are.
 //!
 //! # Bounds
 //!
-//! 24 bytes, constant time. A jump ahead cannot be told from a pause: it ends the waits and the
-//! deadlines that it passes, and refills a bucket once. It counts as 407 days at most, so that no
-//! reading uses up the 142 years for which the machines can count.
+//! A steady clock takes 24 bytes, and calls take constant time. A jump ahead looks like a pause: it
+//! ends the waits and the deadlines that it passes, and refills a bucket once. It counts as 407
+//! days at most, so that no reading uses up the range of 142 years that a breaker or a bulkhead can
+//! store.
 
 use clocks::{Duration, Instant, Latest, Reading};
 
-/// The most by which one reading advances steady time.
+/// The most by which one reading advances steady time: 407 days.
 const STEP_MAX: Duration = Duration::from_micros(1 << 45);
 
 /// Turns clock readings into a time that never runs back and does not stop after a wrong reading.
 ///
 /// Pass its time to every [`Bucket`](crate::Bucket), [`Breaker`](crate::Breaker),
 /// [`Bulkhead`](crate::Bulkhead) and [`Liveness`](crate::health::Liveness), and make deadlines from
-/// it. Do not compare it with the clock: to wait for a time, sleep for the difference to the
-/// present one. A [`Client`](crate::Client) has its own.
+/// it. Do not compare it with the clock: to wait until a steady time, sleep for its difference from
+/// the current steady time. A [`Client`](crate::Client) has its own.
 ///
 /// ```
 /// use resilience_core::{Bucket, Instant, Rate, SteadyClock};
@@ -40,6 +42,7 @@ const STEP_MAX: Duration = Duration::from_micros(1 << 45);
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct SteadyClock {
+    /// The latest reading of the caller's clock.
     pub(crate) latest: Latest,
     /// The steady time at the latest reading.
     pub(crate) now: Instant,

@@ -1,4 +1,5 @@
-//! Packs a time and a few small counters into one word, which can be replaced atomically.
+//! Helpers for packing a time and a few small counters into one `u64`, a *word*, which can be
+//! replaced atomically. The circuit breaker and each slot of the bulkhead are such a word.
 //!
 //! The upper 42 bits count ticks of 1,024 microseconds, a range of 142 years. Waits are rounded up
 //! by at most two ticks, because ending late is safe and ending early is not.
@@ -20,7 +21,8 @@ pub(crate) const fn tick(at: Instant) -> u64 {
     at.as_micros() >> TICK_BITS
 }
 
-/// A tick after `from` that starts at least `time` after any instant in `from`.
+/// The tick at which a wait of `time` ends, if it begins anywhere in the tick `from`. The result is
+/// rounded up, and saturates at the last tick.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 #[cfg_attr(not(target_pointer_width = "32"), inline)]
 pub(crate) const fn after(from: u64, time: Duration) -> u64 {
@@ -35,7 +37,7 @@ pub(crate) const fn start_of(tick: u64) -> Instant {
     Instant::from_micros(tick << TICK_BITS)
 }
 
-/// `first`, doubled `times` times and capped at `max`.
+/// Exponential backoff: `first`, doubled `times` times and capped at `max`.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 pub(crate) fn doubled(first: Duration, times: u8, max: Duration) -> Duration {
     // A variable shift would take more flash on small targets.

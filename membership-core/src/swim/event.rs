@@ -1,8 +1,10 @@
-//! Membership events and errors.
+//! The membership events that `Swim::poll_event` reports, and the errors of `Swim::handle_frame`
+//! and `Swim::join`.
 
 use core::fmt;
 
-/// A change of membership. One that is undone before it is polled is not reported.
+/// A change of membership, with the name of the member. A change that is undone before it is polled
+/// is not reported.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -14,7 +16,7 @@ pub enum Event<I> {
     Failed(I),
     /// The member left gracefully.
     Left(I),
-    /// The member published a new note.
+    /// The member published a new note: the metadata that it shares with all others.
     Changed(I),
 }
 

@@ -1,8 +1,12 @@
-//! The wire format.
+//! The wire format of SWIM; `docs/WIRE.md` has the table.
 //!
 //! Every frame has the same header: version and kind in one byte, the group, a number, the sender,
 //! its status, its view of the receiver's status, one other member, and the sender's note. Records
-//! of further members fill the rest of the frame.
+//! of further members fill the rest of the frame, as gossip or as part of a member table.
+//!
+//! `I` is a member's name, and `T` its *note*, the metadata that it publishes. A status, or
+//! [`Standing`], is an incarnation and a state in one `u32`. In a *table sync*, a member pulls the
+//! whole member table of another one.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
@@ -11,8 +15,9 @@ use super::standing::Standing;
 
 const VERSION: u8 = 1;
 
-/// The `number` of a [`Kind::Table`] frame whose `other` is the next live member of the table. A
-/// sender without room for a record names that member instead, so that the receiver can ping it.
+/// A special `number` in a [`Kind::Table`] frame. It says that the sender had no room for a record,
+/// and has put the name of its next live member into `other` instead, so that the receiver can ping
+/// that member.
 pub(super) const NAMES_NEXT: u16 = 2;
 
 /// The message type, which determines the meaning of the header's `number` and `other`.
@@ -25,8 +30,8 @@ pub(super) enum Kind {
     Pong,
     /// SWIM's ping-req: asks the receiver to ping `other`.
     Ask,
-    /// A relayed ack from `other`. If that is the sender itself, it confirms receipt of the
-    /// ping-req.
+    /// An ack that a helper relays from the target `other`. If `other` is the sender itself, the
+    /// frame only confirms that the ping-req has arrived.
     Passed,
     /// Requests the member table after `other`, or from the start if `number` is 0.
     Pull,
@@ -68,7 +73,7 @@ pub(super) struct Head<I, T> {
     /// The sender's own status.
     pub(super) standing: Standing,
     /// The sender's view of the receiver's status.
-    pub(super) yours: Standing,
+    pub(super) receiver_standing: Standing,
     /// One more member, whose role depends on the kind.
     pub(super) other: I,
     /// The sender's note.
@@ -82,10 +87,12 @@ impl<I: Canonical, T: Canonical> Head<I, T> {
     /// Writes the header to the front of `buffer`, and returns the unused rest.
     #[inline]
     pub(super) fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
+        // Each `put` returns the rest of the buffer, so in a nested call the inner field comes
+        // first.
         let buffer = (VERSION << 4 | self.kind.code()).put(buffer)?;
         let buffer = self.number.put(self.group.put(buffer)?)?;
         let buffer = self.standing.0.put(self.from.put(buffer)?)?;
-        let buffer = self.other.put(self.yours.0.put(buffer)?)?;
+        let buffer = self.other.put(self.receiver_standing.0.put(buffer)?)?;
         self.note.put(buffer)
     }
 
@@ -112,7 +119,7 @@ impl<I: Canonical, T: Canonical> Head<I, T> {
         let (number, rest) = u16::take(rest)?;
         let (from, rest) = I::take(rest)?;
         let (standing, rest) = u32::take(rest)?;
-        let (yours, rest) = u32::take(rest)?;
+        let (receiver_standing, rest) = u32::take(rest)?;
         let (other, rest) = I::take(rest)?;
         let (note, rest) = T::take(rest)?;
         let head = Self {
@@ -121,7 +128,7 @@ impl<I: Canonical, T: Canonical> Head<I, T> {
             number,
             from,
             standing: Standing(standing),
-            yours: Standing(yours),
+            receiver_standing: Standing(receiver_standing),
             other,
             note,
         };
@@ -166,7 +173,7 @@ impl<I: Canonical, T: Canonical> Record<I, T> {
     }
 }
 
-/// Writes a record to the front of `buffer`, and returns the unused rest.
+/// Writes a record (name, status, note) to the front of `buffer`, and returns the unused rest.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 pub(super) fn put_record<'a, I: Canonical, T: Canonical>(
     (name, standing, note): (&I, Standing, &T),

@@ -1,10 +1,15 @@
-//! Handling of incoming frames.
+//! Handles incoming SWIM frames: merges the statuses that they carry, and queues the response.
+//!
+//! A member's status ([`Standing`]) is its incarnation and state in one number, and the greater
+//! number wins. Every frame has the sender's own status, its view of the receiver, and gossip about
+//! other members. A *note* is the metadata that a member publishes, and a *helper* is a member that
+//! pings a target on behalf of another one.
 
 use clocks::Canonical;
 
 use super::event::Refused;
 use super::frame::{Head, Kind, NAMES_NEXT, Record};
-use super::machine::{Looked, Swim};
+use super::machine::{Swim, SyncProgress};
 use super::standing::Standing;
 use crate::Instant;
 
@@ -36,7 +41,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             Ok(index) => self.merge_sender(now, index, &head),
             Err(_) => self.add_if_live(now, head.from, head.standing, head.note),
         }
-        self.merge_own_status(head.yours);
+        self.merge_own_status(head.receiver_standing);
         let last = self.merge_gossip(now, records);
         self.respond(&head, last);
         Ok(())
@@ -122,8 +127,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
     /// Records a newer status for a member, and schedules it for gossip.
     pub(super) fn learn(&mut self, now: Instant, index: usize, standing: Standing, note: T) {
-        // A member sends about two frames per interval, and an update needs log2(members) intervals
-        // to spread.
+        // The update is gossiped in log2(members) + 3 frames. A member sends about two frames per
+        // interval, and an update needs log2(members) intervals to spread.
         let bits = usize::BITS - self.table.members.len().leading_zeros();
         let transmissions = u8::try_from(bits + 3).unwrap_or(u8::MAX);
         let Some(member) = self.table.members.get_mut(index) else {
@@ -133,8 +138,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         // A new incarnation ends all earlier suspicions, and may bring a new note.
         let is_new_incarnation = !standing.is_same_incarnation(member.standing);
         if is_new_incarnation {
-            member.is_accused = false;
-            member.has_news |= member.note != note;
+            member.is_suspected_locally = false;
+            member.has_new_note |= member.note != note;
             member.note = note;
         }
         // Confirming a suspicion must not restart its timeout.
@@ -147,20 +152,21 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             member.round = self.round;
         }
 
-        self.table.present -= usize::from(member.standing.is_live());
-        self.table.present += usize::from(standing.is_live());
+        // Keep the table's counters in step with the new status.
+        self.table.live_count -= usize::from(member.standing.is_live());
+        self.table.live_count += usize::from(standing.is_live());
         self.table.pending_updates += usize::from(member.transmissions_left == 0);
         member.transmissions_left = transmissions;
         member.standing = standing;
-        self.has_events |= member.has_news || member.is_reported_live != standing.is_live();
+        self.has_events |= member.has_new_note || member.is_reported_live != standing.is_live();
         let since = member.since;
 
-        // Probing has stopped if all others had left.
+        // Probing stops when all other members have left, so restart it if necessary.
         if standing.is_live() {
             self.start_probing(now);
         }
         if is_suspected {
-            let timeout = self.suspicion_timeout(standing.suspects(), self.table.present);
+            let timeout = self.suspicion_timeout(standing.suspects(), self.table.live_count);
             let end = since.saturating_add(timeout);
             self.suspicion_check = self.suspicion_check.min(self.final_pings_start(end));
         }
@@ -178,7 +184,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         } = *head;
 
         if kind == Kind::Table && number == NAMES_NEXT && last.is_none() {
-            // The ping and its answer carry what the records would have said.
+            // The sender had no room for a record, and has only named its next member. Ping that
+            // member if it is unknown: its ack carries its status and note.
             if other != self.me && self.member(other).is_none() {
                 self.queue_frame(Kind::Ping, other, 0, self.me);
             }
@@ -200,17 +207,22 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             Kind::Passed if other == from => self.on_helper_confirmed(number),
             Kind::Passed => self.on_ack(other, number),
             Kind::Pull => self.queue_frame(Kind::Table, from, number, other),
-            // A duplicate must not cause another pull, or the frames would multiply with each part.
+            // A part of the sender's member table. Pull the next part if this one has advanced the
+            // sync, and end the sync if it is empty. A duplicate must not cause another pull, or
+            // the frames would multiply with each part.
             Kind::Table => match (self.sync_progress, last) {
-                (Looked::Until(known) | Looked::Ended(known), Some(last)) if last <= known => {}
+                (SyncProgress::Until(known) | SyncProgress::Ended(known), Some(last))
+                    if last <= known => {}
                 (_, Some(last)) => {
-                    self.sync_progress = Looked::Until(last);
+                    self.sync_progress = SyncProgress::Until(last);
                     self.pull_table(from);
                 }
-                (Looked::Until(known) | Looked::Ended(known), None) => {
-                    self.sync_progress = Looked::Ended(known);
+                (SyncProgress::Until(known) | SyncProgress::Ended(known), None) => {
+                    self.sync_progress = SyncProgress::Ended(known);
                 }
-                (Looked::Nothing | Looked::All, None) => self.sync_progress = Looked::All,
+                (SyncProgress::Nothing | SyncProgress::All, None) => {
+                    self.sync_progress = SyncProgress::All
+                }
             },
             Kind::Pong | Kind::Ask => {}
         }

@@ -1,4 +1,11 @@
 //! The state of a SWIM member, and the operations that the application calls.
+//!
+//! The other methods of [`Swim`] are in `handle.rs` (incoming frames), `probe.rs` (timers and
+//! failure detection) and `poll.rs` (outputs).
+//!
+//! A [`Standing`] is a member's status: its incarnation and state in one number. A member is *gone*
+//! if it has failed or left. In a *table sync*, a member pulls another's whole member table. Timers
+//! run in *pause-free time*, which excludes pauses of this process; see [`Awake`].
 
 use clocks::{Canonical, Jitter};
 use heapless::Vec;
@@ -34,21 +41,22 @@ impl Default for Config {
     }
 }
 
-/// A queued frame. The statuses and the gossip are filled in when the driver takes it.
+/// A queued frame. [`Kind`] gives the meaning of `number` and `other`. The statuses and the gossip
+/// are filled in when the driver takes the frame.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) struct Errand<I> {
+pub(super) struct QueuedFrame<I> {
     pub(super) kind: Kind,
     pub(super) to: I,
     pub(super) number: u16,
     pub(super) other: I,
 }
 
-/// The progress of a table sync. All tables have the same order, so it can continue with any
+/// The progress of a table sync. All tables are sorted by name, so a sync can continue with any
 /// member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) enum Looked<I> {
+pub(super) enum SyncProgress<I> {
     /// No part of the table has arrived yet.
     Nothing,
     /// The table has arrived up to and including this name.
@@ -59,7 +67,7 @@ pub(super) enum Looked<I> {
     All,
 }
 
-impl<I> Looked<I> {
+impl<I> SyncProgress<I> {
     pub(super) const fn is_done(&self) -> bool {
         matches!(self, Self::Ended(_) | Self::All)
     }
@@ -73,8 +81,8 @@ pub(super) struct Probe<I> {
     pub(super) target: Option<I>,
     /// The sequence number, which the ack must repeat.
     pub(super) number: u16,
-    /// Whether a helper has confirmed the ping-req.
-    pub(super) is_heard: bool,
+    /// Whether a helper, a member that was asked to ping the target, has confirmed that request.
+    pub(super) has_helper_confirmed: bool,
 }
 
 /// A SWIM member, which tracks up to `N` others by names of type `I`.
@@ -123,7 +131,7 @@ pub struct Swim<I, const N: usize, T = [u8; 0]> {
     pub(super) note: T,
     pub(super) table: Table<I, N, T>,
     /// The frames that wait for `poll_transmit`.
-    pub(super) queued_frames: Vec<Errand<I>, QUEUED_FRAMES_MAX>,
+    pub(super) queued_frames: Vec<QueuedFrame<I>, QUEUED_FRAMES_MAX>,
     pub(super) probe: Probe<I>,
     /// When the next probe begins. This and the next two deadlines are in pause-free time, and are
     /// `Instant::MAX` while they are not set.
@@ -135,14 +143,14 @@ pub struct Swim<I, const N: usize, T = [u8; 0]> {
     /// The source of pause-free time.
     pub(super) awake: Awake,
     pub(super) jitter: Jitter,
-    /// Flips once all members have been probed.
+    /// The parity of the current probe round. It flips once all members have been probed.
     pub(super) round: bool,
     /// The intervals since the last table sync.
     pub(super) intervals_since_sync: usize,
     /// Whether the next table sync is with a member that is gone, in case it is back.
-    pub(super) wants_gone: bool,
+    pub(super) syncs_with_gone: bool,
     /// The progress of the current table sync.
-    pub(super) sync_progress: Looked<I>,
+    pub(super) sync_progress: SyncProgress<I>,
     /// The local health multiplier: an interval lasts `slowness + 1` times its configured length.
     pub(super) slowness: u8,
     /// The table index at which gossip continues.
@@ -159,7 +167,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// suspicion timeout for a failure, and a member that leaves may be reported as failed.
     pub const FRAME_MIN: usize = Head::<I, T>::LEN;
 
-    /// The smallest buffer with room for gossip: the header and one member record.
+    /// The smallest buffer with room for gossip: the header and one member record, which is a name,
+    /// a status of 4 bytes and a note.
     pub const GOSSIP_FRAME_MIN: usize = Self::FRAME_MIN + I::LEN_MAX + 4 + T::LEN_MAX;
 
     /// Creates a member that knows no others yet. Use a different `seed` for each start.
@@ -179,7 +188,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             probe: Probe {
                 target: None,
                 number: 0,
-                is_heard: false,
+                has_helper_confirmed: false,
             },
             next_probe: Instant::MAX,
             ack_deadline: Instant::MAX,
@@ -188,8 +197,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             jitter: Jitter::new(seed),
             round: false,
             intervals_since_sync: 0,
-            wants_gone: false,
-            sync_progress: Looked::All,
+            syncs_with_gone: false,
+            sync_progress: SyncProgress::All,
             slowness: 0,
             cursor: 0,
             has_events: false,
@@ -224,7 +233,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             self.standing = self.standing.renewed();
         }
         self.start_probing(now);
-        self.sync_progress = Looked::Nothing;
+        self.sync_progress = SyncProgress::Nothing;
         self.pull_table(contact);
         Ok(())
     }
@@ -242,8 +251,9 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.announce();
     }
 
-    /// Leaves the group. Send what [`poll_transmit`](Self::poll_transmit) still has. After that,
-    /// only the members that named this one in [`join`](Self::join) look for it.
+    /// Leaves the group. Send the frames that [`poll_transmit`](Self::poll_transmit) still returns.
+    /// After that, only the members that named this one in [`join`](Self::join) keep trying to
+    /// reach it.
     pub fn leave(&mut self) {
         self.standing = self.standing.left();
         self.next_probe = Instant::MAX;
@@ -287,9 +297,9 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             since: self.awake.now(),
             transmissions_left: 0,
             round: self.round,
-            is_accused: false,
+            is_suspected_locally: false,
             is_reported_live: false,
-            has_news: false,
+            has_new_note: false,
             is_seed: false,
         })
     }
@@ -309,7 +319,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// loss.
     #[inline]
     pub(super) fn queue_frame(&mut self, kind: Kind, to: I, number: u16, other: I) {
-        let frame = Errand {
+        let frame = QueuedFrame {
             kind,
             to,
             number,

@@ -1,4 +1,8 @@
-//! The table of the other members, sorted by name.
+//! A SWIM member's table of the other members, sorted by name.
+//!
+//! A member is *live* if it is alive or suspected, and *gone* if it has failed or left. Gone
+//! members stay in the table until their slot is needed. `I` is a member's name, and `T` its
+//! *note*, the metadata that it publishes.
 
 use core::mem;
 
@@ -7,26 +11,28 @@ use heapless::Vec;
 use super::standing::Standing;
 use crate::Instant;
 
-/// What this member knows of another one.
+/// The local view of another member: its name, its note and its status.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Member<I, T> {
     pub(super) name: I,
+    /// Its status: incarnation and state.
     pub(super) standing: Standing,
     pub(super) note: T,
     /// When it became suspected or gone.
     pub(super) since: Instant,
     /// How many more frames must gossip its status.
     pub(super) transmissions_left: u8,
-    /// The value of `Swim::round` when it was last probed.
+    /// The value of `Swim::round` when it was last probed. If the two differ, it has not been
+    /// probed in the current round.
     pub(super) round: bool,
-    /// Whether this member's own probe has suspected it in its current incarnation.
-    pub(super) is_accused: bool,
+    /// Whether a local probe has already raised a suspicion against its current incarnation.
+    pub(super) is_suspected_locally: bool,
     /// Whether it was last reported to the application as live.
     pub(super) is_reported_live: bool,
     /// Whether its note has changed since it was last reported.
-    pub(super) has_news: bool,
-    /// Whether the application has named it in `join`.
+    pub(super) has_new_note: bool,
+    /// Whether it is a seed node, which the application has named in `join`.
     pub(super) is_seed: bool,
 }
 
@@ -71,7 +77,7 @@ pub(super) struct Table<I, const N: usize, T> {
     /// The number of members with an update to gossip.
     pub(super) pending_updates: usize,
     /// The number of live members, including suspects.
-    pub(super) present: usize,
+    pub(super) live_count: usize,
 }
 
 impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
@@ -79,11 +85,12 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
         Self {
             members: Vec::new(),
             pending_updates: 0,
-            present: 0,
+            live_count: 0,
         }
     }
 
-    /// Binary search: the member's index, or where it would be inserted.
+    /// Searches by name. Returns the member's index, or else the index at which it would be
+    /// inserted.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn find(&self, name: I) -> Result<usize, usize> {
@@ -144,6 +151,7 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
             }
             mem::swap(slot, &mut moved);
         }
+        // `moved` is now the removed member.
         self.pending_updates = self
             .pending_updates
             .saturating_sub(usize::from(moved.transmissions_left > 0));
@@ -176,7 +184,7 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
 pub(super) enum Wanted {
     /// Alive or suspected.
     Live,
-    /// Live, and not yet probed in this round.
+    /// Live, and not yet probed in the round with this parity.
     Unprobed(bool),
     /// Failed, or a seed node that has left.
     Gone,

@@ -1,4 +1,8 @@
-//! The outputs: frames, events and the next deadline.
+//! The outputs of a SWIM member: frames, membership events and the next deadline.
+//!
+//! The other modules only queue the kind and the recipient of a frame. `poll_transmit` adds the
+//! current statuses, and fills the rest of the buffer with records: gossip about recent changes or,
+//! in the reply to a `Pull`, a part of the member table.
 
 use core::mem;
 
@@ -6,7 +10,7 @@ use clocks::Canonical;
 
 use super::event::Event;
 use super::frame::{Head, Kind, NAMES_NEXT, put_record};
-use super::machine::{Errand, Swim};
+use super::machine::{QueuedFrame, Swim};
 use super::member::Member;
 use super::standing::Standing;
 use crate::Instant;
@@ -19,13 +23,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// [`FRAME_MIN`](Self::FRAME_MIN) nothing is sent, and below
     /// [`GOSSIP_FRAME_MIN`](Self::GOSSIP_FRAME_MIN) updates spread slowly.
     pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(I, &'b [u8])> {
-        let Errand {
+        let QueuedFrame {
             kind,
             to,
             number,
             other,
         } = self.queued_frames.pop()?;
-        let yours = self
+        let receiver_standing = self
             .table
             .get(to)
             .map_or(Standing::UNKNOWN, |member| member.standing);
@@ -35,7 +39,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             number,
             from: self.me,
             standing: self.standing,
-            yours,
+            receiver_standing,
             other,
             note: self.note,
         };
@@ -44,6 +48,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         let len = buffer.len();
         let mut part: &[Member<I, T>] = &[];
         if kind == Kind::Table {
+            // `number` and `other` come from the `Pull`: 0 asks for the start of the table, and any
+            // other number for the members after `other`.
             part = self.table_part((number > 0).then_some(other));
             if len < Self::GOSSIP_FRAME_MIN
                 && let Some(next) = part
@@ -56,14 +62,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
 
         let rest = head.put(buffer).ok()?;
-        let left = if kind == Kind::Table {
+        let unused_len = if kind == Kind::Table {
             Self::put_table(part, to, rest)
         } else if self.table.pending_updates > 0 {
             self.put_gossip(to, rest)
         } else {
             rest.len()
         };
-        Some((to, buffer.get(..len.saturating_sub(left))?))
+        Some((to, buffer.get(..len.saturating_sub(unused_len))?))
     }
 
     /// The members whose names follow `after`, or all of them if it is `None`.
@@ -78,7 +84,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
     /// Writes as many members of `part` as fit, and returns the number of unused bytes.
     fn put_table(part: &[Member<I, T>], to: I, mut rest: &mut [u8]) -> usize {
-        let mut left = rest.len();
+        let mut unused_len = rest.len();
         for member in part {
             // Skip the recipient, and seed nodes that have never been heard from.
             if member.name == to || member.standing == Standing::CONTACT {
@@ -89,14 +95,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                 break;
             };
             rest = unused;
-            left = rest.len();
+            unused_len = rest.len();
         }
-        left
+        unused_len
     }
 
     /// Writes as many updates as fit, round-robin, and returns the number of unused bytes.
     fn put_gossip(&mut self, to: I, mut rest: &mut [u8]) -> usize {
-        let mut left = rest.len();
+        let mut unused_len = rest.len();
         let mut remaining = self.table.pending_updates;
         for _ in 0..self.table.members.len() {
             if remaining == 0 {
@@ -113,7 +119,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                         break;
                     };
                     rest = unused;
-                    left = rest.len();
+                    unused_len = rest.len();
                 }
                 remaining -= 1;
                 member.transmissions_left -= 1;
@@ -121,7 +127,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             }
             self.cursor = self.table.after(self.cursor);
         }
-        left
+        unused_len
     }
 
     /// Returns the next membership change. Call it until it returns `None`.
@@ -132,7 +138,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
         for member in &mut self.table.members {
             let is_live = member.standing.is_live();
-            let has_news = mem::take(&mut member.has_news);
+            let has_new_note = mem::take(&mut member.has_new_note);
             if member.is_reported_live != is_live {
                 member.is_reported_live = is_live;
                 let event = if is_live {
@@ -144,7 +150,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                 };
                 return Some(event(member.name));
             }
-            if is_live && has_news {
+            if is_live && has_new_note {
                 return Some(Event::Changed(member.name));
             }
         }

@@ -1,10 +1,18 @@
-//! The failure detector: direct and indirect probes, suspicion and its timeout.
+//! SWIM's failure detector: direct and indirect probes, suspicion and its timeout.
+//!
+//! In each interval a member pings one target. Without an ack after half an interval, it asks a few
+//! *helpers* to ping the target. Without any ack by the end of the interval, it suspects the
+//! target, and declares it failed unless the target refutes that in time. `slowness` is Lifeguard's
+//! local health multiplier, which lengthens the interval.
+//!
+//! The same timer starts a *table sync*, which pulls another member's whole table. Every other sync
+//! tries a member that is *gone* (failed, or a seed node that has left), so that a partition heals.
 
 use clocks::Canonical;
 use heapless::Vec;
 
 use super::frame::Kind;
-use super::machine::{Looked, Swim};
+use super::machine::{Swim, SyncProgress};
 use super::member::Wanted;
 use crate::{Duration, Instant};
 
@@ -61,7 +69,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             return;
         };
         // A helper's confirmation shows that the local member is healthy.
-        if !self.probe.is_heard {
+        if !self.probe.has_helper_confirmed {
             self.slow_down();
         }
 
@@ -71,11 +79,11 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         };
         if let Some(member) = self.table.members.get_mut(index)
             && member.standing.is_live()
-            && !member.is_accused
+            && !member.is_suspected_locally
         {
             let standing = member.standing.suspected();
             let note = member.note;
-            member.is_accused = true;
+            member.is_suspected_locally = true;
             if standing != member.standing {
                 self.learn(now, index, standing, note);
             }
@@ -93,7 +101,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if let Some(target) = target {
             self.probe.target = Some(target);
             self.probe.number = self.probe.number.wrapping_add(1);
-            self.probe.is_heard = false;
+            self.probe.has_helper_confirmed = false;
             self.ack_deadline = now.saturating_add(interval.saturating_div(2));
             self.queue_frame(Kind::Ping, target, self.probe.number, self.me);
         }
@@ -131,21 +139,22 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         usize::try_from(drawn.wrapping_mul(len) >> 32).unwrap_or(0)
     }
 
-    /// Syncs the table, alternately with a live member and with one that is gone.
+    /// Syncs the table, alternately with a live member and with one that is gone. `is_alone` says
+    /// that no other member is live.
     fn sync_table(&mut self, is_alone: bool) {
         if is_alone {
-            // There is no member to suspect prematurely.
+            // Longer timeouts only protect live members from false suspicion, and there are none.
             self.slowness = 0;
         }
         if self.sync_progress.is_done() {
-            self.sync_progress = Looked::Nothing;
+            self.sync_progress = SyncProgress::Nothing;
             self.intervals_since_sync = 0;
-            self.wants_gone = !self.wants_gone;
+            self.syncs_with_gone = !self.syncs_with_gone;
         }
 
-        self.wants_gone |= is_alone;
+        self.syncs_with_gone |= is_alone;
         let start = self.random_index();
-        let index = if self.wants_gone {
+        let index = if self.syncs_with_gone {
             self.table.next(start, Wanted::Gone, &[])
         } else {
             None
@@ -153,7 +162,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         let index = index.or_else(|| self.table.next(start, Wanted::Live, &[]));
         if let Some(member) = index.and_then(|index| self.table.members.get(index)) {
             let name = member.name;
-            self.wants_gone = false;
+            self.syncs_with_gone = false;
             self.pull_table(name);
         } else if is_alone {
             // All others have left, so stop probing until a member appears.
@@ -165,14 +174,15 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     pub(super) fn pull_table(&mut self, name: I) {
         // The number is 1 to continue after `last`, and 0 to start from the beginning.
         match self.sync_progress {
-            Looked::Until(last) => self.queue_frame(Kind::Pull, name, 1, last),
-            Looked::Nothing | Looked::Ended(_) | Looked::All => {
+            SyncProgress::Until(last) => self.queue_frame(Kind::Pull, name, 1, last),
+            SyncProgress::Nothing | SyncProgress::Ended(_) | SyncProgress::All => {
                 self.queue_frame(Kind::Pull, name, 0, self.me)
             }
         }
     }
 
-    /// Returns `first`, followed by a few live members spread over the table.
+    /// Returns `first`, followed by up to `HELPERS` other live members spread over the table.
+    /// Callers skip `first`, which is there only to keep it from being picked.
     fn pick_members(&mut self, first: I) -> Vec<I, { HELPERS + 1 }> {
         let mut picked = Vec::new();
         let _ = picked.push(first);
@@ -220,7 +230,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
     /// Handles a helper's confirmation of a ping-req.
     pub(super) fn on_helper_confirmed(&mut self, number: u16) {
-        self.probe.is_heard |= self.probe.number == number;
+        self.probe.has_helper_confirmed |= self.probe.number == number;
     }
 
     /// Raises the local health multiplier, after a sign that this member is slow.
@@ -231,11 +241,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// The suspicion timeout with `suspects` suspecting members, in a group with `others` other
     /// members.
     pub(super) fn suspicion_timeout(&self, suspects: u32, others: usize) -> Duration {
-        // Long enough for the suspicion to reach all members and the refutation to come back.
+        // The minimum is log2(members) + 3 intervals: long enough for the suspicion to reach all
+        // members, and for the refutation to come back.
         let bits = usize::BITS - others.leading_zeros();
         let shortest = self.config.interval.saturating_mul(u64::from(bits) + 3);
 
-        // A small group has too few members to provide all confirmations.
+        // The minimum is reached with three confirmations, from members other than the suspect. A
+        // small group has too few of those, so the missing ones count as given.
         let missing = 3_usize.saturating_sub(others.saturating_sub(1));
         let confirmations = (suspects as usize)
             .saturating_sub(1)
@@ -251,7 +263,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
     /// Declares failed the suspects whose timeout has expired, and pings those close to it.
     fn expire_suspects(&mut self, now: Instant) {
-        let present = self.table.present;
+        let live_count = self.table.live_count;
         let mut next = Instant::MAX;
         for index in 0..self.table.members.len() {
             let Some(member) = self.table.members.get(index) else {
@@ -264,7 +276,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                 continue;
             }
 
-            let timeout = self.suspicion_timeout(standing.suspects(), present);
+            let timeout = self.suspicion_timeout(standing.suspects(), live_count);
             let end = member.since.saturating_add(timeout);
             let final_pings_start = self.final_pings_start(end);
             if now >= end {

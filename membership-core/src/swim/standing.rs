@@ -1,8 +1,11 @@
-//! A member's status as one number, of which the greater wins.
+//! A SWIM member's status as one number, called its *standing*. When two reports differ, the
+//! greater number wins.
 //!
-//! The low three bits are the state, and the rest is the incarnation. Comparison uses wrapping
-//! serial-number arithmetic, so a corrupt frame cannot exhaust the range: a number is greater if it
-//! is ahead by less than half of the range.
+//! The low three bits are the state: 0 is alive, 1 to 5 are suspected, 6 is failed and 7 is left.
+//! The other bits are the incarnation, which a member increments to refute a suspicion.
+//!
+//! Comparison uses wrapping serial-number arithmetic, so a corrupt frame cannot exhaust the range:
+//! a number is greater if it is ahead by less than half of the range.
 
 /// A member's incarnation and state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -19,9 +22,9 @@ const LEFT: u32 = 7;
 impl Standing {
     /// An unknown member. Any status that it reports is greater.
     pub(super) const UNKNOWN: Self = Self(0);
-    /// A seed node that has never been heard from.
+    /// A seed node that has never been heard from: failed in incarnation 0.
     pub(super) const CONTACT: Self = Self(FAILED);
-    /// A member that has just started.
+    /// A member that has just started: alive in incarnation 1.
     pub(super) const FIRST: Self = Self(STATES);
 
     const fn state(self) -> u32 {
@@ -52,7 +55,7 @@ impl Standing {
         self.state() == LEFT
     }
 
-    /// The number of members that suspect this one, or 0 if it is gone.
+    /// The number of members that suspect this one, or 0 if it has failed or left.
     pub(super) const fn suspects(self) -> u32 {
         match self.state() {
             state @ 0..=SUSPECTS_MAX => state,

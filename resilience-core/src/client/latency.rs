@@ -1,8 +1,14 @@
 //! Tracks a service's latency, to distinguish a short deadline from a hung service.
+//!
+//! An attempt is *cut short* if the call's deadline ends it before the usual timeout of an attempt.
+//! The `Client` reports that to its circuit breaker as a failure only if a healthy service would
+//! have answered in time. It also uses the latency to decide whether a call can afford to wait for
+//! the rate limit.
 
 use clocks::Duration;
 
-/// The cap on the time that counts as too short for any service to answer.
+/// An attempt is always excused if it had less than 1/16 of the usual timeout, capped at this
+/// value.
 const BRIEF_MAX: Duration = Duration::from_millis(100);
 
 /// Two peak estimates, which rise immediately and decay by 1/16 with each response.
@@ -28,7 +34,7 @@ impl Latency {
     }
 
     /// Records that a deadline cut an attempt short after `allowed`. Returns whether a healthy
-    /// service might have needed longer.
+    /// service might have needed longer, in which case the attempt does not count as a failure.
     pub(super) fn record_cut_short(
         &mut self,
         allowed: Duration,
@@ -38,7 +44,8 @@ impl Latency {
         let brief = sixteenth(attempt_time).min(BRIEF_MAX);
         let enough = doubled(self.longest).max(brief);
         match wait {
-            // Slow answers are not seen while the queue leaves no time for them, so reserve more.
+            // The wait for the rate limit left too little time. `record_answer` never sees a
+            // response that is too slow for the reserve, so raise the reserve here.
             Wait::Queued => self.reserve = self.reserve.max(doubled(allowed.min(enough))),
             // A hung service sends no responses that would decay the peak. Decay it here, or one
             // slow answer would excuse the service for good.

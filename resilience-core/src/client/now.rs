@@ -1,4 +1,9 @@
-//! Conversion between the steady time of a client and the clock of its caller.
+//! Conversion between the steady time of a `Client` and the clock of its caller.
+//!
+//! The client's breaker, bucket and bulkhead run on *steady time* from a [`SteadyClock`], which
+//! never goes back, even when the caller's clock is corrected. Deadlines and timeouts in the API
+//! are *readings* of the caller's clock. Each method of the client makes one `Now` to convert
+//! between them.
 
 use clocks::Instant;
 
@@ -12,6 +17,7 @@ pub(super) struct Now {
 }
 
 impl Now {
+    /// Passes a reading to the steady clock, and returns the current time on both clocks.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn observe(clock: &mut SteadyClock, reading: Instant) -> Self {
         let steady = clock.observe(reading);
@@ -24,10 +30,12 @@ impl Now {
         Self { steady, reading }
     }
 
+    /// Converts a time of the caller's clock to steady time.
     pub(super) fn to_steady(&self, at: Instant) -> Instant {
         self.convert(at, true)
     }
 
+    /// Converts a steady time to the caller's clock.
     pub(super) fn to_reading(&self, at: Instant) -> Instant {
         self.convert(at, false)
     }

@@ -1,4 +1,12 @@
 //! Moves a call through its stages: waiting, queued for the rate limit, trying, and over.
+//!
+//! These are the private methods behind `Client::poll_attempt` and `Client::handle_failure`. They
+//! combine the client's parts: the deadline, the bulkhead (a slot for each call), the circuit
+//! breaker (a permit for each attempt), the rate limit (a token for each attempt) and the retry
+//! budget.
+//!
+//! All times are in *steady time*, the client's own clock that never goes back. `Now::to_reading`
+//! converts one to the caller's clock.
 
 use core::mem;
 
@@ -15,10 +23,10 @@ use crate::bulkhead::{Full, Place};
 const GRACE: Duration = Duration::from_secs(10);
 
 impl<const CALLS: usize> Client<CALLS> {
-    /// Checks all parts, and consumes the permit and the token only if all of them allow the
-    /// attempt.
+    /// Starts an attempt, or queues the call for the rate limit. The permit and the token are
+    /// consumed only if every part allows the attempt. An error is the reason to end the call.
     pub(super) fn begin_attempt(&mut self, now: &Now, call: &mut Call) -> Result<(), NoAnswer> {
-        if call.ends.is_over(now.steady) {
+        if call.steady_deadline.is_over(now.steady) {
             return Err(NoAnswer::Late);
         }
         let (breaker, permit) = self.admit(now, now.steady)?;
@@ -37,16 +45,19 @@ impl<const CALLS: usize> Client<CALLS> {
         let turn = self.bucket.turn(now.steady, ahead, &self.rules.rate);
         if turn > now.steady {
             // Do not queue if that would leave too little time for an answer.
-            if call.ends.is_over(turn.saturating_add(self.latency.reserve)) {
+            if call
+                .steady_deadline
+                .is_over(turn.saturating_add(self.latency.reserve))
+            {
                 return Err(NoAnswer::Late);
             }
-            call.until = turn;
+            call.steady_timeout = turn;
             self.set_stage(now, call, Stage::Queued);
             return Ok(());
         }
 
         let attempt_time = self.rules.attempt_time.max(Duration::from_micros(1));
-        call.until = call.ends.within(now.steady, attempt_time).at();
+        call.steady_timeout = call.steady_deadline.within(now.steady, attempt_time).at();
         self.set_stage(now, call, Stage::Trying(permit, now.steady, wait));
         // `set_stage` ends the call instead if it has lost its slot.
         if matches!(call.stage, Stage::Trying(..)) {
@@ -56,7 +67,8 @@ impl<const CALLS: usize> Client<CALLS> {
         Ok(())
     }
 
-    /// Admits a call at `at` on a copy of the breaker, and returns the copy with the permit.
+    /// Admits a call at `at` on a copy of the breaker, and returns the copy with the permit. The
+    /// real breaker is unchanged until the caller replaces it with the copy.
     pub(super) fn admit(&self, now: &Now, at: Instant) -> Result<(Breaker, Permit), NoAnswer> {
         let mut breaker = self.breaker.clone();
         match breaker.admit(at, &self.rules.breaker) {
@@ -68,6 +80,7 @@ impl<const CALLS: usize> Client<CALLS> {
     }
 
     /// Fails the attempt in flight, if there is one, and schedules a retry or ends the call.
+    /// `least` is the minimum backoff.
     pub(super) fn fail(&mut self, now: &Now, call: &mut Call, least: Duration) {
         let Stage::Trying(permit, began, wait) = &call.stage else {
             return;
@@ -75,9 +88,9 @@ impl<const CALLS: usize> Client<CALLS> {
 
         // An attempt that the deadline cut short counts against the service only if it had enough
         // time.
-        let allowed = call.until.saturating_since(*began);
+        let allowed = call.steady_timeout.saturating_since(*began);
         let attempt_time = self.rules.attempt_time;
-        let is_cut_short = now.steady >= call.until && allowed < attempt_time;
+        let is_cut_short = now.steady >= call.steady_timeout && allowed < attempt_time;
         if !(is_cut_short && self.latency.record_cut_short(allowed, attempt_time, *wait)) {
             self.breaker
                 .handle_failure(now.steady, permit.clone(), &self.rules.breaker);
@@ -86,7 +99,7 @@ impl<const CALLS: usize> Client<CALLS> {
         let stage = match self.schedule_retry(now, call, least) {
             Ok(at) => {
                 call.retries += 1;
-                call.until = at;
+                call.steady_timeout = at;
                 Stage::Waiting
             }
             Err(why) => Stage::Over(why),
@@ -106,7 +119,7 @@ impl<const CALLS: usize> Client<CALLS> {
         }
         let pause = self.retries.pause(call.retries, least, &self.rules.retry);
         let at = now.steady.saturating_add(pause);
-        if call.ends.is_over(at) {
+        if call.steady_deadline.is_over(at) {
             return Err(NoAnswer::Late);
         }
 
@@ -118,22 +131,24 @@ impl<const CALLS: usize> Client<CALLS> {
         Ok(at)
     }
 
-    /// Moves a call to a stage that lasts until `call.until`, and renews or ends its lease.
+    /// Moves a call to a stage that lasts until `call.steady_timeout`, and renews or ends the lease
+    /// on its slot.
     pub(super) fn set_stage(&mut self, now: &Now, call: &mut Call, mut stage: Stage) {
         // Renewing is leaving and entering again. It fails only if the lease has expired and other
         // calls hold all slots.
         self.bulkhead.leave(call.place.clone());
         if !matches!(stage, Stage::Over(_)) {
-            match self.lease_slot(now, call.ends, call.until) {
+            match self.lease_slot(now, call.steady_deadline, call.steady_timeout) {
                 Ok(place) => call.place = place,
-                // `Full` would say that the call did not begin.
+                // The reason is `Late`, because `Full` would tell the caller that the call never
+                // began.
                 Err(_) => stage = Stage::Over(NoAnswer::Late),
             }
         }
 
         self.queued += usize::from(matches!(stage, Stage::Queued));
-        call.timeout = now.to_reading(call.until);
-        // Give up whatever the previous stage held.
+        call.timeout = now.to_reading(call.steady_timeout);
+        // Release the previous stage's place in the queue, or its permit.
         match mem::replace(&mut call.stage, stage) {
             Stage::Queued => self.queued = self.queued.saturating_sub(1),
             // This has no effect if the permit's outcome was already reported.
