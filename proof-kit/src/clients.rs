@@ -4,6 +4,13 @@
 //! another after a timeout, miss some responses, and give up. The check is black-box: the history
 //! that the clients saw must be linearizable. [`Decisions`] checks that all nodes report the same
 //! decision for each slot.
+//!
+//! Both implement [`Judge`], the kit's trait for invariant checkers. The simulation shows each
+//! event to `look`, asks `wish` for the next client request, and calls `close` at the end of a run.
+//! A node's requests have the type [`Process::Wish`], and its reports the type [`Process::Fact`].
+//!
+//! A run ends with a *recovery phase* without faults ([`Group::is_calm`]). The clients then send
+//! *probes*, which write each register and read it at every node, to check liveness.
 
 mod client_op;
 
@@ -23,16 +30,17 @@ use crate::random::Random;
 
 /// The step budget of the linearizability check.
 const STEPS_MAX: u64 = 4 * search::STEPS_MAX;
-/// The limit on writes with an unknown outcome. Each doubles the orders that may have to be tried.
+/// The limit on writes with an unknown outcome. Each doubles the number of orders that the checker
+/// may have to try.
 const UNKNOWN_MAX: usize = 12;
 /// Operations start in bursts of this many, so that they contend.
-const BURST: usize = 8;
+const BURST_LEN: usize = 8;
 /// The number of node timeouts between two bursts.
-const PAUSE: u64 = 5;
+const BURST_GAP_TIMEOUTS: u64 = 5;
 /// The number of node timeouts after which a client retries at another node.
-const WAIT: u64 = 4;
+const RETRY_TIMEOUTS: u64 = 4;
 /// One response in this many is lost.
-const MISSED: u32 = 16;
+const MISS_ONE_IN: u32 = 16;
 
 /// A coverage counter that should stay at zero: the linearizability check ran out of steps.
 pub const UNDECIDED: &str = "histories without a verdict";
@@ -107,7 +115,8 @@ pub struct Habits {
 impl Habits {
     /// Draws a random workload.
     pub fn draw(rng: &mut Random, is_repeatable: bool) -> Self {
-        // Deletions all write the same value, so the checker has more orders to try.
+        // Deletions all write the same value, so the checker has more orders to try, and gets fewer
+        // operations.
         let (deletions, operations_max) = if rng.chance(500) {
             (300, 20 + rng.index(30))
         } else {
@@ -138,6 +147,7 @@ impl Want {
 /// A register workload, and the linearizability check of its history.
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
+    /// The history: all operations, in the order in which they began.
     ops: Vec<ClientOp>,
     /// A logical clock that counts calls and responses.
     clock: u64,
@@ -167,6 +177,7 @@ impl Clients {
         // then. Writes use `number + 1`, which is unique and never 0.
         let is_unknown = |op: &&ClientOp| op.value().is_none() && op.request.want != Want::Read;
         let unknown = self.ops.iter().filter(is_unknown).count();
+        // Of ten requests, four are reads, three writes and three swaps.
         let want = match rng.below(10) {
             _ if unknown >= UNKNOWN_MAX => Want::Read,
             0..4 => Want::Read,
@@ -178,7 +189,8 @@ impl Clients {
     }
 
     /// The next request of the recovery phase, which writes each register and then reads it at
-    /// every node in turn.
+    /// every node in turn. Returns the node to ask and the request, or `None` if an operation is
+    /// still open or all probes were sent.
     fn probe(&self, keys: u32, members: usize) -> Option<(usize, Request)> {
         let key = self.probes / (members + 1);
         let step = self.probes % (members + 1);
@@ -193,23 +205,23 @@ impl Clients {
     }
 
     /// Records a request that was sent to `member`, either as a retry or as a new operation.
-    fn note_asked(&mut self, member: usize, request: Request, now: u64, is_repeatable: bool) {
-        let mut stage = Stage::Asked;
+    fn record_request(&mut self, member: usize, request: Request, now: u64, is_repeatable: bool) {
+        let mut stage = Stage::Waiting;
         let mut ops = self.ops.iter_mut().rev();
         if let Some(op) = ops.find(|op| op.request == request) {
-            if is_repeatable || op.stage == Stage::Again {
+            if is_repeatable || op.stage == Stage::RetryDue {
                 op.member = member;
-                op.last = now;
-                op.repeats += 1;
+                op.last_sent = now;
+                op.retries += 1;
                 if !op.is_over() {
-                    op.stage = Stage::Asked;
+                    op.stage = Stage::Waiting;
                 }
                 return;
             }
             // An edited trace can repeat a request that is not repeatable. It may then take effect
             // twice, and responses cannot be matched to attempts.
             stage = Stage::Lost;
-            if op.stage == Stage::Asked {
+            if op.stage == Stage::Waiting {
                 op.stage = stage;
             }
         }
@@ -219,32 +231,32 @@ impl Clients {
             request,
             stage,
             member,
-            repeats: 0,
-            first: now,
-            last: now,
+            retries: 0,
+            first_sent: now,
+            last_sent: now,
             call: self.clock,
         });
     }
 
     /// Records a node's response, unless no operation is waiting for it.
-    fn note_answer(
+    fn record_answer(
         &mut self,
         member: usize,
         (number, answer): (u32, Answer),
         is_calm: bool,
         is_repeatable: bool,
     ) {
-        let is_meant = |op: &&mut ClientOp| {
+        let is_addressed = |op: &&mut ClientOp| {
             // Unless requests are repeatable, only the node of the latest attempt can answer.
             let was_asked = is_repeatable || op.member == member;
             op.request.number == number && was_asked && !op.is_over()
         };
-        let Some(op) = self.ops.iter_mut().rev().find(is_meant) else {
+        let Some(op) = self.ops.iter_mut().rev().find(is_addressed) else {
             return;
         };
 
         // This uses no RNG, so that a replay misses the same responses.
-        let is_missed = !is_calm && (number + op.repeats) % MISSED == 1;
+        let is_missed = !is_calm && (number + op.retries) % MISS_ONE_IN == 1;
         op.stage = match answer {
             Answer::Done(value) if !is_missed => {
                 self.clock += 1;
@@ -253,13 +265,13 @@ impl Clients {
             // The client missed the response. It keeps waiting, and retries after its timeout.
             Answer::Done(_) if is_repeatable => return,
             Answer::Done(_) | Answer::Unknown => Stage::Lost,
-            Answer::Elsewhere => Stage::Again,
+            Answer::Elsewhere => Stage::RetryDue,
         };
     }
 
     /// Abandons operations older than `timeout` microseconds, unless they were just retried.
     fn give_up(&mut self, now: u64, timeout: u64) {
-        let is_late = |op: &&mut ClientOp| now > op.first + timeout && now > op.last;
+        let is_late = |op: &&mut ClientOp| now > op.first_sent + timeout && now > op.last_sent;
         for op in self.ops.iter_mut().filter(is_late) {
             if !op.is_over() {
                 op.stage = Stage::Lost;
@@ -270,8 +282,8 @@ impl Clients {
 
 impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clients {
     fn laws() -> Vec<Law> {
-        let says = "one order of all operations explains every answer";
-        vec![law("linearizable", says, Fault::Forgets)]
+        let description = "one order of all operations explains every answer";
+        vec![law("linearizable", description, Fault::Forgets)]
     }
 
     fn cases() -> &'static [&'static str] {
@@ -294,7 +306,7 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                     // In the recovery phase, every request that is not a retry is a probe.
                     self.probes += usize::from(is_calm && request.number == self.next_number());
                     let now = group.now().as_micros();
-                    self.note_asked(*me, request, now, habits.is_repeatable);
+                    self.record_request(*me, request, now, habits.is_repeatable);
                     if !is_calm {
                         let timeout = habits.patience * P::patience(group.plan).as_micros();
                         self.give_up(now, timeout);
@@ -303,15 +315,16 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
             }
             Event::Told(me, fact) => {
                 if let Some(answer) = fact.answer() {
-                    self.note_answer(*me, answer, is_calm, habits.is_repeatable);
+                    self.record_answer(*me, answer, is_calm, habits.is_repeatable);
                 }
             }
             Event::Crashed(me) => {
                 // The crashed node will not answer the requests that it was working on.
-                let is_there = |op: &&mut ClientOp| op.stage == Stage::Asked && op.member == *me;
-                for op in self.ops.iter_mut().filter(is_there) {
+                let is_at_crashed_node =
+                    |op: &&mut ClientOp| op.stage == Stage::Waiting && op.member == *me;
+                for op in self.ops.iter_mut().filter(is_at_crashed_node) {
                     op.stage = if habits.is_repeatable {
-                        Stage::Again
+                        Stage::RetryDue
                     } else {
                         Stage::Lost
                     };
@@ -330,11 +343,13 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
         // Retries come first, starting with the one that has waited longest. While faults last, a
         // retry is sometimes put off.
         let is_due = |op: &&ClientOp| match op.stage {
-            Stage::Asked => habits.is_repeatable && timeouts_since(op.last) >= WAIT,
-            Stage::Again => true,
+            Stage::Waiting => {
+                habits.is_repeatable && timeouts_since(op.last_sent) >= RETRY_TIMEOUTS
+            }
+            Stage::RetryDue => true,
             Stage::Lost | Stage::Done(..) => false,
         };
-        let retry = ops().filter(is_due).min_by_key(|op| op.last);
+        let retry = ops().filter(is_due).min_by_key(|op| op.last_sent);
         let retry = retry.filter(|_| group.is_calm() || rng.chance(800));
         let request = match retry {
             Some(op) => op.request,
@@ -343,11 +358,13 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                 return Some((member, P::Wish::ask(request)));
             }
             None => {
-                let is_open =
-                    |op: &&ClientOp| op.stage == Stage::Asked && timeouts_since(op.last) < WAIT;
-                let bursts = 1 + timeouts_since(0) / PAUSE;
+                // Start a new operation, within the limits on concurrency and on bursts.
+                let is_open = |op: &&ClientOp| {
+                    op.stage == Stage::Waiting && timeouts_since(op.last_sent) < RETRY_TIMEOUTS
+                };
+                let bursts = 1 + timeouts_since(0) / BURST_GAP_TIMEOUTS;
                 let may_begin = ops().filter(is_open).count() < habits.open_max
-                    && self.ops.len() < habits.operations_max.min(BURST * bursts as usize);
+                    && self.ops.len() < habits.operations_max.min(BURST_LEN * bursts as usize);
                 may_begin.then(|| self.draw_request(habits, rng))?
             }
         };
@@ -375,8 +392,9 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                 (_, Want::Read) => "reads done",
                 _ => "swaps that found another value",
             };
+            // Update the coverage counters.
             court.meet(case, 1);
-            court.meet("questions asked again", op.repeats.into());
+            court.meet("questions asked again", op.retries.into());
         }
 
         // A check that runs out of steps is counted, but is not a violation.
@@ -414,8 +432,8 @@ where
     F: Tells + Clone + PartialEq + Hash + Debug,
 {
     fn laws() -> Vec<Law> {
-        let says = "all members report the same decision for a slot";
-        vec![law("one-decision", says, Fault::Forgets)]
+        let description = "all members report the same decision for a slot";
+        vec![law("one-decision", description, Fault::Forgets)]
     }
 
     fn look(&mut self, _: &Group<'_, P>, event: &Event<'_, P>, court: &mut Court) {

@@ -1,5 +1,8 @@
 //! Simulated clocks: true time, which only the harness knows, and host clocks with offset, drift
 //! and jumps.
+//!
+//! The simulator orders its events by true time, a [`Moment`]. A node sees only the `Instant` that
+//! its [`HostClock`] shows, and its timer deadlines are converted back with [`HostClock::when`].
 
 use core::fmt;
 
@@ -47,14 +50,17 @@ const MILLION: i64 = 1_000_000;
 /// The clock of one host: `offset + true time * (1 + rate)`.
 #[derive(Clone, Debug)]
 pub struct HostClock {
+    /// The reading at true time zero, as if the clock had always run at its current rate.
     offset_micros: i64,
+    /// The drift in parts per million. It is negative for a slow clock.
     rate_ppm: i64,
-    /// The reading while the clock is stopped.
+    /// The reading in microseconds while the clock is stopped.
     stopped_at: Option<i64>,
 }
 
 impl HostClock {
-    /// A clock that is ahead by `offset` and gains `rate_ppm` microseconds in a second.
+    /// A clock that is ahead by `offset` and gains `rate_ppm` microseconds in a second. The rate is
+    /// clamped so that the clock runs at between half and double speed.
     pub fn new(offset: Duration, rate_ppm: i64) -> Self {
         HostClock {
             offset_micros: i64::try_from(offset.as_micros()).unwrap_or(i64::MAX / 4),
@@ -99,8 +105,9 @@ impl HostClock {
             return moment;
         }
 
-        // The divisions round down, so step forward to the deadline. The second condition ends the
-        // loop if the reading does not advance.
+        // The divisions round down, so step forward to the deadline. Even at half speed the reading
+        // advances within 4 microseconds, so the second condition only ends the loop if the reading
+        // has saturated.
         while self.show(moment) < deadline && self.show(moment) < self.show(Moment(moment.0 + 4)) {
             moment.0 += 1;
         }

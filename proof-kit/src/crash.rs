@@ -1,6 +1,11 @@
 //! Crash-point testing: a passing run is repeated with one extra crash. There is a crash point for
 //! each event at which a host has pending writes, and for each prefix of those writes that may
 //! survive.
+//!
+//! [`everywhere`] first records the trace (a [`Story`]) of a seed's run. For each crash point it
+//! replays the trace up to there, crashes and restarts the node, and continues. The invariant
+//! checker `J` must find no violation (no [`Breach`]), including in the fault-free *recovery phase*
+//! that ends each run.
 
 use crate::decision::Decision;
 use crate::law::{Breach, Fault, Judge};
@@ -12,7 +17,7 @@ use crate::story::{Lines, Story, play_events};
 /// seed.
 const POINTS_MAX: usize = 200;
 /// The number of events replayed after the crash, before the recovery phase begins.
-const LINES_MAX: usize = 300;
+const EVENTS_AFTER_CRASH: usize = 300;
 
 /// An invariant violation and its trace.
 #[derive(Clone, Debug)]
@@ -23,7 +28,8 @@ pub struct Finding<W> {
     pub story: Story<W>,
 }
 
-/// Tests the crash points of a seed's run. Returns their number, or the first violation.
+/// Tests the crash points of a seed's run, with the injected `fault`. Returns the number of points
+/// that were tried, or the first violation.
 pub fn everywhere<P: Process, J: Judge<P>>(
     seed: u64,
     fault: Fault,
@@ -40,20 +46,20 @@ pub fn everywhere<P: Process, J: Judge<P>>(
     };
 
     let begin = || story.begin::<P, J>(story.group::<P>());
-    let (Ok(mut scout), Ok(mut world)) = (begin(), begin()) else {
+    let (Ok(mut first_pass), Ok(mut world)) = (begin(), begin()) else {
         return Ok(0);
     };
 
-    // Replay the trace once in `scout` to list the crash points. Each is a line of the trace, a
-    // node, and the number of pending writes that survive.
+    // Replay the trace once in `first_pass` to list the crash points. Each is a line of the trace,
+    // a node, and the number of pending writes that survive.
     let mut points = Vec::new();
     for (line, (at, decision)) in story.lines.iter().enumerate() {
-        for (me, host) in scout.hosts.iter().enumerate() {
+        for (node, host) in first_pass.hosts.iter().enumerate() {
             let kept = (0..=host.writing.len()).filter(|_| !host.writing.is_empty());
-            points.extend(kept.map(|kept| (line, me, kept)));
+            points.extend(kept.map(|kept| (line, node, kept)));
         }
-        scout.advance_to(*at);
-        scout.perform(decision.clone());
+        first_pass.advance_to(*at);
+        first_pass.perform(decision.clone());
     }
 
     // The points are in trace order, so `world` only ever moves forward, and each crash is tried on
@@ -61,7 +67,7 @@ pub fn everywhere<P: Process, J: Judge<P>>(
     let stride = points.len().div_ceil(POINTS_MAX).max(1);
     let mut tried = 0;
     let mut played = 0;
-    for (line, me, kept) in points
+    for (line, node, kept) in points
         .into_iter()
         .skip(seed as usize % stride)
         .step_by(stride)
@@ -75,10 +81,12 @@ pub fn everywhere<P: Process, J: Judge<P>>(
 
         // Crash and restart the node, continue with the original trace for a while, and then begin
         // the recovery phase.
-        let now = |decision| (world.now, decision);
-        let mut lines: Lines<P::Wish> =
-            vec![now(Decision::Crash(me, kept)), now(Decision::Start(me))];
-        lines.extend(story.lines[line..].iter().take(LINES_MAX).cloned());
+        let at_now = |decision| (world.now, decision);
+        let mut lines: Lines<P::Wish> = vec![
+            at_now(Decision::Crash(node, kept)),
+            at_now(Decision::Start(node)),
+        ];
+        lines.extend(story.lines[line..].iter().take(EVENTS_AFTER_CRASH).cloned());
         let last = lines.last().map_or(world.now, |(at, _)| *at);
         lines.push((last, Decision::Calm));
 

@@ -1,8 +1,12 @@
-//! The events of a simulation. Each is a decision, made by the RNG, the model checker, a recorded
-//! trace or a Byzantine node.
+//! The events of a simulation. Each is called a [`Decision`], because the RNG, the model checker, a
+//! recorded trace or a Byzantine node has chosen it. [`World`](crate::World), the simulated
+//! cluster, carries them out one at a time.
 //!
 //! In a trace, each event is one line of text, such as `crash 2 1`. `Display` writes that line, and
 //! `FromStr` parses it.
+//!
+//! Rarer faults, such as a wiped disk or a clock jump, are an [`Injection`]. They have no variant
+//! of their own: [`Injection::at`] encodes them as a [`Decision::Lie`] without a sender.
 
 use core::fmt;
 use core::str::FromStr;
@@ -33,7 +37,8 @@ pub enum Which {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Members(pub u64);
 
-/// One event of a simulation.
+/// One event of a simulation. `W` is the type of a client request. Unless a variant says otherwise,
+/// its first `usize` is the id of the node at which it happens.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Decision<W> {
     /// A packet arrives. If the flag is true, a duplicate stays in flight.
@@ -46,9 +51,10 @@ pub enum Decision<W> {
     Idle(usize),
     /// The node's driver resumes, and does all pending work.
     Serve(usize),
-    /// The node's driver does one task of this kind.
+    /// The node's driver does one task of this kind; see
+    /// [`Process::do_chore`](crate::Process::do_chore).
     ServeOnce(usize, u8),
-    /// The oldest pending write to a file completes.
+    /// The node's oldest pending write to this file completes, with this outcome.
     Written(usize, u8, Fate),
     /// A node crashes. The given number of its oldest pending writes survive.
     Crash(usize, usize),
@@ -64,7 +70,8 @@ pub enum Decision<W> {
     Mend(Members, Members),
     /// Sets the drift of a node's clock, in ppm.
     Rate(usize, i64),
-    /// Begins the recovery phase and heals all links. Links that are cut later stay cut.
+    /// Begins the recovery phase, in which no more faults are injected, and heals all links. Links
+    /// that are cut later stay cut.
     Calm,
 }
 
@@ -82,16 +89,16 @@ impl<W> Decision<W> {
                 Which::Named { from, to, .. } => Some(*from.max(to)),
                 Which::Place(_) => None,
             },
-            Decision::Wake(me)
-            | Decision::Idle(me)
-            | Decision::Serve(me)
-            | Decision::ServeOnce(me, _)
-            | Decision::Written(me, ..)
-            | Decision::Crash(me, _)
-            | Decision::Start(me)
-            | Decision::Ask(me, _)
-            | Decision::Lie(_, me, _)
-            | Decision::Rate(me, _) => Some(*me),
+            Decision::Wake(node)
+            | Decision::Idle(node)
+            | Decision::Serve(node)
+            | Decision::ServeOnce(node, _)
+            | Decision::Written(node, ..)
+            | Decision::Crash(node, _)
+            | Decision::Start(node)
+            | Decision::Ask(node, _)
+            | Decision::Lie(_, node, _)
+            | Decision::Rate(node, _) => Some(*node),
             Decision::Cut(from, to) | Decision::Mend(from, to) => {
                 Members(from.0 | to.0).iter().last()
             }
@@ -206,13 +213,14 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
 
         // Parsers for the arguments that several events share. This one reads `FROM>TO` with two
         // nodes, and also returns the text after it.
-        let ends = || {
+        let parse_link = || {
             let (from, rest) = split_link(rest)?;
             let (to, more) = first_word(rest);
             Ok::<_, String>((parse_node(from)?, parse_node(to)?, more))
         };
-        let which = || {
-            let (from, to, words) = ends()?;
+        // `FROM>TO`, followed by the description of a packet.
+        let parse_packet = || {
+            let (from, to, words) = parse_link()?;
             let words = words.to_owned();
             Ok::<_, String>(Which::Named { from, to, words })
         };
@@ -221,6 +229,7 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
             let (from, to) = split_link(rest)?;
             Ok::<_, String>((from.parse()?, to.parse()?))
         };
+        // A node, with nothing after it.
         let only_node = || match second {
             "" => parse_node(first),
             more => Err(format!(
@@ -229,9 +238,9 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
         };
 
         Ok(match verb.to_ascii_lowercase().as_str() {
-            "deliver" => Decision::Deliver(which()?, false),
-            "repeat" => Decision::Deliver(which()?, true),
-            "lose" => Decision::Lose(which()?),
+            "deliver" => Decision::Deliver(parse_packet()?, false),
+            "repeat" => Decision::Deliver(parse_packet()?, true),
+            "lose" => Decision::Lose(parse_packet()?),
             "wake" => Decision::Wake(only_node()?),
             "idle" => Decision::Idle(only_node()?),
             "serve" => Decision::Serve(only_node()?),
@@ -267,7 +276,7 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
                 Decision::Ask(parse_node(first)?, ron::from_str(wish).map_err(wrong)?)
             }
             "lie" => {
-                let (from, to, word) = ends()?;
+                let (from, to, word) = parse_link()?;
                 Decision::Lie(from, to, parse_hex(word)?)
             }
             "cut" => {
@@ -292,7 +301,7 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
                 Injection::ClockJump(second.parse().map_err(wrong)?).at(parse_node(first)?)
             }
             "foreign" => {
-                let (from, to, word) = ends()?;
+                let (from, to, word) = parse_link()?;
                 Injection::Foreign(from, parse_hex(word)?).at(to)
             }
             // The remaining events are injected faults whose only argument is a node.

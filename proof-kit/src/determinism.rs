@@ -2,6 +2,9 @@
 //!
 //! Traces cannot be replayed or shrunk if a node or a checker iterates over a `HashMap`, or uses
 //! a global, the system's clock or its random numbers.
+//!
+//! An extra checker, `Log`, runs beside the protocol's own checker `J`, and records each event of a
+//! simulation as a line of text. The two runs must give the same lines.
 
 use crate::fingerprint::Print;
 use crate::group::{Event, Group};
@@ -11,8 +14,8 @@ use crate::process::Process;
 use crate::prove::Seeds;
 use crate::storm::{Options, Schedule, Storm};
 
-/// Runs each seed twice, by default 20 of them, and compares all requests, packets, facts and
-/// disks.
+/// Runs each seed twice, by default 20 of them, and compares all requests, packets, disks, and the
+/// facts that nodes report. Returns a summary for printing.
 ///
 /// # Errors
 ///
@@ -49,7 +52,7 @@ fn events<P: Process, J: Judge<P>>(seed: u64) -> Vec<String> {
         }
     });
 
-    // The checker is the pair `(Log, J)`.
+    // The checker is the pair `(Log, J)`, so this takes the lines out of the `Log`.
     simulation.world.judge.0.0
 }
 

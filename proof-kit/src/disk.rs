@@ -1,5 +1,9 @@
 //! Simulated storage: a few files of records. Records are written atomically, as they would be with
 //! checksums.
+//!
+//! Each simulated host has a [`Disk`]. A node's write is first a pending `Write`, which the
+//! simulation later completes, fails (see [`Fate`]) or loses in a crash. A node that restarts reads
+//! its state from the disk.
 
 use clocks::Instant;
 use serde::de::DeserializeOwned;
@@ -12,6 +16,7 @@ use crate::read;
 pub struct Disk(
     /// The records of all files, oldest first, each with the number of its file.
     Vec<(u8, Vec<u8>)>,
+    /// The damaged record, if there is one.
     Option<Damage>,
 );
 
@@ -39,7 +44,8 @@ impl Disk {
         records.map(|(_, record)| record.as_slice())
     }
 
-    /// The value of the latest record of a file.
+    /// Decodes the latest record of a file. `None` if the file is empty, or the record is not a
+    /// `T`.
     pub fn last<T: DeserializeOwned>(&self, file: u8) -> Option<T> {
         read(self.records(file).next_back()?)
     }
@@ -75,9 +81,9 @@ impl Disk {
         };
 
         // The record's hash chooses the bit, so that a replay flips the same one without an RNG.
-        let mut print = Print::new(Instant::ZERO, &[]);
-        print.value(bytes);
-        let bit = print.end() as usize % (8 * bytes.len()).max(1);
+        let mut hasher = Print::new(Instant::ZERO, &[]);
+        hasher.value(bytes);
+        let bit = hasher.end() as usize % (8 * bytes.len()).max(1);
         if let Some(byte) = bytes.get_mut(bit / 8) {
             *byte ^= 1 << (bit % 8);
         }

@@ -1,6 +1,10 @@
 //! The fault profile of a run. Each seed enables a random subset of the faults, with random rates
 //! (swarm testing, `[Groce12]`).
 //!
+//! The random simulation in `storm.rs` draws a profile at the start of a run, and consults it for
+//! each packet, write and fault. A run has a *fault phase*, and then a *recovery phase* without
+//! faults. A *hazard* is one rarer fault that a run may add, such as a lost disk.
+//!
 //! All times are drawn relative to the nodes' timeout.
 
 use clocks::Duration;
@@ -9,7 +13,7 @@ use crate::decision::Members;
 use crate::law::Fault;
 use crate::random::Random;
 
-/// The factor of [`Hazard::Slowdown`](crate::Hazard::Slowdown).
+/// The factor by which [`Hazard::Slowdown`](crate::Hazard::Slowdown) slows all links and disks.
 pub(crate) const SLOWDOWN: u64 = 20;
 
 /// The nodes whose links or disks are slow, and by what factor.
@@ -48,7 +52,7 @@ impl Slowness {
         }
     }
 
-    /// Draws how long a packet travels between the two nodes `ends`.
+    /// Draws how many microseconds a packet travels between the two nodes `ends`.
     pub(crate) fn delay(self, ends: [usize; 2], profile: &FaultProfile, rng: &mut Random) -> u64 {
         if ends.iter().any(|end| self.links.contains(*end)) {
             self.draw(profile, rng)
@@ -57,7 +61,7 @@ impl Slowness {
         }
     }
 
-    /// Draws how long a write takes.
+    /// Draws how many microseconds a write takes at `node`.
     pub(crate) fn write(self, node: usize, profile: &FaultProfile, rng: &mut Random) -> u64 {
         if self.disks.contains(node) {
             self.draw(profile, rng)
@@ -113,7 +117,8 @@ pub(crate) struct FaultProfile {
     pub(crate) late_starts: u64,
     /// The share of faults that are a pause, a crash of all nodes or a partition.
     pub(crate) wide_faults: u64,
-    /// The share of events after which two processes with one id change places.
+    /// If two processes run with the same node id: the share of events after which they change
+    /// places.
     pub(crate) swaps: u64,
 }
 
@@ -190,8 +195,8 @@ impl FaultProfile {
         }
     }
 
-    /// Turns off all faults for this many timeouts, which is long enough to count the clients'
-    /// answers.
+    /// Prepares an overload run: its fault phase lasts for `timeouts` timeouts, but has no faults,
+    /// so that the clients' answers can be counted.
     pub(crate) fn overload(&mut self, timeouts: u64) {
         self.stop_faults();
         self.fault_phase = timeouts * self.timeout;

@@ -1,5 +1,8 @@
 //! Fingerprints: hashes that are equal for states with the same future behaviour.
 //!
+//! The model checker skips a state whose fingerprint it has seen. Each node and each checker adds
+//! its state to a [`Print`], which is short for fingerprint.
+//!
 //! Times are hashed relative to the present, so that states which differ only by a shift in time
 //! are equal. Node ids are hashed through a permutation, so that the model checker can recognise
 //! states which differ only by a renaming of nodes (symmetry reduction).
@@ -29,6 +32,7 @@ impl<'a> Print<'a> {
         }
     }
 
+    /// Returns the finished hash.
     pub(crate) fn end(self) -> u64 {
         self.hasher.finish()
     }
@@ -58,7 +62,7 @@ impl<'a> Print<'a> {
     }
 }
 
-/// A hasher that works on 64-bit words.
+/// A fast, deterministic hasher that folds each 64-bit word into its state.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WordHasher(pub(crate) u64);
 

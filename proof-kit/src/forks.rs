@@ -7,6 +7,9 @@
 //!
 //! A run is identified by its path: the initial seed, then a step count and a new seed for each
 //! fork. A path replays just as a seed does.
+//!
+//! [`Explorer`] runs the search on any simulation that implements [`Fork`]. This file implements it
+//! for [`Storm`], the kit's random simulation with fault injection.
 
 use core::fmt;
 use core::str::FromStr;
@@ -126,7 +129,7 @@ pub struct Explored<V> {
 pub struct Explorer<W: Fork> {
     options: W::Options,
     /// Whether to fork. Without forks, this is the uniform baseline for comparisons.
-    forks: bool,
+    is_forking: bool,
     random: Random,
     /// The seed of the next run that is not a fork.
     next_seed: u64,
@@ -140,11 +143,12 @@ pub struct Explorer<W: Fork> {
 }
 
 impl<W: Fork> Explorer<W> {
-    /// Creates a search whose fresh runs use the seeds from `first` on.
+    /// Creates a search whose fresh runs use the seeds from `first` on. If `forks` is false, every
+    /// run is fresh.
     pub fn new(first: u64, options: W::Options, forks: bool) -> Self {
         Explorer {
             options,
-            forks,
+            is_forking: forks,
             random: Random::new(first, Stream::Swarm),
             next_seed: first,
             world: W::blank(),
@@ -167,7 +171,7 @@ impl<W: Fork> Explorer<W> {
 
     /// Performs one run, and returns whether it passed.
     pub fn run(&mut self) -> bool {
-        let is_fork = self.forks && !self.pool.is_empty() && self.random.chance(500);
+        let is_fork = self.is_forking && !self.pool.is_empty() && self.random.chance(500);
         let mut path = if is_fork {
             self.fork()
         } else {
@@ -197,7 +201,7 @@ impl<W: Fork> Explorer<W> {
         }
     }
 
-    /// Continues a random saved copy with a new seed.
+    /// Makes a random saved copy the current run, with a new seed. Returns the run's path.
     fn fork(&mut self) -> Path {
         let index = self.random.index(self.pool.len());
         let saved = &self.pool[index];
@@ -231,7 +235,7 @@ impl<W: Fork> Explorer<W> {
             }
 
             // No run is forked in its recovery phase, where no more faults can strike.
-            let may_copy = self.forks && !self.world.is_over_the_storm();
+            let may_copy = self.is_forking && !self.world.is_over_the_storm();
             if is_new && may_copy && steps >= copied_at + COPY_EVERY && path.forks.len() < FORKS_MAX
             {
                 copied_at = steps;
@@ -319,7 +323,8 @@ impl<P: Process, J: Judge<P>> Fork for Storm<P, J> {
         self.world.group().is_calm()
     }
 
-    /// Hashes each node's shape, and whether it is down or writing, regardless of node ids.
+    /// Hashes each node's [`shape`](Process::shape), and whether it is down or writing, regardless
+    /// of node ids.
     fn situation(&self) -> u64 {
         let mut codes: Vec<u64> = self
             .world
@@ -330,6 +335,8 @@ impl<P: Process, J: Judge<P>> Fork for Storm<P, J> {
                     .process
                     .as_ref()
                     .map_or(0, |process| process.shape() + 1);
+                // Bit 0: a write is pending. The other bits: the shape plus one, or 0 if the node
+                // is down.
                 shape << 1 | u64::from(!host.writing.is_empty())
             })
             .collect();
@@ -357,11 +364,13 @@ struct Novelty {
     pairs: Vec<u64>,
     /// The latest situation.
     last: u64,
+    /// The numbers of distinct situations and transitions so far.
     seen: (u64, u64),
 }
 
 impl Default for Novelty {
     fn default() -> Self {
+        // Each `u64` holds 2^6 bits.
         let words = 1 << (BITS - 6);
         Novelty {
             situations: vec![0; words],

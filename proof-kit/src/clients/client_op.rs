@@ -1,4 +1,7 @@
-//! One client operation across its retries, and its entry in the history that is checked.
+//! One client operation of the register workload, across its retries.
+//!
+//! `Clients` keeps a `ClientOp` for each request. At the end of a run it converts them to
+//! [`Operation`]s, the history that the linearizability checker gets.
 
 use super::{Request, Want};
 use crate::linear::{Action, Operation};
@@ -7,9 +10,9 @@ use crate::linear::{Action, Operation};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Stage {
     /// Waiting for a response.
-    Asked,
+    Waiting,
     /// Waiting to be retried.
-    Again,
+    RetryDue,
     /// No response will come, or the client has given up.
     Lost,
     /// The resulting value, and the logical time of the response.
@@ -24,11 +27,11 @@ pub(super) struct ClientOp {
     /// The node of the latest attempt.
     pub(super) member: usize,
     /// The number of retries.
-    pub(super) repeats: u32,
+    pub(super) retries: u32,
     /// The time of the first attempt, in microseconds.
-    pub(super) first: u64,
+    pub(super) first_sent: u64,
     /// The time of the latest attempt, in microseconds.
-    pub(super) last: u64,
+    pub(super) last_sent: u64,
     /// The logical time of the invocation.
     pub(super) call: u64,
 }
@@ -38,7 +41,7 @@ impl ClientOp {
     pub(super) const fn value(&self) -> Option<u32> {
         match self.stage {
             Stage::Done(value, _) => Some(value),
-            Stage::Asked | Stage::Again | Stage::Lost => None,
+            Stage::Waiting | Stage::RetryDue | Stage::Lost => None,
         }
     }
 
@@ -47,7 +50,8 @@ impl ClientOp {
         matches!(self.stage, Stage::Lost | Stage::Done(..))
     }
 
-    /// The operation as the checker sees it: its effect, or without a response its intent.
+    /// Converts to an entry of the history. With a response, the entry has the observed effect.
+    /// Without one, it has the intended effect and no end time.
     pub(super) fn operation(&self) -> Operation {
         let want = self.request.want;
         let value = self.value().unwrap_or(match want {
@@ -68,7 +72,7 @@ impl ClientOp {
             call: self.call,
             end: match self.stage {
                 Stage::Done(_, end) => Some(end),
-                Stage::Asked | Stage::Again | Stage::Lost => None,
+                Stage::Waiting | Stage::RetryDue | Stage::Lost => None,
             },
         }
     }

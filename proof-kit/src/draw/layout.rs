@@ -1,5 +1,8 @@
 //! Positions the elements of an SVG diagram so that labels do not overlap.
 //!
+//! A diagram has a vertical *lane* for each node, and a *row* for each event. Rows on different
+//! lanes can share a vertical *level*. `svg.rs` draws the resulting [`Layout`].
+//!
 //! The rows are placed first, from top to bottom, and the areas of their text are recorded. Each
 //! arrow label then takes the candidate position that overlaps those areas least.
 
@@ -56,7 +59,7 @@ pub(super) struct Layout {
     /// The y coordinate at which each row begins, and arrows arrive.
     pub(super) rows: Vec<i32>,
     /// The y coordinate at which arrows leave each row, below its text.
-    pub(super) outs: Vec<i32>,
+    pub(super) departures: Vec<i32>,
     pub(super) lost: Vec<Lost>,
     pub(super) lines: Vec<Line>,
     /// The logs to draw, each with its x and y coordinates.
@@ -79,9 +82,9 @@ struct RowContent {
 }
 
 /// The height of a row without its text, in pixels.
-const ROW: i32 = 25;
+const ROW_HEIGHT: i32 = 25;
 /// The height of a line of text, in pixels.
-const LINE: i32 = 15;
+const LINE_HEIGHT: i32 = 15;
 /// The approximate width of a character, in pixels.
 const CHAR_WIDTH: i32 = 7;
 /// The approximate width of a character of the title, in pixels.
@@ -89,23 +92,26 @@ const TITLE_CHAR_WIDTH: i32 = 10;
 /// The maximum number of characters in a line of a label or a note.
 const LINE_CHARS: usize = 36;
 /// The margin to the left of the first lane, in pixels.
-const LEFT: i32 = 100;
+const LEFT_MARGIN: i32 = 100;
 
 impl Layout {
     pub(super) fn of(diagram: &Diagram) -> Self {
         let lanes = diagram.lanes.len() as i32;
+        // The distance between two lanes, in pixels, shrinks as there are more of them.
         let gap = match lanes {
             ..=3 => 250,
             4 | 5 => 205,
             _ => 190,
         };
         let title = 48 + TITLE_CHAR_WIDTH * diagram.title.chars().count() as i32;
-        let width = (LEFT + lanes * gap).max(2 * LEGEND_WIDTH + 40).max(title);
+        let width = (LEFT_MARGIN + lanes * gap)
+            .max(2 * LEGEND_WIDTH + 40)
+            .max(title);
 
         let mut layout = Layout {
             width,
             top: 104,
-            lanes: (0..lanes).map(|lane| LEFT + lane * gap).collect(),
+            lanes: (0..lanes).map(|lane| LEFT_MARGIN + lane * gap).collect(),
             ..Layout::default()
         };
         layout.place_rows(diagram);
@@ -125,10 +131,12 @@ impl Layout {
         let mut micros = None;
 
         for row in &diagram.rows {
-            // A scheduled event goes below all earlier rows, but its consequences need not.
-            let follows = matches!(row.cause, Cause::Receives(_) | Cause::Disk);
-            let follows = follows || row.cause == Cause::Other(String::new());
-            if micros != Some(row.micros) || !follows {
+            // A consequence (an arrival, a completed write or an event without text) at the same
+            // time as the previous row may share a level with earlier rows. Any other event goes
+            // below them all.
+            let is_consequence = matches!(row.cause, Cause::Receives(_) | Cause::Disk);
+            let is_consequence = is_consequence || row.cause == Cause::Other(String::new());
+            if micros != Some(row.micros) || !is_consequence {
                 micros = Some(row.micros);
                 floor = top;
             }
@@ -153,7 +161,7 @@ impl Layout {
 
     /// The content of each row. A node's state is shown only where it changes.
     fn contents(diagram: &Diagram) -> Vec<RowContent> {
-        let mut states = diagram.begins.clone();
+        let mut states = diagram.initial_states.clone();
         let contents = diagram.rows.iter().map(|row| {
             let mut words: Vec<String> = row_text(row)
                 .iter()
@@ -185,27 +193,27 @@ impl Layout {
     /// Places the initial states, and then each row with its time and its content.
     fn place_rows(&mut self, diagram: &Diagram) {
         let mut y = self.top + 8;
-        for (lane, state) in diagram.begins.iter().enumerate() {
+        for (lane, state) in diagram.initial_states.iter().enumerate() {
             if !state.is_blank() {
                 let x = self.lanes[lane] + 12;
                 self.put(x, y, role_text(state), colours(state.round.1).0, false);
                 self.put_log(x, y + 6, state);
             }
         }
-        let is_blank = diagram.begins.iter().all(State::is_blank);
+        let is_blank = diagram.initial_states.iter().all(State::is_blank);
         y += if is_blank { 12 } else { 46 };
 
         // A level is as high as its highest row.
         let levels = Layout::levels(diagram);
         let contents = Layout::contents(diagram);
         let count = levels.iter().max().map_or(0, |level| level + 1);
-        let mut heights = vec![ROW; count];
+        let mut heights = vec![ROW_HEIGHT; count];
         let content_heights = diagram.rows.iter().zip(&contents);
         let content_heights: Vec<i32> = content_heights
             .map(|(row, content)| Layout::content_height(row, content))
             .collect();
         for (level, height) in levels.iter().zip(&content_heights) {
-            heights[*level] = heights[*level].max(ROW + height);
+            heights[*level] = heights[*level].max(ROW_HEIGHT + height);
         }
         // The arrow of a lost packet needs extra space below its row.
         for message in diagram
@@ -214,7 +222,7 @@ impl Layout {
             .filter(|message| message.arrivals.is_empty())
         {
             let level = levels[message.row];
-            heights[level] = heights[level].max(ROW + content_heights[message.row] + 18);
+            heights[level] = heights[level].max(ROW_HEIGHT + content_heights[message.row] + 18);
         }
 
         let mut tops = Vec::new();
@@ -223,8 +231,8 @@ impl Layout {
             y += height;
         }
         self.rows = levels.iter().map(|level| tops[*level]).collect();
-        let outs = self.rows.iter().zip(&content_heights);
-        self.outs = outs.map(|(y, height)| y + height).collect();
+        let departures = self.rows.iter().zip(&content_heights);
+        self.departures = departures.map(|(y, height)| y + height).collect();
         self.bottom = y + 6;
 
         // The time, in milliseconds, is shown only where it changes.
@@ -242,7 +250,7 @@ impl Layout {
     /// The height of a row's content: the pixels between where arrows arrive and where they leave.
     fn content_height(row: &Row, content: &RowContent) -> i32 {
         let lines = content.words.len() as i32 + i32::from(content.has_role);
-        let height = lines * LINE + i32::from(content.has_log) * (LINE + 4);
+        let height = lines * LINE_HEIGHT + i32::from(content.has_log) * (LINE_HEIGHT + 4);
         match row.cause {
             _ if height == 0 => 0,
             // The first line goes beside the mark, unless an arrow arrives there.
@@ -256,7 +264,7 @@ impl Layout {
     fn place_row(&mut self, row: &Row, content: RowContent, y: i32) {
         let x = self.lanes[row.lane] + 12;
         if let Cause::World(what) = &row.cause {
-            self.put(LEFT + 14, y - 5, what.clone(), "#a00000", true);
+            self.put(LEFT_MARGIN + 14, y - 5, what.clone(), "#a00000", true);
         }
 
         let RowContent {
@@ -273,21 +281,21 @@ impl Layout {
             let is_crash = matches!(row.cause, Cause::Crash(_));
             let colour = if is_crash { "#c00000" } else { "#222222" };
             self.put(x, line, words, colour, is_crash);
-            line += LINE;
+            line += LINE_HEIGHT;
         }
 
         let Some(after) = &row.state else { return };
         if has_role {
             let colour = colours(after.round.1).0;
             self.put(x, line, role_text(after), colour, after.rank == Rank::Leads);
-            line += LINE;
+            line += LINE_HEIGHT;
         }
         if has_log {
             self.put_log(x, line - 9, after);
         }
     }
 
-    /// Adds a line of text, and marks its area as occupied.
+    /// Adds a line of text whose baseline is at `y`, and marks its area as occupied.
     fn put(&mut self, x: i32, y: i32, words: String, colour: &'static str, is_bold: bool) {
         let char_width = if is_bold { CHAR_WIDTH + 1 } else { CHAR_WIDTH };
         let width = words.chars().count() as i32 * char_width;
@@ -306,6 +314,7 @@ impl Layout {
     fn put_log(&mut self, x: i32, y: i32, state: &State) {
         if let Some(log) = &state.log {
             let count = log.rounds.len().min(LOG_MAX) as i32;
+            // Each entry is a box of 13 pixels, and the box for the snapshot has 22.
             self.taken.push([x, y, count * 13 + 22, 17]);
             self.logs.push((x, y, log.clone()));
         }
@@ -321,7 +330,7 @@ impl Layout {
             let lane = diagram.rows[message.row].lane;
             let to = message.to.min(self.lanes.len() - 1);
             let side = if to < lane { -1 } else { 1 };
-            let start = (self.lanes[lane], self.outs[message.row]);
+            let start = (self.lanes[lane], self.departures[message.row]);
             // An outermost lane has room only for text on its outer side.
             let end = (start.0 + side * 40, start.1 + 24);
             let receiver = diagram.lanes[to].clone();
@@ -356,7 +365,8 @@ impl Layout {
         }
     }
 
-    /// Puts a label at the candidate position with the least overlap.
+    /// Puts a label at the candidate position with the least overlap. A position is the left end of
+    /// the label's last baseline.
     fn put_label(&mut self, words: String, candidates: &[(i32, i32)]) {
         let width = label_width(&words);
         let lines = wrap(&words, LINE_CHARS);
@@ -406,19 +416,19 @@ impl Layout {
                 continue;
             };
             let x = self.lanes[diagram.rows[message.row].lane];
-            let y = self.outs[message.row];
+            let y = self.departures[message.row];
             let across = self.lanes[message.to.min(self.lanes.len() - 1)] - x;
             let down = self.rows[*arrival] - y;
             // The label of a packet to the sender itself goes beside the lane.
-            let (half, aside) = match across.abs() {
+            let (half_gap, left_offset) = match across.abs() {
                 0 => (50, -12),
                 across => (50 * gap / across, label_width(&message.label) / 2),
             };
 
-            // Positions are percentages of the way from the sender to the receiver. `half` is half
-            // a gap between lanes, in the same unit.
-            let near_receiver = 100 - half;
-            let near_sender = half;
+            // Positions are percentages of the way from the sender to the receiver. `half_gap` is
+            // half a gap between lanes, in the same unit. Earlier candidates win a tie.
+            let near_receiver = 100 - half_gap;
+            let near_sender = half_gap;
             let near = [
                 near_receiver,
                 near_sender,
@@ -428,7 +438,7 @@ impl Layout {
                 near_sender + 5,
             ];
             let percentages = near.into_iter().chain([50, 42, 58, 34, 66, 26, 74, 20, 80]);
-            let left = x - aside;
+            let left = x - left_offset;
             let candidates = percentages
                 .map(|percent| (left + across * percent / 100, y + down * percent / 100 - 4));
             self.put_label(message.label.clone(), &candidates.collect::<Vec<_>>());
@@ -441,7 +451,7 @@ impl Layout {
         if let Some(ending) = &diagram.ending {
             let room = ((self.width - 80) / CHAR_WIDTH) as usize;
             self.ending = wrap(&ending.what, room);
-            let has_log = |lane: &usize| diagram.begins[*lane].log.is_some();
+            let has_log = |lane: &usize| diagram.initial_states[*lane].log.is_some();
             // Below its text, the box shows the final state of each node involved.
             let states_height = if ending.lanes.is_empty() {
                 0
@@ -460,7 +470,7 @@ impl Layout {
     }
 }
 
-/// The approximate width of an arrow's label, in pixels.
+/// The approximate width of an arrow's label, at 6.5 pixels per character.
 fn label_width(words: &str) -> i32 {
     words.chars().count().min(LINE_CHARS) as i32 * 65 / 10
 }

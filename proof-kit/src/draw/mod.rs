@@ -72,7 +72,7 @@ impl State {
         }
     }
 
-    /// Whether this is still an initial state.
+    /// Whether there is nothing to show: an ordinary node in round 0, with an empty log or none.
     fn is_blank(&self) -> bool {
         let has_log = self.log.as_ref().is_some_and(|log| *log != Log::default());
         (self.rank, self.round.1) == (Rank::Plain, 0) && !has_log
@@ -208,10 +208,12 @@ pub struct Diagram {
     /// The name of each node.
     lanes: Vec<String>,
     /// The initial state of each node.
-    begins: Vec<State>,
+    initial_states: Vec<State>,
+    /// The events, in the order in which they happened.
     rows: Vec<Row>,
     messages: Vec<Message>,
     ending: Option<Ending>,
+    /// Each symbol of the legend, with its explanation.
     legend: Vec<(Sign, String)>,
 }
 
@@ -221,7 +223,7 @@ impl Diagram {
         let lanes: Vec<String> = lanes.into_iter().map(str::to_owned).collect();
         Diagram {
             title: title.into(),
-            begins: vec![State::default(); lanes.len()],
+            initial_states: vec![State::default(); lanes.len()],
             lanes,
             rows: Vec::new(),
             messages: Vec::new(),
@@ -232,12 +234,12 @@ impl Diagram {
 
     /// Sets a node's initial state.
     pub fn begin(&mut self, lane: usize, state: impl Into<State>) {
-        if let Some(begin) = self.begins.get_mut(lane) {
+        if let Some(begin) = self.initial_states.get_mut(lane) {
             *begin = state.into();
         }
     }
 
-    /// Adds an event at the node of `lane`.
+    /// Adds an event at the node of `lane`, `micros` microseconds after the start.
     pub fn step(&mut self, lane: usize, micros: u64, cause: Cause) {
         let row = self.rows.len();
         // A packet that was never sent has no arrow, so its arrival is shown as text.
@@ -285,7 +287,8 @@ impl Diagram {
         self.messages.len() - 1
     }
 
-    /// Ends the diagram with a violation that involves these nodes.
+    /// Ends the diagram with a violation of the invariant named `law`. `what` describes the
+    /// violation, and `lanes` are the nodes involved.
     pub fn end(&mut self, law: &str, what: &str, lanes: &[usize]) {
         let lanes = lanes.iter().copied();
         self.ending = Some(Ending {
@@ -303,14 +306,14 @@ impl Diagram {
     }
 
     /// Each node's state after the last row.
-    fn ends(&self) -> Vec<State> {
-        let mut ends = self.begins.clone();
+    fn final_states(&self) -> Vec<State> {
+        let mut final_states = self.initial_states.clone();
         for row in &self.rows {
-            if let (Some(state), Some(end)) = (&row.state, ends.get_mut(row.lane)) {
+            if let (Some(state), Some(end)) = (&row.state, final_states.get_mut(row.lane)) {
                 end.clone_from(state);
             }
         }
-        ends
+        final_states
     }
 }
 

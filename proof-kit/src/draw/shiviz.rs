@@ -1,5 +1,8 @@
 //! Renders a diagram as a log for ShiViz and similar tools (`[Beschastnikh16]`). Each entry has the
 //! event, the node and its vector clock.
+//!
+//! A [`Diagram`] has a *lane* for each node and a *row* for each event, but no clocks. They are
+//! computed here from its rows and messages.
 
 use clocks::trace::shiviz_entry;
 
@@ -13,7 +16,7 @@ impl Diagram {
         let lanes = self.lanes.len();
         // Each node's vector clock, and the sender's clock at the time of each message.
         let mut clocks = vec![vec![0_u64; lanes]; lanes];
-        let mut stamps = vec![Vec::new(); self.messages.len()];
+        let mut sent_clocks = vec![Vec::new(); self.messages.len()];
         let mut write_entry = |clock: &[u64], lane: usize, words: &str| {
             let lanes = self.lanes.iter().map(String::as_str);
             let known = lanes.zip(clock.iter().copied());
@@ -25,8 +28,8 @@ impl Diagram {
             let mut words = row_text(row);
             if let Cause::Receives(message) = row.cause {
                 // Receiving merges the sender's clock into the receiver's.
-                let stamp: &Vec<u64> = &stamps[message];
-                for (mine, theirs) in clocks[row.lane].iter_mut().zip(stamp) {
+                let sent_clock: &Vec<u64> = &sent_clocks[message];
+                for (mine, theirs) in clocks[row.lane].iter_mut().zip(sent_clock) {
                     *mine = (*mine).max(*theirs);
                 }
                 words.insert(0, format!("receives {}", self.messages[message].label));
@@ -45,10 +48,10 @@ impl Diagram {
             write_entry(&clocks[row.lane], row.lane, &words.join("; "));
 
             // Each packet sent in this row is an event of its own.
-            let sent = self.messages.iter().zip(&mut stamps);
-            for (message, stamp) in sent.filter(|(message, _)| message.row == index) {
+            let sent = self.messages.iter().zip(&mut sent_clocks);
+            for (message, sent_clock) in sent.filter(|(message, _)| message.row == index) {
                 clocks[row.lane][row.lane] += 1;
-                stamp.clone_from(&clocks[row.lane]);
+                sent_clock.clone_from(&clocks[row.lane]);
                 let to = self.lanes.get(message.to).map_or("?", String::as_str);
                 let words = format!("sends {} to {to}", message.label);
                 write_entry(&clocks[row.lane], row.lane, &words);

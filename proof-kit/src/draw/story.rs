@@ -1,7 +1,8 @@
-//! Turns a trace into a diagram, with a row for each event that has an effect.
+//! Turns a trace (a [`Story`]) into a diagram, with a row for each event that has an effect.
 //!
-//! The trace is replayed with a row for every event. The rows that neither have an effect nor lead
-//! to one are then removed.
+//! The trace is replayed in a simulated cluster (a [`World`]), with a row for every event. An extra
+//! checker, `Recorder`, collects the packets that nodes send and the *facts* that they report. The
+//! rows that neither have an effect nor lead to one are then removed.
 
 use core::mem::{replace, take};
 use std::collections::BTreeSet;
@@ -23,8 +24,9 @@ use crate::world::World;
 const LABEL_CHARS_MAX: usize = 70;
 
 impl<W: Clone> Story<W> {
-    /// Replays the trace and draws it. Events without effect are omitted, as are packets that are
-    /// still in flight at the end.
+    /// Replays the trace and draws it. `group` is the number of nodes and the cluster's
+    /// configuration. Events without effect are omitted, as are packets that are still in flight at
+    /// the end.
     pub fn draw<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         title: &str,
@@ -40,14 +42,15 @@ impl<W: Clone> Story<W> {
             }
         }
 
-        let is_later = replay.world.is_calm && replay.world.court.breach.is_none();
-        if is_later && breach.is_some() {
+        // If the violation comes only after the last line, a note stands for the rest of the run.
+        let is_in_recovery = replay.world.is_calm && replay.world.court.breach.is_none();
+        if is_in_recovery && breach.is_some() {
             let words = "the run continues without faults, and then:";
             replay.step(0, Cause::World(words.into()), true);
         }
 
         let mut diagram = replay.diagram;
-        let lanes = diagram.prune(replay.matters, &replay.lost);
+        let lanes = diagram.prune(replay.has_effect, &replay.lost);
         diagram.explain_all();
         if let Some(breach) = breach {
             // The violation is shown with the final state of the nodes that lead.
@@ -91,11 +94,11 @@ struct Replay<P: Process, J> {
     world: World<P, (J, Recorder)>,
     diagram: Diagram,
     /// For each row, whether it has a visible effect of its own.
-    matters: Vec<bool>,
+    has_effect: Vec<bool>,
     /// Lost messages that should be drawn.
     lost: BTreeSet<usize>,
     /// The diagram's message for each packet slot of the network.
-    places: Vec<usize>,
+    message_of_slot: Vec<usize>,
     /// The kinds of packet seen so far. The index of a kind selects its pen.
     kinds: Vec<String>,
     /// The state that was last shown for each node.
@@ -114,9 +117,9 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
         let mut replay = Replay {
             world,
             diagram: Diagram::new(title, names.iter().map(String::as_str)),
-            matters: Vec::new(),
+            has_effect: Vec::new(),
             lost: BTreeSet::new(),
-            places: Vec::new(),
+            message_of_slot: Vec::new(),
             kinds: Vec::new(),
             states: vec![State::default(); members],
             rates: vec![0; members],
@@ -134,28 +137,30 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
         replay
     }
 
-    /// Adds a row at the current time. `matters` says whether it has a visible effect of its own.
-    fn step(&mut self, me: usize, cause: Cause, matters: bool) {
+    /// Adds a row for node `me` at the current time. `has_effect` says whether the event has a
+    /// visible effect of its own.
+    fn step(&mut self, me: usize, cause: Cause, has_effect: bool) {
         let now = self.world.now.as_micros();
         self.diagram.step(me, now, cause);
-        self.matters.push(matters);
+        self.has_effect.push(has_effect);
     }
 
-    /// Records a completed write. Consecutive ones at a node share a row, unless it has other text.
-    fn end_write(&mut self, me: usize, matters: bool) {
+    /// Records a completed write. Consecutive writes at a node share a row, unless that row has
+    /// other text.
+    fn end_write(&mut self, me: usize, has_effect: bool) {
         let note = |writes: usize| (writes > 1).then(|| format!("({writes} writes)"));
         let row = self.diagram.rows.last_mut().filter(|row| {
             let is_bare = row.state.is_none() && row.notes == note(self.writes).as_slice();
             row.lane == me && row.cause == Cause::Disk && is_bare
         });
-        let (Some(row), Some(row_matters)) = (row, self.matters.last_mut()) else {
+        let (Some(row), Some(row_has_effect)) = (row, self.has_effect.last_mut()) else {
             self.writes = 1;
-            return self.step(me, Cause::Disk, matters);
+            return self.step(me, Cause::Disk, has_effect);
         };
         self.writes += 1;
         row.micros = self.world.now.as_micros();
         row.notes = note(self.writes).into_iter().collect();
-        *row_matters |= matters;
+        *row_has_effect |= has_effect;
     }
 
     /// Records the packets of the latest event. Those sent into a cut link are lost, and the others
@@ -174,9 +179,10 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
                 self.lost.insert(message);
             } else {
                 // `fresh` lists the slots of the new packets in the order in which they were sent.
-                let place = self.world.packets.fresh.remove(0) as usize;
-                self.places.resize(self.places.len().max(place + 1), 0);
-                self.places[place] = message;
+                let slot = self.world.packets.fresh.remove(0) as usize;
+                self.message_of_slot
+                    .resize(self.message_of_slot.len().max(slot + 1), 0);
+                self.message_of_slot[slot] = message;
             }
         }
     }
@@ -226,12 +232,12 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
         };
         let is_restart = cause == Cause::Restart;
         let Recorder { facts, sent } = take(&mut self.world.judge.1);
-        let matters =
+        let has_effect =
             !is_routine || !facts.is_empty() || fingerprint_before != self.fingerprint(me);
         if cause == Cause::Disk && was_performed {
-            self.end_write(me, matters);
+            self.end_write(me, has_effect);
         } else {
-            self.step(me, cause, was_performed && matters);
+            self.step(me, cause, was_performed && has_effect);
         }
 
         if self.world.hosts[me].writing.len() > writes_before {
@@ -241,7 +247,7 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
             if fact.contains(char::is_alphabetic) {
                 self.diagram.note(&fact);
             } else {
-                // A bare number would mean nothing to the reader.
+                // A bare number would not be understood, so it gets a verb.
                 self.diagram.note(&format!("reports {fact}"));
             }
         }
@@ -266,8 +272,8 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
             self.diagram.state(state.clone());
             self.states[lane] = state;
             // A row that changes the shown state is always kept.
-            self.matters.pop();
-            self.matters.push(true);
+            self.has_effect.pop();
+            self.has_effect.push(true);
         }
     }
 
@@ -288,7 +294,7 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
         }
         let (me, cause) = match decision {
             Decision::Deliver(which, _) | Decision::Lose(which) => {
-                let message = self.places[self.world.find(which)? as usize];
+                let message = self.message_of_slot[self.world.find(which)? as usize];
                 (self.diagram.messages[message].to, Cause::Receives(message))
             }
             Decision::Wake(me) => (*me, Cause::Timeout),
@@ -330,29 +336,31 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
 impl Diagram {
     /// Keeps the rows that have an effect, the rows that caused them, the packets between them and
     /// their lanes. Returns each lane's new index.
-    fn prune(&mut self, mut matters: Vec<bool>, lost: &BTreeSet<usize>) -> Vec<usize> {
+    fn prune(&mut self, mut has_effect: Vec<bool>, lost: &BTreeSet<usize>) -> Vec<usize> {
         let mut kept = vec![false; self.messages.len()];
         // Go backwards, so that it is known whether an arrival is kept before its packet is looked
         // at. Messages are sorted by the row that sent them.
         for (index, row) in self.rows.iter().enumerate().rev() {
-            let until = |index| self.messages.partition_point(|message| message.row < index);
-            let own = until(index)..until(index + 1);
+            // `own` is the range of the messages that this row sent.
+            let first_sent_from =
+                |index| self.messages.partition_point(|message| message.row < index);
+            let own = first_sent_from(index)..first_sent_from(index + 1);
             for message in own.clone() {
                 let mut arrivals = self.messages[message].arrivals.iter();
-                kept[message] = lost.contains(&message) || arrivals.any(|row| matters[*row]);
-                matters[index] |= kept[message];
+                kept[message] = lost.contains(&message) || arrivals.any(|row| has_effect[*row]);
+                has_effect[index] |= kept[message];
             }
             // Keep the packets of a timeout that would otherwise show no effect.
             let is_bare = row.notes.is_empty() && row.state.is_none();
             let is_bare =
                 row.cause == Cause::Timeout && is_bare && !kept[own.clone()].contains(&true);
-            if matters[index] && is_bare {
+            if has_effect[index] && is_bare {
                 kept[own].fill(true);
             }
         }
 
         // Remove the other rows and messages, and update the indices that refer to the rest.
-        let rows = renumber(&mut self.rows, &matters);
+        let rows = renumber(&mut self.rows, &has_effect);
         let messages = renumber(&mut self.messages, &kept);
         for row in &mut self.rows {
             if let Cause::Receives(message) = &mut row.cause {
@@ -361,7 +369,7 @@ impl Diagram {
         }
         for message in &mut self.messages {
             message.row = rows[message.row];
-            message.arrivals.retain(|row| matters[*row]);
+            message.arrivals.retain(|row| has_effect[*row]);
             message
                 .arrivals
                 .iter_mut()
@@ -377,7 +385,7 @@ impl Diagram {
             .iter()
             .for_each(|message| used[message.to] = true);
         let lanes = renumber(&mut self.lanes, &used);
-        renumber(&mut self.begins, &used);
+        renumber(&mut self.initial_states, &used);
         self.rows
             .iter_mut()
             .for_each(|row| row.lane = lanes[row.lane]);
@@ -430,7 +438,8 @@ impl Diagram {
     }
 }
 
-/// Removes the items that are not kept, and returns each item's new index.
+/// Removes the items that are not kept. Returns the new index for each old one, which is meaningful
+/// only for the kept items.
 fn renumber<T>(all: &mut Vec<T>, kept: &[bool]) -> Vec<usize> {
     let mut flags = kept.iter();
     all.retain(|_| flags.next() == Some(&true));

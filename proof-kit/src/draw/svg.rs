@@ -3,6 +3,9 @@
 //!
 //! All sizes are integers, so a trace gives the same bytes on every platform. The palette is Okabe
 //! and Ito's, which is safe for colour blindness, and colour is never the only signal.
+//!
+//! A *lane* is the vertical line of a node, and a *round* is the protocol's term or ballot. The
+//! bare numbers below are offsets and sizes in pixels.
 
 use super::layout::{Area, Layout};
 use super::{Cause, Diagram, Log, Pen, Rank, Sign, State};
@@ -172,7 +175,7 @@ impl Sheet {
         self.put(&format!("<circle cx='{x}' cy='{y}' r='3' fill='#222'/>"));
     }
 
-    /// Draws a red cross that extends `half` pixels from its centre.
+    /// Draws a red cross that extends `half` pixels from its centre, with strokes of this `width`.
     fn cross(&mut self, (x, y): (i32, i32), half: i32, width: i32) {
         let [left, right, top, bottom] = [x - half, x + half, y - half, y + half];
         self.put(&format!(
@@ -183,7 +186,7 @@ impl Sheet {
 
     /// Draws the lanes: tinted by round, dark while a member leads, and dashed while it is down.
     fn bands(&mut self, diagram: &Diagram, layout: &Layout) {
-        for (lane, mut state) in diagram.begins.iter().enumerate() {
+        for (lane, mut state) in diagram.initial_states.iter().enumerate() {
             let x = layout.lanes[lane];
             let mut is_down = false;
             let mut top = layout.top;
@@ -240,7 +243,7 @@ impl Sheet {
     fn arrows(&mut self, diagram: &Diagram, layout: &Layout) {
         for message in &diagram.messages {
             let from = layout.lanes[diagram.rows[message.row].lane];
-            let start = (from, layout.outs[message.row]);
+            let start = (from, layout.departures[message.row]);
             let to = layout.lanes[message.to.min(layout.lanes.len() - 1)];
             for arrival in &message.arrivals {
                 // The arrow ends at the edge of the receiver's band.
@@ -254,6 +257,7 @@ impl Sheet {
         }
     }
 
+    /// Draws an arrow. One that ends at its own lane becomes a loop.
     fn arrow(&mut self, from: (i32, i32), to: (i32, i32), pen: Pen) {
         let head = format!("{} marker-end='url(#{})'", stroke(pen), pen.name);
         if (to.0 - from.0).abs() > 7 {
@@ -324,7 +328,7 @@ impl Sheet {
     fn marks(&mut self, diagram: &Diagram, layout: &Layout) {
         for message in &diagram.messages {
             let x = layout.lanes[diagram.rows[message.row].lane];
-            self.dot((x, layout.outs[message.row]));
+            self.dot((x, layout.departures[message.row]));
         }
         for (row, y) in diagram.rows.iter().zip(&layout.rows) {
             let x = layout.lanes[row.lane];
@@ -333,10 +337,12 @@ impl Sheet {
                 Cause::Crash(_) => self.cross((x, y), 7, 4),
                 Cause::Restart => self.put(&ring((x, y), RESTART)),
                 Cause::Asked(_) => {
+                    // A diamond.
                     let path = format!("M{x} {}l6 6l-6 6l-6 -6z", y - 6);
                     self.put(&format!("<path d='{path}' fill='#222'/>"));
                 }
                 Cause::Timeout => {
+                    // A clock face with two hands.
                     let hands = format!("<path d='M{x} {}V{y}h3' fill='none' {TIMEOUT}/>", y - 4);
                     self.put(&(ring((x, y), TIMEOUT) + &hands));
                 }
@@ -370,7 +376,7 @@ impl Sheet {
             return top;
         };
 
-        let ends = diagram.ends();
+        let final_states = diagram.final_states();
         let lines = layout.ending.len() as i32;
         let height = layout.ending_height;
         let panel = "rx='6' fill='#fff4f2' stroke='#c00000' stroke-width='1.5'";
@@ -386,9 +392,13 @@ impl Sheet {
         for lane in &ending.lanes {
             let x = layout.lanes[*lane] - 20;
             let y = top + 40 + lines * 16;
-            let words = format!("{}: {}", diagram.lanes[*lane], role_text(&ends[*lane]));
+            let words = format!(
+                "{}: {}",
+                diagram.lanes[*lane],
+                role_text(&final_states[*lane])
+            );
             self.text((x, y + 6), &font(11, "bold", "#900000"), &words);
-            if let Some(log) = &ends[*lane].log {
+            if let Some(log) = &final_states[*lane].log {
                 self.log(x, y + 12, log);
             }
         }

@@ -1,7 +1,8 @@
 //! Renders a diagram for the terminal: a column for each member, with time running downwards.
 //!
-//! Each line is built as a vector of characters. It starts with the lanes alone, and marks, arrows
-//! and labels are then written over it.
+//! A *lane* is the vertical line of a node, and a *row* is one event. Each line of output is built
+//! as a vector of characters. It starts with the lanes alone, and marks, arrows and labels are then
+//! written over it.
 
 use super::{Cause, Diagram, Log, Rank, Row, State, wrap};
 
@@ -26,6 +27,7 @@ struct Sheet<'d> {
     out: String,
     /// The width of a lane, in characters.
     width: usize,
+    /// Each node's state after the rows drawn so far.
     states: Vec<State>,
     is_down: Vec<bool>,
     /// The time of the latest row. The margin shows a time only when it changes.
@@ -33,14 +35,16 @@ struct Sheet<'d> {
 }
 
 impl<'d> Sheet<'d> {
-    /// Starts the text with the names of the lanes and, if they say anything, the initial states.
+    /// Starts the text with the names of the lanes and, unless they are all blank, the initial
+    /// states.
     fn new(diagram: &'d Diagram) -> Self {
         let lanes = diagram.lanes.len();
         let mut sheet = Sheet {
             diagram,
             out: String::new(),
+            // Aim for 132 columns in all.
             width: (132 / lanes.max(1)).clamp(20, 30),
-            states: diagram.begins.clone(),
+            states: diagram.initial_states.clone(),
             is_down: vec![false; lanes],
             micros: None,
         };
@@ -52,11 +56,11 @@ impl<'d> Sheet<'d> {
         }
         sheet.line("ms", &head);
 
-        let begins = diagram.begins.iter().enumerate();
-        if !diagram.begins.iter().all(State::is_blank) {
+        let initial_states = diagram.initial_states.iter().enumerate();
+        if !diagram.initial_states.iter().all(State::is_blank) {
             for describe in [role_text, log] {
                 let mut line = sheet.lanes();
-                for (lane, state) in begins.clone() {
+                for (lane, state) in initial_states.clone() {
                     sheet.beside(&mut line, lane, &describe(state));
                 }
                 sheet.line("", &line);
@@ -146,7 +150,7 @@ impl<'d> Sheet<'d> {
             self.line(&margin, &line);
             self.micros = Some(row.micros);
         }
-        // A hidden row counts as having shown its time, except at the start.
+        // Once any time has been shown, a hidden row counts as having shown its time too.
         self.micros = self.micros.map(|_| row.micros);
 
         // The remaining notes get a line each.
@@ -274,7 +278,7 @@ pub(super) fn row_text(row: &Row) -> Vec<String> {
     words.into_iter().chain(row.notes.iter().cloned()).collect()
 }
 
-/// Role and round. A leader's role is in capitals.
+/// Describes a node's role and round, such as `LEADER of term 3`.
 pub(super) fn role_text(state: &State) -> String {
     let (name, number) = state.round;
     match state.rank {
@@ -284,7 +288,7 @@ pub(super) fn role_text(state: &State) -> String {
     }
 }
 
-/// How long the log is, and how much of it is on disk.
+/// Describes a node's log: its last index, and how much of it is on disk.
 pub(super) fn log(state: &State) -> String {
     match &state.log {
         None => String::new(),
