@@ -1,4 +1,8 @@
 //! The checkers' view of a simulated cluster: its nodes and their events.
+//!
+//! The simulator and the model checker pass a [`Group`] and an [`Event`] to each call of
+//! [`Judge::look`](crate::Judge::look), which checks the invariants. A *member* is a node, and `me`
+//! is its id, counted from 0.
 
 use std::cell::Cell;
 
@@ -16,10 +20,12 @@ use crate::process::Process;
 /// A checker's read-only view of the cluster.
 #[derive(Debug)]
 pub struct Group<'w, P: Process> {
+    /// The simulated machines, each with its node, disk and clock.
     pub(crate) hosts: &'w [Host<P>],
     /// Each node's index in `hosts`. The model checker keeps all host states that it has seen in
     /// one table, so there the index differs from the node's id.
     pub(crate) host_indexes: &'w [u32],
+    /// The simulation's true time.
     pub(crate) now: Moment,
     /// For each sender, the receivers that it cannot reach.
     pub(crate) cut: &'w [Members],
@@ -27,7 +33,7 @@ pub struct Group<'w, P: Process> {
     pub(crate) is_calm: bool,
     /// Whether a checker has inspected a node. If so, the model checker cannot cache the checker's
     /// transition.
-    pub(crate) has_looked: Cell<bool>,
+    pub(crate) has_inspected_node: Cell<bool>,
     /// Whether a checker has asked which links work.
     pub(crate) has_asked_links: Cell<bool>,
     /// The cluster's parameters.
@@ -35,8 +41,9 @@ pub struct Group<'w, P: Process> {
 }
 
 impl<'w, P: Process> Group<'w, P> {
+    /// The machine of node `me`. Every access to a node goes through here, so that it is recorded.
     fn host(&self, me: usize) -> Option<&'w Host<P>> {
-        self.has_looked.set(true);
+        self.has_inspected_node.set(true);
         self.hosts.get(*self.host_indexes.get(me)? as usize)
     }
 
@@ -108,17 +115,18 @@ impl<'w, P: Process> Group<'w, P> {
 /// An event that checkers observe.
 #[derive(Debug)]
 pub enum Event<'a, P: Process> {
-    /// A member started.
+    /// The node with this id started or restarted.
     Started(usize),
-    /// A member crashed.
+    /// The node with this id crashed.
     Crashed(usize),
-    /// A node gets a request.
+    /// The node with this id is about to handle a client request.
     Asked(usize, &'a P::Wish),
-    /// A node reports a fact, or [`Process::testify`] derives one.
+    /// The node with this id reports an observation ([`Process::Fact`]), or [`Process::testify`]
+    /// derives one from its disk and packets.
     Told(usize, &'a P::Fact),
-    /// A member sends a packet to another one.
+    /// A packet is sent. The fields are its sender, its receiver and its bytes.
     Sent(usize, usize, &'a [u8]),
-    /// A node has finished a step.
+    /// The node with this id has finished a step, and the checker has seen all of its output.
     Served(usize),
 }
 

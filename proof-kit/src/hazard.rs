@@ -2,10 +2,12 @@
 //!
 //! Operators lose disks, restore backups, reuse ids and bring more load than fits. For each
 //! [`Hazard`], [`Process::response`] declares one [`Response`], and [`check`] verifies it by
-//! simulation. A run has one hazard, which strikes one node, on top of the usual faults.
+//! simulation. A run has one hazard, which is injected into ("strikes") one node, on top of the
+//! usual faults. A *timeout* below is the protocol's retry timeout, [`Process::patience`].
 //!
-//! A checker can ask [`Group::struck`](crate::Group::struck) what has happened. Its liveness
-//! condition should excuse a node that [`Group::is_faulty`](crate::Group::is_faulty).
+//! An invariant checker ([`Judge`]) learns the hazard and its node from
+//! [`Group::struck`](crate::Group::struck). Its liveness condition should not demand progress of a
+//! node for which [`Group::is_faulty`](crate::Group::is_faulty) is true.
 
 use core::fmt;
 
@@ -44,15 +46,16 @@ pub enum Hazard {
     ForeignCluster,
     /// One reading of a node's clock is a day or a year ahead.
     ClockJump,
-    /// Nothing fails, but [`Judge::wish`] is asked 256 times per timeout, for 100 timeouts. By
-    /// [`Judge::answered`], every client must get an answer, and none more than twice as many as
-    /// another. [`Process::plan_for`] should draw more clients than the cluster has room for.
+    /// Nothing fails, but the workload ([`Judge::wish`]) is polled for a request 256 times per
+    /// timeout, for 100 timeouts. Every client must get an answer, and none more than twice as many
+    /// as another, as counted by [`Judge::answered`]. [`Process::plan_for`] should draw more
+    /// clients than the cluster has room for.
     Overload,
-    /// Under the load of an [overload](Hazard::Overload), which is what
-    /// [`Group::struck`](crate::Group::struck) reports, the links or the disk of a node that does
-    /// not lead become 5 or 20 times slower. The clients must get at least a third of the answers
-    /// that they get otherwise, in the same simulated time. They avoid that node in both cases.
-    /// The answers are counted from the 30th timeout of the run to the 60th.
+    /// The cluster is [overloaded](Hazard::Overload), and the links or the disk of one follower
+    /// become 5 or 20 times slower. The clients must get at least a third of the answers that they
+    /// get with that node healthy, in the same simulated time. They avoid the node in both cases,
+    /// and answers are counted from the 30th timeout of the run to the 60th.
+    /// [`Group::struck`](crate::Group::struck) reports this hazard as `Overload`.
     SlowMember,
     /// All links and disks become twenty times slower, so that a packet or a write takes about two
     /// timeouts. They stay so when the other faults stop, and the cluster must recover like that.
@@ -74,8 +77,8 @@ impl Hazard {
 
     /// Every hazard, including those that later releases add.
     pub fn every() -> impl Iterator<Item = Hazard> {
-        let of_speed = [Hazard::SlowMember, Hazard::Slowdown];
-        Hazard::ALL.iter().copied().chain(of_speed)
+        let speed_hazards = [Hazard::SlowMember, Hazard::Slowdown];
+        Hazard::ALL.iter().copied().chain(speed_hazards)
     }
 
     /// The hazard's name in reports, and after `world` in a trace.
@@ -109,8 +112,9 @@ pub enum Response {
     /// The node that is struck may notice it and [halt](Process::has_halted), and in some run it
     /// does. Every invariant holds, and the other nodes make progress.
     Stops,
-    /// The state machine cannot know, so its caller must prevent it; the text says how. Some run
-    /// must violate an invariant, which shows that the duty is real and that the checker sees it.
+    /// The protocol cannot detect the hazard, so the application must prevent it, and the string
+    /// says how. Some run must violate an invariant, which shows that this requirement is real and
+    /// that the checker notices when it is not met.
     CallersDuty(&'static str),
 }
 
@@ -120,13 +124,13 @@ pub enum Response {
 pub struct Verdict {
     /// The hazard that was simulated.
     pub hazard: Hazard,
-    /// The declaration, which held.
+    /// The response that the protocol declares, which the simulation confirmed.
     pub response: Response,
     /// Runs in which the hazard struck. It is 0 if the protocol has no disk, packets or clients.
     pub struck: u64,
     /// Runs in which a node halted.
     pub halted: u64,
-    /// For a duty of the caller: the first seed that violates an invariant, and the violation.
+    /// For [`Response::CallersDuty`]: the first seed that violates an invariant, and the violation.
     pub violation: Option<(u64, Breach)>,
 }
 
@@ -215,18 +219,18 @@ pub fn check_one<P: Process, J: Judge<P>>(
     };
     for seed in seeds.take(count) {
         let history = run::<P, J>(hazard, seed, Options::default());
-        let has_met = |case: &str| history.court.met().iter().any(|(met, _)| *met == case);
-        verdict.struck += u64::from(has_met(STRUCK));
-        verdict.halted += u64::from(has_met(HALTED));
+        let was_counted = |case: &str| history.court.met().iter().any(|(name, _)| *name == case);
+        verdict.struck += u64::from(was_counted(STRUCK));
+        verdict.halted += u64::from(was_counted(HALTED));
 
         match history.breach {
             // A violation after the hazard has struck confirms the caller's duty.
-            Some(breach) if is_duty && has_met(STRUCK) => {
+            Some(breach) if is_duty && was_counted(STRUCK) => {
                 verdict.violation = Some((seed, breach));
                 return Ok(verdict);
             }
-            // These are not shrunk: the counts of answers mean nothing once lines are removed from
-            // the trace.
+            // Violations of fairness and throughput are not shrunk: the counts of answers mean
+            // nothing once lines are removed from the trace.
             Some(breach) if [FAIR.name, THROUGHPUT.name].contains(&breach.law) => {
                 return Err(failed(&format!("seed {seed}: {breach}")));
             }
@@ -235,8 +239,8 @@ pub fn check_one<P: Process, J: Judge<P>>(
         }
     }
 
-    // No run violated an invariant. Two of the responses also predict something that must have
-    // happened.
+    // No run violated an invariant. But `Stops` predicts that some node halts, and `CallersDuty`
+    // predicts a violation.
     match response {
         Response::Stops if verdict.halted == 0 => Err(failed(
             "no node halted; declare `Survives`, or implement `Process::has_halted`",

@@ -2,6 +2,11 @@
 //!
 //! Simulation and model checking both step nodes through a [`Host`], so a counterexample of the
 //! model checker can be replayed in a simulated cluster.
+//!
+//! The *driver* is the code around a sans-IO node that does the node's pending work, one *task* per
+//! call of [`Process::serve`]. *True time* ([`Moment`]) is the simulation's own time, whereas a
+//! node sees only its host's drifting clock. In a *timeless* run all clocks read `Instant::MAX`, so
+//! that any timer may fire at any moment.
 
 use clocks::{Duration, Instant};
 
@@ -49,6 +54,7 @@ impl Driver {
 /// Settings that all hosts of a cluster share.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct HostConfig {
+    /// The fault that is injected to show that an invariant detects it, or `Fault::None`.
     pub(crate) fault: Fault,
     pub(crate) driver: Driver,
 }
@@ -65,7 +71,7 @@ pub(crate) struct Host<P> {
     /// How often the node has started.
     pub(crate) starts: u32,
     /// The number of writes that have ended, for [`Fault::LosesWrites`].
-    writes: u32,
+    ended_writes: u32,
     /// Whether the driver is postponing pending work.
     pub(crate) is_idle: bool,
     /// The hazard that has struck this host.
@@ -77,7 +83,8 @@ pub(crate) struct Host<P> {
     /// The other process with the same id ([`Hazard::DuplicateId`]), which does not run at the
     /// moment.
     pub(crate) twin: Option<Box<Host<P>>>,
-    /// When the node's timer last fired, and how often at that moment.
+    /// The moment at which the node's timer last fired, and how often it fired at that moment.
+    /// `World::wake` uses the count to detect a node that spins.
     pub(crate) woken: (Moment, u32),
 }
 
@@ -99,8 +106,9 @@ impl Clock {
         }
     }
 
-    /// The true time until the clock has advanced by `local_micros` and reads whole microseconds.
-    /// Nothing is rounded, so a running clock gives the same readings in a replay.
+    /// Returns the microseconds of true time until the clock has advanced by at least
+    /// `local_micros`, at a point where it reads whole microseconds. No reading is rounded, so a
+    /// running clock gives the same readings in a replay.
     pub(crate) fn true_time_for(&self, local_micros: u64) -> u64 {
         let rate = match self {
             Clock::Running(_) => 0,
@@ -116,9 +124,10 @@ impl Clock {
     }
 }
 
+/// One million, for microseconds per second and for parts per million (ppm).
 const MILLION: u64 = 1_000_000;
 
-/// The microseconds that a clock with this drift counts per true second.
+/// The microseconds that a clock counts per true second, if its drift is `rate` ppm.
 fn speed(rate: i64) -> u64 {
     MILLION.saturating_add_signed(rate).max(1)
 }
@@ -131,7 +140,7 @@ impl<P: Process> Host<P> {
             writing: Vec::new(),
             clock,
             starts: 0,
-            writes: 0,
+            ended_writes: 0,
             is_idle: false,
             hazard: None,
             is_hung: false,
@@ -141,7 +150,7 @@ impl<P: Process> Host<P> {
         }
     }
 
-    /// Whether the node is up, but has refused to go on.
+    /// Whether the node is up, but has detected a hazard and refuses all further input.
     #[inline]
     pub(crate) fn has_halted(&self) -> bool {
         self.process.as_ref().is_some_and(P::has_halted)
@@ -171,15 +180,16 @@ impl<P: Process> Host<P> {
         }
     }
 
-    /// A node's first input, which is the time. A timeless run has none, because it would fire
-    /// every timer.
+    /// The input that a node gets right after it starts, which is `Input::Time`. A timeless run has
+    /// none, because that input would fire every timer.
     pub(crate) fn first_input<'a>(&self) -> Option<Input<'a, P::Wish>> {
         let is_timeless =
             matches!(self.clock, Clock::Stepped(reading, _) if reading == Instant::MAX);
         (!is_timeless).then_some(Input::Time)
     }
 
-    /// Starts or restarts the node from its disk. Returns false if it is already up.
+    /// Starts or restarts the node from its disk, as node `me` of `members` nodes. Returns false if
+    /// it is already up.
     pub(crate) fn start(
         &mut self,
         (me, members): (usize, usize),
@@ -266,7 +276,11 @@ impl<P: Process> Host<P> {
             process.handle(now, Input::Written(file, true), out);
         }
 
-        out.kept.drain(..).for_each(|write| self.disk.store(write));
+        // Store the synchronous writes, and then let the node derive facts for the checkers from
+        // its disk and its packets.
+        out.sync_writes
+            .drain(..)
+            .for_each(|write| self.disk.store(write));
         process.testify(&self.disk, &out.packets, &mut out.facts);
         true
     }
@@ -280,20 +294,27 @@ impl<P: Process> Host<P> {
 
         let has_worked = process.do_chore(chore, now, out);
         self.writing.append(&mut out.writes);
-        out.kept.drain(..).for_each(|write| self.disk.store(write));
+        out.sync_writes
+            .drain(..)
+            .for_each(|write| self.disk.store(write));
         process.testify(&self.disk, &out.packets, &mut out.facts);
         has_worked
     }
 
-    /// Completes the oldest pending write to a file, if there is one. The inner value is the result
-    /// for the node, or `None` if the write was already reported early.
+    /// Completes the oldest pending write to `file`, with the outcome `fate`. Returns:
+    ///
+    /// - `None` if the file has no pending write, or the disk hangs;
+    /// - `Some(None)` if the node must not be notified, because [`Fault::ReportsEarly`] has already
+    ///   acknowledged the write;
+    /// - `Some(Some(is_stored))` with the result to report to the node.
     pub(crate) fn end_write(&mut self, file: u8, fate: Fate, fault: Fault) -> Option<Option<bool>> {
         let index = self.writing.iter().position(|write| write.file == file);
         let index = index.filter(|_| !self.is_hung)?;
         let write = self.writing.remove(index);
 
-        self.writes += 1;
-        let is_lost = fault == Fault::LosesWrites && self.writes.is_multiple_of(5);
+        // `Fault::LosesWrites` silently drops every fifth write.
+        self.ended_writes += 1;
+        let is_lost = fault == Fault::LosesWrites && self.ended_writes.is_multiple_of(5);
         if fate != Fate::Failed && !is_lost {
             self.disk.store(write);
         }

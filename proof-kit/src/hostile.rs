@@ -2,6 +2,10 @@
 //! sent under a false name.
 //!
 //! The node must not panic, and must keep its local invariants ([`own_law`](crate::own_law)).
+//!
+//! An *episode* is one such test, run by the subcommand `byzantine`. It takes the beginning of a
+//! normal simulation's trace, appends forged input for one node, and replays the result. A forged
+//! packet is a `Decision::Lie`.
 
 use crate::clock::Moment;
 use crate::crash::Finding;
@@ -20,9 +24,10 @@ pub const STEPS: u64 = 200;
 /// The limit on packets recorded for mutation and replay.
 const RECORDED_MAX: usize = 1_000;
 /// Boundary values for mutated bytes.
-const BYTES: [u8; 6] = [0, 1, 0x7f, 0x80, 0xfe, 0xff];
+const BOUNDARY_BYTES: [u8; 6] = [0, 1, 0x7f, 0x80, 0xfe, 0xff];
 
-/// Runs one episode: partway through a normal run, all peers of one node turn Byzantine.
+/// Runs one episode: partway through a normal run, all peers of one node turn Byzantine. Returns
+/// the violation and its trace as an error, if there is one.
 pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::Wish>>> {
     // Run the fault phase of a normal simulation, to record its trace and its packets.
     let options = Options {
@@ -33,7 +38,7 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
     while !storm.world.is_calm && !storm.is_over() {
         storm.step();
     }
-    let recorded = core::mem::take(&mut storm.world.judge.0.0);
+    let recorded = core::mem::take(&mut storm.world.judge.0.packets);
     let mut rng = Random::new(seed, Stream::Network);
     let Some(mut story) = storm.into_story() else {
         return Ok(());
@@ -44,11 +49,12 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
     let recovery_start = story.lines.iter().position(is_calm).unwrap_or(0);
     let later = story.lines.split_off(rng.index(recovery_start + 1));
 
-    let group = story.group::<P>();
+    // The cluster is a pair of its size and its parameters.
+    let cluster = story.group::<P>();
     let peers = ByzantinePeers {
-        members: group.0,
-        victim: rng.index(group.0),
-        timeout: P::patience(&group.1).as_micros(),
+        members: cluster.0,
+        victim: rng.index(cluster.0),
+        timeout: P::patience(&cluster.1).as_micros(),
         recorded,
     };
     let now = story.lines.last().map_or(0, |(at, _)| at.as_micros());
@@ -56,7 +62,7 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
     story.lines.extend(forged);
 
     // With forged packets in the trace, `begin` enforces only the local invariants.
-    let Ok(world) = story.begin::<P, J>(group) else {
+    let Ok(world) = story.begin::<P, J>(cluster) else {
         return Ok(());
     };
     match play_events(world, &story.lines) {
@@ -70,6 +76,7 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
 
 /// Generates the input of the one honest node.
 struct ByzantinePeers {
+    /// The number of nodes, including the honest one.
     members: usize,
     /// The honest node.
     victim: usize,
@@ -80,36 +87,41 @@ struct ByzantinePeers {
 }
 
 impl ByzantinePeers {
-    /// Generates the episode's events from time `at`. Client requests come from the rest of the
-    /// original run.
+    /// Generates the episode's events, starting at `at` microseconds. Client requests are taken
+    /// from `later`, which is the rest of the original run.
     fn generate_events<P: Process>(
         &self,
         mut at: u64,
         later: Lines<P::Wish>,
         rng: &mut Random,
     ) -> Lines<P::Wish> {
-        let me = self.victim;
+        let victim = self.victim;
         let mut requests = later
             .into_iter()
             .filter_map(|(_, decision)| match decision {
-                Decision::Ask(_, request) => Some(Decision::Ask(me, request)),
+                Decision::Ask(_, request) => Some(Decision::Ask(victim, request)),
                 _ => None,
             });
 
-        let others = (0..self.members).filter(|other| *other != me);
+        let others = (0..self.members).filter(|other| *other != victim);
         // Crash the Byzantine nodes, so that checkers see only the honest one.
         let mut decisions: Vec<Decision<P::Wish>> =
             others.map(|other| Decision::Crash(other, 0)).collect();
-        decisions.push(Decision::Start(me));
+        decisions.push(Decision::Start(victim));
 
         let mut lines: Lines<P::Wish> = Vec::new();
         for _ in 0..STEPS {
-            // Ordinary events are mixed in, so that the node reaches more states.
+            // Ordinary events are mixed in, so that the node reaches more states: a restart with up
+            // to two pending writes kept, the end of a write to one of the first three files, a
+            // timer, or a client request. The other 11 in 20 events are forged packets.
             match rng.below(20) {
-                0 => decisions.extend([Decision::Crash(me, rng.index(3)), Decision::Start(me)]),
-                1 => decisions.push(Decision::Written(me, rng.below(3) as u8, Fate::Failed)),
-                2..5 => decisions.push(Decision::Written(me, rng.below(3) as u8, Fate::Stored)),
-                5..8 => decisions.push(Decision::Wake(me)),
+                0 => decisions.extend([
+                    Decision::Crash(victim, rng.index(3)),
+                    Decision::Start(victim),
+                ]),
+                1 => decisions.push(Decision::Written(victim, rng.below(3) as u8, Fate::Failed)),
+                2..5 => decisions.push(Decision::Written(victim, rng.below(3) as u8, Fate::Stored)),
+                5..8 => decisions.push(Decision::Wake(victim)),
                 8 => decisions.extend(requests.next()),
                 _ => decisions.extend(self.forge_packet::<P>(rng)),
             }
@@ -123,6 +135,7 @@ impl ByzantinePeers {
     /// Forges a packet for the honest node: an invented one, or a recorded one with some mutations.
     fn forge_packet<P: Process>(&self, rng: &mut Random) -> Option<Decision<P::Wish>> {
         let any_sender = rng.index(self.members);
+        // Probabilities are in thousandths, so this tries to invent one packet in ten.
         if rng.chance(100)
             && let Some(packet) = P::invent(rng)
         {
@@ -136,7 +149,7 @@ impl ByzantinePeers {
             let index = rng.index(bytes.len());
             let original = bytes.get(index).copied()?;
             let mutated = match rng.below(3) {
-                0 => rng.pick(&BYTES),
+                0 => rng.pick(&BOUNDARY_BYTES),
                 1 => original ^ (1 << rng.below(8)),
                 _ => original.wrapping_add(rng.pick(&[1, 0xff])),
             };
@@ -146,7 +159,7 @@ impl ByzantinePeers {
         // Sometimes change the length or the sender too.
         match rng.below(20) {
             0 => bytes.truncate(rng.index(bytes.len())),
-            1 => bytes.push(rng.pick(&BYTES)),
+            1 => bytes.push(rng.pick(&BOUNDARY_BYTES)),
             _ => {}
         }
         let from = if rng.chance(100) { any_sender } else { from };
@@ -156,7 +169,10 @@ impl ByzantinePeers {
 
 /// A checker that only records the packets sent.
 #[derive(Clone, Default)]
-struct PacketRecorder(Vec<(usize, usize, Vec<u8>)>);
+struct PacketRecorder {
+    /// The sender, receiver and bytes of each packet.
+    packets: Vec<(usize, usize, Vec<u8>)>,
+}
 
 impl<P: Process> Judge<P> for PacketRecorder {
     fn laws() -> Vec<Law> {
@@ -165,9 +181,9 @@ impl<P: Process> Judge<P> for PacketRecorder {
 
     fn look(&mut self, _: &Group<'_, P>, event: &Event<'_, P>, _: &mut Court) {
         if let Event::Sent(from, to, bytes) = event
-            && self.0.len() < RECORDED_MAX
+            && self.packets.len() < RECORDED_MAX
         {
-            self.0.push((*from, *to, bytes.to_vec()));
+            self.packets.push((*from, *to, bytes.to_vec()));
         }
     }
 

@@ -3,6 +3,9 @@
 //! `Decision` is an exhaustive public enum, so a new variant would break its users. An injection is
 //! instead encoded as a forged packet ([`Decision::Lie`]) from a sender that no cluster has. Traces
 //! can therefore hold injections, and are shrunk, printed and drawn like any other trace.
+//!
+//! Most injections are the steps of a [`Hazard`](crate::Hazard), such as wiping a disk. The
+//! simulation's scheduler chooses them, and `World::inject` carries them out.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,13 +31,16 @@ pub enum Injection {
     HangDisk,
     /// `resume`: writes complete again.
     ResumeDisk,
-    /// `damage`: a bit flips in this record, counted over all files, of a node that is down.
+    /// `damage`: a bit flips in one record of a node that is down. The field is the record's index
+    /// among the records of all files.
     Damage(usize),
-    /// `duplicate`: the node is set aside, and a copy of its disk can be started under its id.
+    /// `duplicate`: the node is suspended, and a second process with a copy of its disk can be
+    /// started under its id.
     Duplicate,
     /// `swap`: the node and its duplicate change places. Only one of them runs at a time.
     Swap,
-    /// `foreign`: these bytes arrive from the node with this id in another cluster.
+    /// `foreign`: a packet arrives from another cluster. The fields are the sender's id there and
+    /// the packet's bytes.
     Foreign(usize, Vec<u8>),
     /// `clock-jump`: one reading of the clock is this many seconds ahead, and the next one is
     /// right.
@@ -42,10 +48,10 @@ pub enum Injection {
     /// `overload`: clients send requests as fast as they can until the recovery phase (`calm`),
     /// when fairness is checked.
     Overload,
-    /// `slow-member`: the overload measures throughput, and not fairness. The delays of the node
-    /// are in the times of the trace.
+    /// `slow-member`: the run's overload measures throughput instead of fairness. This line does
+    /// not slow the node down, because the timestamps of the trace already contain its delays.
     SlowMember,
-    /// `slowdown`: packets and writes take twenty times as long, also after `calm`.
+    /// `slowdown`: packets and writes take twenty times as long, even in the recovery phase.
     Slowdown,
 }
 
@@ -94,7 +100,7 @@ impl<W> Decision<W> {
     }
 }
 
-/// Two hexadecimal digits for each byte.
+/// Formats each byte as two hexadecimal digits.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

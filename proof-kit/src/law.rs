@@ -3,6 +3,10 @@
 //! A [`Law`] describes an invariant. A [`Judge`] is a checker: it observes the events of a run, and
 //! records a violation (a [`Breach`]) in the [`Court`]. A checker that can never fail would pass
 //! every test, so each invariant names a [`Fault`] that it must detect.
+//!
+//! A checker also generates the workload: a *wish* is a client request. A *case* is a named
+//! coverage counter, which shows that a run has reached some situation. A run ends with a recovery
+//! phase (*calm*), in which no faults are injected and liveness is checked.
 
 use crate::fingerprint::Print;
 use crate::group::{Event, Group};
@@ -20,7 +24,8 @@ pub struct Law {
     pub says: &'static str,
     /// An injected fault that this invariant must detect without the others.
     pub seeded: Fault,
-    /// Whether the invariant is local: an honest node keeps it whatever its peers send.
+    /// Whether the invariant is local: an honest node keeps it whatever its peers send. Only local
+    /// invariants are enforced when the peers are Byzantine.
     pub is_own: bool,
 }
 
@@ -106,7 +111,8 @@ pub enum Fault {
     StaysCut,
     /// One packet in ten names its receiver as the sender.
     MixesUp,
-    /// A named function modifies each packet, and drops it by returning false.
+    /// Packets are tampered with. The fields are the fault's name, and a function that modifies
+    /// each packet, or drops it by returning false.
     Bends(&'static str, fn(&mut Vec<u8>) -> bool),
     /// A bug planted in the protocol, which nodes read from [`Seat::fault`](crate::Seat::fault).
     Own(&'static str),
@@ -162,8 +168,10 @@ pub trait Judge<P: Process>: Clone + Default {
     }
 
     /// The liveness condition, which must eventually hold after the faults have stopped.
-    /// [`wish`](Judge::wish) is still called then: return `None` there once [`Group::is_calm`], or
-    /// define liveness as an answer since then.
+    ///
+    /// [`wish`](Judge::wish) is still called in that phase, so new requests could keep the
+    /// condition false. Either return `None` from it once [`Group::is_calm`] is true, or require
+    /// only that some request was answered since the faults stopped.
     #[doc(alias("liveness", "eventually"))]
     fn is_well(&self, group: &Group<'_, P>) -> bool {
         let _ = group;
@@ -239,7 +247,7 @@ impl<P: Process, A: Judge<P>, B: Judge<P>> Judge<P> for (A, B) {
 pub struct Breach {
     /// The invariant's name.
     pub law: &'static str,
-    /// The facts that contradict each other.
+    /// A description of the violation, such as the two facts that contradict each other.
     pub what: String,
 }
 
@@ -253,9 +261,9 @@ impl core::fmt::Display for Breach {
 #[doc(alias = "Violations")]
 #[derive(Clone, Debug, Default)]
 pub struct Court {
-    /// The invariants to enforce. If this is empty, all are enforced.
+    /// The names of the invariants to enforce. If this is empty, all are enforced.
     pub only: Vec<&'static str>,
-    /// The number of invariant checks.
+    /// The number of invariant checks, that is, of calls of [`must`](Court::must).
     pub looks: u64,
     /// The first violation.
     pub breach: Option<Breach>,
@@ -274,6 +282,7 @@ impl Court {
         }
     }
 
+    /// Keeps the violation if it is the first one and its invariant is enforced.
     #[cold]
     fn record_violation(&mut self, law: &'static str, what: impl FnOnce() -> String) {
         if self.breach.is_none() && (self.only.is_empty() || self.only.contains(&law)) {

@@ -67,6 +67,10 @@
 //! | [`search`] | bounded model checking, within [`Bounds`](search::small::Bounds) |
 //! | [`linear`], [`clients`] | a linearizability checker, and a workload that uses it |
 //!
+//! In a [`Process`], `Plan` is the cluster's configuration, `Wish` is a client request, and `Fact`
+//! is an observation that a node reports to the checker. [`Seat`] is the context in which a node
+//! starts, [`Print`] is a state fingerprint, and [`Group`] is a checker's view of the cluster.
+//!
 //! # Limits
 //!
 //! The crate needs `std` and has no features. A simulation has up to 64 nodes; the model checker
@@ -131,8 +135,8 @@ pub fn write(value: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(value).expect("a value that postcard can write")
 }
 
-/// Decodes what [`write()`], [`Out::say`] or [`Out::store`] wrote. Returns `None` for invalid or
-/// trailing bytes.
+/// Decodes the bytes from [`write()`], [`Out::say`] or [`Out::store`]. Returns `None` for invalid
+/// or trailing bytes.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Some(value),
@@ -140,7 +144,8 @@ pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     }
 }
 
-/// Implements [`Process::words`] for nodes whose packets are all values of type `T`.
+/// Describes a packet by the `Debug` form of its value. This implements [`Process::words`] for
+/// nodes whose packets are all values of type `T`.
 pub fn words<T: DeserializeOwned + std::fmt::Debug>(packet: &[u8]) -> String {
     read::<T>(packet).map_or_else(|| "nonsense".into(), |value| format!("{value:?}"))
 }

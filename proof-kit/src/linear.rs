@@ -1,12 +1,14 @@
 //! A linearizability checker, `[Herlihy90]`: do the clients' results agree with one order of all
 //! operations, in which each takes effect between its call and its return?
 //!
-//! A checker that sees the log can compare indexes, as the simulator's oracles do in large runs.
-//! But it must trust that responses match indexes, and it needs a log. Trying every order
-//! ([`brute`]) is infeasible from about ten operations. [`search`] tries orders depth first
-//! (`[Wing93]`), and never continues twice from the same set of operations and value (`[Lowe17]`).
-//! It checks each register separately, because a history is linearizable exactly if it is so for
-//! each object (locality, `[Herlihy90 §3.1]`).
+//! A checker that sees the replicated log can compare log indexes, as the simulator's oracles do in
+//! large runs. But it needs a log, and must trust that each response matches its index. This
+//! checker needs only the history that the clients saw.
+//!
+//! Trying every order ([`brute`]) is infeasible from about ten operations. [`search`] tries orders
+//! depth first (`[Wing93]`), and never continues twice from the same set of operations and value
+//! (`[Lowe17]`). It checks each register separately, because a history is linearizable exactly if
+//! it is so for each object (locality, `[Herlihy90 §3.1]`).
 //!
 //! An operation without a return has an unknown outcome: its client stopped waiting. It may have
 //! taken effect once, at any time since its call, or never.
@@ -24,8 +26,8 @@ pub mod text;
 
 use std::hash::Hash;
 
-/// A sequential specification: an operation on an object of any kind, with the result that its
-/// client saw.
+/// An operation on an object of any kind, with the result that its client saw. Implementing it
+/// defines the object's sequential specification.
 #[doc(alias = "SequentialSpec")]
 pub trait Deed {
     /// The object's state, which starts as the default.

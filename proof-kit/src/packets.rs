@@ -1,7 +1,8 @@
-//! The packets in flight in a simulated network.
+//! The packets in flight in the network of a simulated cluster ([`World`](crate::World)).
 //!
-//! The scheduler refers to a packet by its slot. A trace refers to it by its link and its
-//! description, which stay meaningful when other lines of the trace are removed.
+//! The simulation's scheduler refers to a packet by its *slot*, which is its index in the slab. A
+//! trace refers to it by its link and its description, which stay meaningful when other lines of
+//! the trace are removed. The description (`words`) is the text from [`Process::words`].
 
 use crate::decision::Which;
 use crate::process::Process;
@@ -19,12 +20,14 @@ struct Packet {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Packets {
     slots: Vec<Packet>,
+    /// The indexes of the slots that can be reused.
     free: Vec<u32>,
     /// The number of packets added so far.
     sent: u64,
     /// The slots of packets whose arrival is not scheduled yet.
     pub(crate) fresh: Vec<u32>,
-    /// If set, collects the sender, receiver and bytes of every packet that is added.
+    /// If set, collects the sender, receiver and bytes of every packet that is added. The hazard
+    /// `ForeignCluster` gets the packets of its other cluster from here.
     pub(crate) capture: Option<Vec<(usize, usize, Vec<u8>)>>,
 }
 
@@ -91,8 +94,9 @@ impl Packets {
         })
     }
 
-    /// The oldest packet on a link with this description, or else the newest of the same kind,
-    /// because older ones may be meant as lost.
+    /// Finds the slot of the oldest packet on the link with the description `words`. Without an
+    /// exact match, it takes the newest packet of the same kind, because the trace may mean older
+    /// ones to be lost.
     pub(crate) fn find<P: Process>(&self, from: usize, to: usize, words: &str) -> Option<u32> {
         let packets = self.slots.iter().enumerate();
         let on_link = packets
@@ -101,12 +105,13 @@ impl Packets {
             let description = P::words(&packet.bytes);
             let is_same_kind = kind(&description) == kind(words);
             let is_inexact = description != words;
+
+            // Exact matches sort first, oldest to newest. The others follow, newest to oldest.
             let rank = if is_inexact {
                 u64::MAX - packet.number
             } else {
                 packet.number
             };
-            // Exact matches sort first, the oldest leading. The others follow, the newest leading.
             is_same_kind.then_some((is_inexact, rank, slot as u32))
         });
         candidates.min().map(|(.., slot)| slot)

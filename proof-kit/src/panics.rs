@@ -1,4 +1,8 @@
-//! Turns a panic of a node or a checker into a violation.
+//! Turns a panic of a node or a checker into a violation ([`Breach`]) of the built-in invariant
+//! `no-panic`.
+//!
+//! A panic is then reported, shrunk and replayed like any other violation, instead of aborting the
+//! check.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -2,6 +2,12 @@
 //!
 //! A node implements [`Process`]. The harness creates it from a [`Seat`], passes it one [`Input`]
 //! at a time, and carries out the sends and writes that the node has put into [`Out`].
+//!
+//! Some names differ from the usual ones. A *plan* is the cluster's configuration, a *wish* is a
+//! client request, and a *print* is a state fingerprint. A *fact* is an observation that the node
+//! reports (*tells*) to the invariant checkers. A [`Hazard`] is a fault outside the usual
+//! crash-recovery model, such as a wiped disk. A *file* is a numbered sequence of records on the
+//! node's [`Disk`].
 
 use core::fmt::Debug;
 
@@ -23,8 +29,8 @@ pub enum Input<'a, W> {
     Packet(usize, &'a [u8]),
     /// A request from a client or an operator, of the type [`Process::Wish`].
     Wish(&'a W),
-    /// The oldest pending write to this file completed. If the flag is false it failed, and may or
-    /// may not be stored.
+    /// The oldest pending write to the file with this number has ended. The flag is true if it
+    /// succeeded. A write that failed may or may not be stored.
     Written(u8, bool),
 }
 
@@ -135,14 +141,14 @@ pub trait Process: Clone {
         false
     }
 
-    /// What the protocol does about a hazard. [`hazard::check`](crate::hazard::check) verifies it.
-    /// A hazard for which nothing is declared is not simulated.
+    /// The protocol's declared response to a hazard, which [`hazard::check`](crate::hazard::check)
+    /// verifies. With `None`, the hazard is not simulated.
     fn response(hazard: Hazard) -> Option<Response> {
         let _ = hazard;
         None
     }
 
-    /// Draws a cluster for a run with this hazard.
+    /// Like [`plan`](Process::plan), but draws the cluster for a run with this hazard.
     fn plan_for(hazard: Hazard, rng: &mut Random) -> (usize, Self::Plan) {
         let _ = hazard;
         Self::plan(rng)
@@ -178,8 +184,9 @@ pub trait Process: Clone {
         u64::from(self.is_leader())
     }
 
-    /// Derives facts from the node's disk and from the packets of its latest step, so that checkers
-    /// need not trust the node's own reports.
+    /// Derives facts from the node's disk and from the packets of its latest step, and appends them
+    /// to `facts`, so that checkers need not trust the node's own reports. `sent` has the receiver
+    /// and the bytes of each packet.
     fn testify(&self, disk: &Disk, sent: &[(usize, Vec<u8>)], facts: &mut Vec<Self::Fact>) {
         let _ = (disk, sent, facts);
     }
@@ -205,9 +212,10 @@ pub struct Out<F> {
     /// Asynchronous writes, whose completion is reported with [`Input::Written`].
     pub(crate) writes: Vec<Write>,
     /// Synchronous writes, from [`Out::keep`].
-    pub(crate) kept: Vec<Write>,
+    pub(crate) sync_writes: Vec<Write>,
+    /// Observations for the invariant checkers, from [`Out::tell`].
     pub(crate) facts: Vec<F>,
-    /// Buffers for reuse.
+    /// The buffers of packets that are no longer in flight, which are reused to save allocations.
     pub(crate) spare: Vec<Vec<u8>>,
 }
 
@@ -216,7 +224,7 @@ impl<F> Default for Out<F> {
         Out {
             packets: Vec::new(),
             writes: Vec::new(),
-            kept: Vec::new(),
+            sync_writes: Vec::new(),
             facts: Vec::new(),
             spare: Vec::new(),
         }
@@ -260,7 +268,7 @@ impl<F> Out<F> {
     /// under test.
     pub fn keep(&mut self, file: u8, value: &impl Serialize) {
         let record = self.encode(value);
-        self.kept.push(Write {
+        self.sync_writes.push(Write {
             file,
             is_replacement: true,
             record,

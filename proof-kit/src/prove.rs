@@ -2,6 +2,10 @@
 //!
 //! A [`Word`] is a subcommand, and [`run`] executes one. [`prove()`] wraps both in a command line.
 //! The doc comments of the subcommands and their arguments are its help text.
+//!
+//! `P` is the node under test, and `J` is its invariant checker. In the names, a *law* is an
+//! invariant, a *storm* is a simulation run, a *story* is a trace, and a *small world* is a
+//! configuration for the model checker.
 
 mod models;
 mod program;
@@ -26,9 +30,10 @@ use crate::storm::{self, Options, Schedule, Storm};
 use crate::{graphs, hostile};
 
 /// The number of seeds within which an invariant must detect its injected fault.
-const NOTICED_WITHIN: u64 = 10_000;
+const DETECTION_SEEDS_MAX: u64 = 10_000;
 
-/// A model-checking configuration: its name, its cluster and its bounds.
+/// A model-checking configuration: its name, its cluster (the number of nodes and their
+/// parameters), and its bounds.
 #[doc(alias = "Model")]
 pub type SmallWorld<P> = (
     &'static str,
@@ -186,17 +191,17 @@ pub fn run<P: Process, J: Judge<P>>(
         Word::Story { seed, fault, whole } => return trace_of_seed::<P, J>(*seed, fault, *whole),
         Word::Replay { file } => return replay::<P, J>(load_trace::<P>(file, small)?),
         Word::Shrink { file } => {
-            let (story, group) = load_trace::<P>(file, small)?;
-            return Ok(story.shrink::<P, J>(&group)?.to_string());
+            let (story, cluster) = load_trace::<P>(file, small)?;
+            return Ok(story.shrink::<P, J>(&cluster)?.to_string());
         }
         Word::Draw { file, format } => {
-            let (story, group) = load_trace::<P>(file, small)?;
+            let (story, cluster) = load_trace::<P>(file, small)?;
             let expected = story.expected::<P, J>()?;
             let law = laws::<P, J>()
                 .into_iter()
                 .find(|known| Some(known.name) == expected);
             let title = law.map_or(file.display().to_string(), |law| law.says.into());
-            let diagram = story.draw::<P, J>(&title, group)?;
+            let diagram = story.draw::<P, J>(&title, cluster)?;
             return Ok(match format {
                 Format::Text => diagram.text(),
                 Format::Svg => diagram.svg(),
@@ -256,12 +261,12 @@ fn simulate<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
         _ = writeln!(report, "{times:>12}  {case}");
     }
 
-    // A case that never arises in 1,000 runs is a gap in the test. `UNDECIDED` is exempt, because
-    // it should stay at zero.
+    // A coverage counter that is still zero after 1,000 runs shows a gap in the test. `UNDECIDED`
+    // counts linearizability checks that ran out of steps, so it should stay at zero.
     let missing: Vec<&str> = cases
         .iter()
-        .filter(|case| case.1 == 0 && case.0 != UNDECIDED)
-        .map(|case| case.0)
+        .filter(|(case, times)| *times == 0 && *case != UNDECIDED)
+        .map(|(case, _)| *case)
         .collect();
     if tried >= 1_000 && !missing.is_empty() {
         return Err(format!(
@@ -286,7 +291,7 @@ fn check_faults<P: Process, J: Judge<P>>() -> Result<String, String> {
         if law.name == NO_PANIC.name {
             continue;
         }
-        let seed = noticed::<P, J>(&law, NOTICED_WITHIN).ok_or_else(|| {
+        let seed = noticed::<P, J>(&law, DETECTION_SEEDS_MAX).ok_or_else(|| {
             let fault = law.seeded.name();
             format!("{report}FAILED: {} does not detect `{fault}`", law.name)
         })?;
@@ -300,7 +305,8 @@ fn check_faults<P: Process, J: Judge<P>>() -> Result<String, String> {
     Ok(report + "each invariant detects its injected fault on its own")
 }
 
-/// The first seed with which an invariant, enforced alone, detects its injected fault.
+/// Injects the invariant's own fault, enforces only that invariant, and returns the first seed in
+/// `1..=seeds` with which it is violated. `None` means that it never detected the fault.
 pub fn noticed<P: Process, J: Judge<P>>(law: &crate::Law, seeds: u64) -> Option<u64> {
     let options = Options {
         fault: law.seeded,
@@ -320,6 +326,7 @@ fn simulate_with_forks<P: Process, J: Judge<P>>(events: u64) -> Result<String, S
     }
 
     let runs = explored.runs;
+    // A situation is an abstraction of the cluster's state; see `crate::forks`.
     let (situations, pairs) = explored.novelty;
     Ok(format!(
         "{runs} runs with forks, {situations} situations, {pairs} pairs of them"

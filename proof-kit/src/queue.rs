@@ -1,17 +1,19 @@
-//! The event queue, ordered by time and then by insertion.
+//! The event queue of a simulation run, ordered by time and then by insertion. An event is an
+//! opaque `u32` here, whose meaning the scheduler in [`storm`](crate::storm) defines.
 //!
 //! It is a sorted vector. A run has a few dozen pending events, and shifting half of them is
 //! cheaper than a heap's unpredictable branches.
 
 use crate::clock::Moment;
 
-/// The low bits of a key, which order events with the same time.
+/// The number of low bits in a key that hold the sequence number, which orders events with the same
+/// time. The other 44 bits hold the time in microseconds, enough for 203 days.
 const NUMBER_BITS: u32 = 20;
 
-/// Each entry is a key (the time, then a sequence number) and an event.
+/// A priority queue of events.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
-    /// Sorted in descending order, so the next event is last.
+    /// Pairs of a key and an event, sorted by descending key, so that the next event is last.
     entries: Vec<(u64, u32)>,
     /// The number of events pushed so far. Its low bits are the next sequence number.
     count: u64,
@@ -26,7 +28,7 @@ impl Queue {
         let micros = at.as_micros().min(u64::MAX >> NUMBER_BITS);
         let key = micros << NUMBER_BITS | number;
 
-        let index = self.entries.partition_point(|entry| entry.0 > key);
+        let index = self.entries.partition_point(|(other, _)| *other > key);
         self.entries.insert(index, (key, event));
     }
 

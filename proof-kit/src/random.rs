@@ -1,5 +1,7 @@
-//! A seeded RNG with named streams, so that one part of a simulation does not shift the numbers of
-//! another.
+//! The seeded RNG from which a simulation draws all of its choices.
+//!
+//! One seed gives several independent streams. So if one part of a simulation draws more numbers,
+//! those of the other parts stay the same. The generator is SplitMix64, from [`Jitter`].
 
 use clocks::{Duration, Jitter};
 
@@ -27,6 +29,8 @@ pub struct Random(Jitter);
 impl Random {
     /// Creates the generator for one stream of a seed.
     pub fn new(seed: u64, stream: Stream) -> Self {
+        // Hash the seed and mix in the stream's number, so that each stream starts in its own
+        // state.
         let mut mixer = Jitter::new(seed);
         let mixed = mixer.next_u64() ^ ((stream as u64 + 1) << 32);
         Random(Jitter::new(mixed))
@@ -40,8 +44,9 @@ impl Random {
 
     /// A number in `0..bound`, or zero if `bound` is zero.
     ///
-    /// It scales instead of rejecting. The bias is negligible for the bounds of a simulation, and
-    /// every draw costs the same.
+    /// It multiplies a random `u64` by `bound` and keeps the high 64 bits, without rejection
+    /// sampling. The bias is negligible for the bounds of a simulation, and every draw costs the
+    /// same.
     #[inline]
     pub fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.0.next_u64()) * u128::from(bound)) >> 64) as u64
@@ -50,7 +55,7 @@ impl Random {
     /// A number in `0..bound`, for indexes.
     #[inline]
     pub fn index(&mut self, bound: usize) -> usize {
-        // Below `bound`, which is a `usize`.
+        // The result is below `bound`, so the cast back to `usize` loses nothing.
         self.below(bound as u64) as usize
     }
 

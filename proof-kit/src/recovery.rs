@@ -2,6 +2,9 @@
 //!
 //! This is the recovery of a replayed trace, which has no scheduler. It proceeds in rounds. Each
 //! round submits a request, delivers all packets, completes all writes and lets some time pass.
+//!
+//! [`World`] is the simulated cluster, and each event is performed on it as a [`Decision`], in
+//! which `me` is a node's id. A *timeout* is the protocol's retry timeout ([`Process::patience`]).
 
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
@@ -19,8 +22,10 @@ const RECOVERY_TIMEOUTS: u64 = 200;
 const ROUNDS_PER_TIMEOUT: u64 = 8;
 
 impl<P: Process, J: Judge<P>> World<P, J> {
-    /// Runs without faults until the liveness condition holds, or reports a violation of `ends`.
+    /// Runs without faults until the liveness condition ([`Judge::is_well`]) holds. If that takes
+    /// too long, it records a violation of the liveness invariant, `ends`.
     pub fn settle(&mut self) {
+        // Start all nodes, resume their drivers, and heal all links.
         for me in 0..self.hosts.len() {
             self.perform(Decision::Start(me));
             self.perform(Decision::Serve(me));
@@ -43,6 +48,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 return;
             }
 
+            // Submit the workload's next client request.
             if let Some((me, request)) = self.judge.wish(&self.group(), &mut rng) {
                 self.perform(Decision::Ask(me, request));
             }
@@ -100,7 +106,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         }
 
         for me in 0..self.hosts.len() {
-            // In a timeless run, any timer may fire now.
+            // A trace from the model checker may have no clock readings (a *timeless* run). Its
+            // nodes have no deadlines, so fire their timers once per round.
             if self.deadline(me).is_none() {
                 self.perform(Decision::Wake(me));
             }

@@ -1,10 +1,13 @@
 //! Simulation that looks for state that is lost in a restart.
 //!
-//! [`storm`] keeps a crashed node down for a while. By then, the packets that would expose its lost
-//! state are gone. This schedule adds an immediate restart after any event, late timers after a
-//! start, paused processes, a crash of all nodes, and a partition into two groups. These are
-//! ordinary faults, so every invariant must hold. It is a schedule of its own so that each seed of
-//! [`storm::run`] keeps its history.
+//! The standard simulation ([`storm`]) keeps a crashed node down for a while. By then, the packets
+//! that would expose its lost state are gone. This fault schedule adds an immediate restart after
+//! any event, late timers after a start, paused processes, a crash of all nodes, and a partition
+//! into two groups. These are ordinary faults, so every invariant must hold.
+//!
+//! They are not part of the standard schedule, because more random draws there would change the run
+//! that each seed of [`storm::run`] produces. `P` is the node under test, and `J` is its invariant
+//! checker.
 
 use crate::law::Judge;
 use crate::process::Process;

@@ -2,6 +2,10 @@
 //!
 //! The method is delta debugging: remove or simplify some lines, replay the trace, and keep the
 //! change if the violation is still there.
+//!
+//! A trace ([`Story`]) is a list of lines, each a time and an event ([`Decision`]). `law` is the
+//! name of the invariant that it violates, and `group` is the cluster that it runs on: the number
+//! of nodes and their parameters.
 
 use crate::clock::Moment;
 use crate::decision::Decision;
@@ -33,17 +37,19 @@ impl<W: Clone> Story<W> {
     ) -> Result<Self, String> {
         let law = self.expected::<P, J>()?;
 
-        // Returns the trimmed trace if it still violates the invariant. It first tries to wait
-        // until each timer is due, and then the exact times.
+        // Returns the trimmed trace if it still violates the invariant. Removing a line can move a
+        // deadline, so the first replay delays each timer event until it is due. If that fails, the
+        // second one keeps the recorded times.
         let reproduces = |story: &Self| {
-            let mut ways = [true, false].into_iter();
-            ways.find_map(|waits_for_timers| {
+            let mut modes = [true, false].into_iter();
+            modes.find_map(|waits_for_timers| {
                 story.replay_and_trim::<P, J>(group, law?, waits_for_timers)
             })
         };
 
-        // The trace of a spinning node ends with many timer events. The recovery phase (`calm`)
-        // fires them too, in one line.
+        // A node *spins* if its timer is due again and again at one moment, so its trace ends with
+        // a thousand timer events. The single line that begins the recovery phase (`calm`) fires
+        // them too.
         let without_spin = self.without_spin().and_then(|story| reproduces(&story));
         let Some(mut best) = without_spin.or_else(|| reproduces(self)) else {
             return Err("it violates no invariant, or not the one that it expects".into());
@@ -113,11 +119,12 @@ impl<W: Clone> Story<W> {
         has_time: &dyn Fn() -> bool,
     ) {
         for index in (0..self.lines.len()).take_while(|_| has_time()) {
-            let mut once = self.clone();
-            if let Some((_, Decision::Deliver(_, is_duplicated @ true))) = once.lines.get_mut(index)
+            let mut without_duplicate = self.clone();
+            if let Some((_, Decision::Deliver(_, is_duplicated @ true))) =
+                without_duplicate.lines.get_mut(index)
             {
                 *is_duplicated = false;
-                *self = reproduces(&once).unwrap_or_else(|| self.clone());
+                *self = reproduces(&without_duplicate).unwrap_or_else(|| self.clone());
             }
 
             // Try no delay, and then whole milliseconds. All later lines move along.
@@ -146,9 +153,9 @@ impl<W: Clone> Story<W> {
         at(index).saturating_sub(index.checked_sub(1).map_or(0, at))
     }
 
-    /// Replays the trace and, if it violates the invariant, returns it up to that point. Packet
-    /// descriptions are refreshed, because removing lines can change them. Optionally, a timer that
-    /// would fire early is delayed until it is due.
+    /// Replays the trace and, if it violates the invariant `law`, returns it up to that point.
+    /// Packet descriptions are refreshed, because removing lines can change them. With
+    /// `waits_for_timers`, each timer event is moved to the moment at which the timer is due.
     fn replay_and_trim<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: &(usize, P::Plan),

@@ -7,6 +7,11 @@
 //! A run has two phases. In the first, packets are lost, links are cut and nodes crash. In the
 //! recovery phase the faults stop, and the liveness condition ([`Judge::is_well`]) must become true
 //! within a bounded number of events.
+//!
+//! This file has the event loop, and the submodules handle the events. The cluster is given each
+//! event as a [`Decision`], which *applies* if it is still possible: a node that is already down
+//! cannot crash, for example. In the names, *calm* is the recovery phase, a *story* is a trace, a
+//! *breach* is a violation, and `me` is a node's id.
 
 mod events;
 mod faults;
@@ -27,8 +32,8 @@ use crate::random::{Random, Stream};
 use crate::story::Story;
 use crate::world::{CUT, World};
 
-/// A queued event is a `u32`. Its low bits, up to this number, hold a packet slot or a node id. The
-/// bits above hold its kind, which is one of the following constants.
+/// A queued event is a `u32`. Its low 28 bits hold its operand, which is a packet slot or a node
+/// id. The high 4 bits hold its kind, which is one of the following constants.
 const KIND_SHIFT: u32 = 28;
 /// A packet reaches its receiver, or is lost.
 const ARRIVE: u32 = 0;
@@ -43,7 +48,7 @@ const CRASH: u32 = 4;
 /// An idle driver resumes its work.
 const SERVE: u32 = 5;
 /// A node's cut links may heal.
-const MEND: u32 = 6;
+const HEAL: u32 = 6;
 /// The next random fault is injected.
 const FAULT: u32 = 7;
 /// The workload is asked for a client request.
@@ -79,8 +84,8 @@ pub struct Options {
 /// Which faults a run has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Schedule {
-    /// The faults of [`run`]. The code of the other schedules must draw no random number in such a
-    /// run, so that each seed keeps its history.
+    /// The faults of [`run`]. The code for the other schedules must draw no random number in such a
+    /// run, or every seed would produce a different run than before.
     Standard,
     /// The standard faults and those of [`crate::restarts`].
     Restarts,
@@ -107,19 +112,24 @@ pub struct History<W> {
 #[doc(alias("Simulation", "DST"))]
 #[derive(Debug)]
 pub struct Storm<P: Process, J> {
+    /// The simulated cluster.
     pub(crate) world: World<P, J>,
     seed: u64,
     schedule: Schedule,
+    /// The fault rates and delays that the seed has drawn.
     profile: FaultProfile,
+    /// The links and disks that a hazard has made slow.
     slowness: Slowness,
-    /// The source of all choices during the run. A fork replaces it.
+    /// The source of all choices during the run. [`crate::forks`] replaces it in a copy of the run,
+    /// so that the copy continues differently.
     pub(crate) rng: Random,
+    /// The scheduled events; see [`KIND_SHIFT`] for their encoding.
     queue: Queue,
     /// When each node's timer event is scheduled, or `Moment::MAX` if none is. Its queued timer
     /// events with other times are stale.
-    wakes: Vec<Moment>,
+    wake_at: Vec<Moment>,
     /// For each node, the number of writes whose completion is scheduled.
-    writes: Vec<usize>,
+    scheduled_writes: Vec<usize>,
     /// When each node's cut links heal.
     cut_until: Vec<Moment>,
     /// Until when each node gets no input at all.
@@ -145,8 +155,8 @@ impl<P: Process, J: Clone> Clone for Storm<P, J> {
             profile: self.profile.clone(),
             rng: self.rng.clone(),
             queue: self.queue.clone(),
-            wakes: self.wakes.clone(),
-            writes: self.writes.clone(),
+            wake_at: self.wake_at.clone(),
+            scheduled_writes: self.scheduled_writes.clone(),
             cut_until: self.cut_until.clone(),
             paused_until: self.paused_until.clone(),
             timers_from: self.timers_from.clone(),
@@ -238,6 +248,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         match schedule {
             Schedule::Standard => {}
             Schedule::Restarts => profile.add_restarts(&mut rng),
+            // The argument of `overload` is the duration of the load, in timeouts.
             Schedule::Hazard(Hazard::Overload) => profile.overload(100),
             Schedule::Hazard(Hazard::SlowMember) => {
                 profile.overload(slow::WARM_UP + slow::MEASURED)
@@ -253,8 +264,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             seed,
             rng: Random::new(seed, Stream::Faults),
             queue: Queue::default(),
-            wakes: vec![Moment::MAX; members],
-            writes: vec![0; members],
+            wake_at: vec![Moment::MAX; members],
+            scheduled_writes: vec![0; members],
             cut_until: vec![Moment::default(); members],
             paused_until: vec![Moment::default(); members],
             timers_from: vec![Moment::default(); members],
@@ -271,7 +282,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         storm.schedule_in(storm.profile.fault_interval, FAULT, 0);
         storm.schedule_in(1, REQUEST, 0);
         for me in 0..members {
-            storm.drift(me);
+            storm.redraw_drift(me);
         }
         if let Schedule::Hazard(hazard) = schedule {
             storm.plan_hazard(hazard);
@@ -334,6 +345,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
     /// Performs the next event.
     pub fn step(&mut self) {
+        // A run that exceeds its limits, or has no event left, violates liveness.
         let too_long = self.is_too_long();
         let Some((at, event)) = self.queue.pop().filter(|_| !too_long) else {
             return self.give_up();
@@ -356,9 +368,10 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             START => self.perform(Decision::Start(me)),
             CRASH => self.crash(me),
             SERVE => self.perform(Decision::Serve(me)),
-            MEND => self.mend(me),
+            HEAL => self.heal(me),
             FAULT => self.inject_fault(),
             HAZARD => self.inject_hazard(),
+            // `REQUEST` is the only kind left.
             _ => self.poll_workload(),
         };
 
@@ -380,9 +393,9 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             ARRIVE => self.paused_until[self.world.packets.ends(operand)[1]],
             WRITTEN | SERVE => self.paused_until[me],
             // A stale timer event is not postponed, because `wake` ignores it.
-            WAKE if self.wakes[me] == self.world.now => {
+            WAKE if self.wake_at[me] == self.world.now => {
                 let until = self.paused_until[me].max(self.timers_from[me]);
-                self.wakes[me] = until.max(self.world.now);
+                self.wake_at[me] = until.max(self.world.now);
                 until
             }
             _ => return false,
@@ -395,6 +408,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         is_early
     }
 
+    /// Lets the cluster perform an event, and returns whether it applied.
     fn perform(&mut self, decision: Decision<P::Wish>) -> bool {
         self.world.perform(decision)
     }

@@ -14,6 +14,10 @@
 //! A number with a plus sign is the milliseconds since the previous line. Lines that begin with `#`
 //! are comments. The output of a failed check parses as a trace too: everything before its `seed`
 //! line is skipped.
+//!
+//! A trace is a [`Story`], and each of its events is a [`Decision`]. The simulation and the model
+//! checker produce traces, and this module prints, parses and replays them. `W` is the type of a
+//! client request. A cluster (`group`) is given as a pair of its size and its parameters.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -100,6 +104,7 @@ impl<W: DeserializeOwned> FromStr for Story<W> {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut story = Story::new(1);
+        // The time of the latest event, in microseconds.
         let mut at = 0;
         // Accept a byte order mark and any line ending, as editors may write them.
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
@@ -147,7 +152,8 @@ impl<W: DeserializeOwned> FromStr for Story<W> {
     }
 }
 
-/// How many lines at the top are the report of a failed check, and not its trace.
+/// The number of lines at the top that are the report of a failed check, and not its trace. It is
+/// zero unless a `FAILED` line is followed by a `seed` line.
 fn report_lines(lines: &[&str]) -> usize {
     let starts = |line: &&str, word: &str| first_word(line).0.trim_end_matches(':') == word;
     let Some(failed) = lines.iter().position(|line| starts(line, "FAILED")) else {
@@ -184,13 +190,14 @@ pub fn fault<P: Process, J: Judge<P>>(name: &str) -> Result<Fault, String> {
         Fault::StaysCut,
         Fault::MixesUp,
     ];
-    let own = laws::<P, J>().into_iter().map(|law| law.seeded);
-    let own = own.chain(P::FAULTS.iter().copied().map(Fault::Own));
-    let faults = COMMON.into_iter().chain(own);
+    let of_invariants = laws::<P, J>().into_iter().map(|law| law.seeded);
+    let planted = P::FAULTS.iter().copied().map(Fault::Own);
+    let faults = COMMON.into_iter().chain(of_invariants).chain(planted);
     named("fault", name, faults.map(|fault| (fault.name(), fault)))
 }
 
-/// Looks up a name, ignoring case. The error lists the valid names.
+/// Looks up a name in `known`, ignoring case. The error says which `kind` of thing was not found,
+/// and lists the valid names.
 fn named<T>(
     kind: &str,
     name: &str,
@@ -268,7 +275,8 @@ impl<W: Clone> Story<W> {
         Ok(world)
     }
 
-    /// Replays the trace, and returns the violation, if any.
+    /// Replays the trace on the cluster `group`, and returns the violation, if any. A panic counts
+    /// as a violation, and an unknown fault is an error.
     pub fn play<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: (usize, P::Plan),
@@ -280,8 +288,8 @@ impl<W: Clone> Story<W> {
     }
 }
 
-/// Performs events until the first violation. If they begin the recovery phase, the cluster must
-/// then recover.
+/// Performs events until the first violation, and returns it. If the events begin the recovery
+/// phase, the cluster must then recover. The checker's end-of-run checks come last.
 pub(crate) fn play_events<P: Process, J: Judge<P>>(
     mut world: World<P, J>,
     lines: &[(Moment, Decision<P::Wish>)],

@@ -1,5 +1,8 @@
-//! A live trace of a simulation run: each decision, followed by the facts that the nodes report to
-//! clients and checkers.
+//! Prints a simulation run while it happens, for debugging one seed.
+//!
+//! Each event is followed by the facts that it causes. A *fact* is an observation that a node
+//! reports (*tells*) to the invariant checker, such as a response to a client. An ordinary trace
+//! has only the events.
 
 use core::mem::take;
 
@@ -11,7 +14,8 @@ use crate::process::Process;
 use crate::storm::{Options, Storm};
 use crate::world::World;
 
-/// Simulates a seed, and passes each line of the live trace to the output function `say`.
+/// Simulates a seed, and passes each line of output to the function `say`. `P` is the node under
+/// test, and `J` is its invariant checker.
 pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str)) {
     let options = Options {
         keeps_story: true,
@@ -26,9 +30,10 @@ pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str))
         say(&format!("{plan:#?}"));
 
         // A second cluster repeats the events, with a checker that records the facts.
-        let mut mirror = World::<P, Listener>::new(members, plan, seed, options.fault);
+        let mut mirror = World::<P, FactRecorder>::new(members, plan, seed, options.fault);
         while !storm.is_over() {
             storm.step();
+            // Take the events that this step has added to the trace.
             let recorded = storm.world.story.iter_mut();
             for (at, decision) in recorded.flat_map(|lines| lines.drain(..)) {
                 say(&format!("{at}  {decision}"));
@@ -41,11 +46,11 @@ pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str))
     });
 }
 
-/// A checker that only formats the facts that nodes report.
+/// A checker that enforces nothing, and collects a line of output for each fact.
 #[derive(Clone, Default)]
-struct Listener(Vec<String>);
+struct FactRecorder(Vec<String>);
 
-impl<P: Process> Judge<P> for Listener {
+impl<P: Process> Judge<P> for FactRecorder {
     fn laws() -> Vec<Law> {
         Vec::new()
     }

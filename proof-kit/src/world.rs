@@ -4,6 +4,11 @@
 //! passes each event to [`World::perform`] as a [`Decision`]. The cluster steps the node concerned,
 //! shows its output to the checker, and puts its packets in flight. The same decisions therefore
 //! always give the same run.
+//!
+//! In this module, `me` is a node's id, and a *host* is the machine that runs it. The checker is
+//! the [`Judge`], which records violations in the [`Court`]. An event *applies* if it is possible
+//! in the current state. True time ([`Moment`]) is the simulation's own, and a node sees only its
+//! host's drifting clock. Each node has a *driver*, which does its pending work and can be paused.
 
 mod inject;
 mod network;
@@ -12,7 +17,7 @@ use core::cell::Cell;
 
 use clocks::{Duration, Instant};
 
-use self::inject::Timers;
+use self::inject::StartMode;
 use crate::clock::{HostClock, Moment};
 use crate::decision::{Decision, Members};
 use crate::group::{Event, Group, visible_cuts};
@@ -51,8 +56,10 @@ const HOST_INDEXES: [u32; MEMBERS_MAX] = {
 pub struct World<P: Process, J> {
     /// True time.
     pub(crate) now: Moment,
+    /// The cluster's configuration.
     pub(crate) plan: P::Plan,
     pub(crate) host_config: HostConfig,
+    /// The seed of the nodes' RNGs and clock offsets. 0 is special; see `seed_of_start`.
     pub(crate) seed: u64,
     pub(crate) hosts: Vec<Host<P>>,
     pub(crate) packets: Packets,
@@ -91,7 +98,7 @@ impl<P: Process, J: Clone> Clone for World<P, J> {
 }
 
 impl<P: Process, J: Judge<P>> World<P, J> {
-    /// Creates a cluster and starts its nodes.
+    /// Creates a cluster of `members` nodes with the configuration `plan`, and starts them.
     pub fn new(members: usize, plan: P::Plan, seed: u64, fault: Fault) -> Self {
         let host_config = HostConfig {
             fault,
@@ -142,7 +149,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         };
 
         for me in 0..members {
-            world.start(me, Timers::Prompt);
+            world.start(me, StartMode::Prompt);
         }
         world
     }
@@ -155,7 +162,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             now: self.now,
             cut: visible_cuts(&self.cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
-            has_looked: Cell::new(false),
+            has_inspected_node: Cell::new(false),
             has_asked_links: Cell::new(false),
             plan: &self.plan,
         }
@@ -217,7 +224,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 }
                 applied
             }
-            Decision::Start(me) => me < self.hosts.len() && self.start(me, Timers::Prompt),
+            Decision::Start(me) => me < self.hosts.len() && self.start(me, StartMode::Prompt),
             Decision::Ask(me, request) => {
                 let is_up = self.group().member(me).is_some();
                 if is_up {
@@ -254,7 +261,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     }
 
     /// Starts or restarts a node. Returns false if it is already up.
-    fn start(&mut self, me: usize, timers: Timers) -> bool {
+    fn start(&mut self, me: usize, mode: StartMode) -> bool {
         let members = self.hosts.len();
         let seed = self.seed_of_start(me);
         let host = &mut self.hosts[me];
@@ -263,7 +270,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         if applied {
             let first_input = host.first_input();
             // The first input would fire a timer that is due at once, so a late start omits it.
-            let is_late = timers == Timers::Late && self.deadline(me) == Some(self.now);
+            let is_late = mode == StartMode::Late && self.deadline(me) == Some(self.now);
             let first_input = first_input.filter(|_| !is_late);
             self.observe(&Event::Started(me));
             self.drive(me, first_input);
@@ -271,16 +278,19 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         applied
     }
 
-    /// The seed for a node's next start, which is stable when lines are removed from a trace. Model
-    /// checking has no seed and needs symmetric nodes to be equal, so it uses the cluster's restart
-    /// count.
+    /// The RNG seed for a node's next start. It depends only on the run's seed, the node and its
+    /// number of starts, so it is stable when other lines are removed from a trace.
+    ///
+    /// The run's seed 0 reproduces the model checker, in which symmetric nodes must be equal. The
+    /// result then depends only on the number of restarts in the whole cluster.
     fn seed_of_start(&self, me: usize) -> u64 {
         let starts = self.hosts[me].starts;
         if self.seed > 0 {
             return mix(self.seed ^ (u64::from(starts) << 8 | me as u64));
         }
 
-        // Every start but the first of a node is a restart, including the one that follows.
+        // Every start of a node but its first is a restart. `starts.min(1)` adds the start that is
+        // about to happen, if it is one.
         let restarts = self.hosts.iter().map(|host| host.starts.saturating_sub(1));
         mix(u64::from(restarts.sum::<u32>() + starts.min(1)))
     }
@@ -292,7 +302,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         host.is_some_and(|host| core::mem::replace(&mut host.is_idle, is_idle) != is_idle)
     }
 
-    /// Sets the drift of a node's clock, in ppm.
+    /// Sets the drift of a node's clock, in ppm. Returns false if there is no such node.
     fn set_rate(&mut self, me: usize, rate: i64) -> bool {
         let now = self.now;
         let Some(host) = self.hosts.get_mut(me) else {
@@ -311,6 +321,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
 
     /// Begins the recovery phase, and heals all links. Returns false if it has already begun.
     fn begin_recovery(&mut self) -> bool {
+        // An overload ends here, so its fairness is checked now.
         if !self.is_calm && !self.has_slow_member {
             self.check_fairness();
         }
@@ -320,6 +331,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         !core::mem::replace(&mut self.is_calm, true)
     }
 
+    /// Lets a node's driver do one task of the kind `chore`, and returns whether there was one.
     fn serve_once(&mut self, me: usize, chore: u8) -> bool {
         let host = self.hosts.get_mut(me);
         let applied = host.is_some_and(|host| host.serve_once(chore, self.now, &mut self.out));
@@ -364,7 +376,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             now: self.now,
             cut: visible_cuts(cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
-            has_looked: Cell::new(false),
+            has_inspected_node: Cell::new(false),
             has_asked_links: Cell::new(false),
             plan,
         };
@@ -387,7 +399,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         self.check_hazard(me);
     }
 
-    /// Borrows the view, the checker and the violations at the same time.
+    /// Splits the borrow of `self` into the checker's view, the checker and its record of
+    /// violations.
     #[inline]
     fn parts(&mut self) -> (Group<'_, P>, &mut J, &mut Court) {
         let group = Group {
@@ -396,7 +409,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             now: self.now,
             cut: visible_cuts(&self.cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
-            has_looked: Cell::new(false),
+            has_inspected_node: Cell::new(false),
             has_asked_links: Cell::new(false),
             plan: &self.plan,
         };

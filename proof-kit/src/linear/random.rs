@@ -1,4 +1,8 @@
-//! Random tiny histories, with few values and short times, so that about half are linearizable.
+//! Random tiny histories, on which tests compare the fast linearizability checker
+//! ([`search`](super::search)) with the brute-force one ([`brute`](super::brute)).
+//!
+//! They have few distinct values and timestamps, so that operations often overlap and about half of
+//! the histories are linearizable.
 
 use super::{Action, Operation};
 use crate::random::Random;
@@ -9,6 +13,7 @@ pub fn tiny(random: &mut Random, history: &mut Vec<Operation>) {
 
     let len = random.between(1, 5);
     let keys = random.between(1, 2);
+    // Probabilities are in thousandths, so 30 % of the histories may have compare-and-swaps.
     let has_swaps = random.chance(300);
 
     for _ in 0..len {

@@ -4,6 +4,10 @@
 //! no later than the earliest return among the remaining operations, and if its result is possible
 //! in the current state. At a dead end the search backtracks. A configuration, which is the set of
 //! ordered operations and the resulting state, is explored only once.
+//!
+//! [`check`] takes operations on registers, and [`explain`] those on any one object. An operation's
+//! `deed` is its action together with its result, and it is *idle* if it is read-only ([`Deed`]).
+//! An operation whose `end` is `None` got no response, so it may or may not have taken effect.
 
 use std::collections::HashSet;
 
@@ -82,7 +86,8 @@ struct Step<S> {
     index: usize,
     /// The state before it.
     state: S,
-    /// Whether backtracking can skip the alternatives to this step.
+    /// Whether the operation is a read that was valid here. Taking such a read rules out no order,
+    /// so backtracking can skip the alternatives to it.
     is_forced: bool,
 }
 
@@ -96,6 +101,7 @@ struct Search<'a, D: Deed> {
     first: usize,
     /// The object's state after the order so far.
     state: D::State,
+    /// The order so far, as a stack for backtracking.
     order: Vec<Step<D::State>>,
     /// The configurations reached so far, as values of `done` and `state`.
     visited: HashSet<(Box<[u64]>, D::State)>,
@@ -169,8 +175,9 @@ impl<'a, D: Deed> Search<'a, D> {
         }
     }
 
-    /// Appends an operation that no pending one must precede, that is valid in the current state,
-    /// and that leads to an unvisited configuration.
+    /// Chooses the next operation, from the index `from` on, and applies it to `done` and `state`.
+    /// It must have been called no later than `bound`, be valid in the current state, and lead to
+    /// an unvisited configuration. Returns its step, or `None` at a dead end.
     fn extend_order(&mut self, from: usize, bound: u64) -> Option<Step<D::State>> {
         // A valid read can be taken at once: it changes nothing, so it rules out no order.
         let read = (from..self.operations.len()).find(|index| {

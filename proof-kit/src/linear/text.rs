@@ -4,6 +4,9 @@
 //! stale read | x=1 0-1 | x=2 2-3 | x:1 4-5
 //! ```
 //!
+//! Tests keep their examples for the linearizability checker in this format. Each operation starts
+//! with its register, which is one letter: `w` is key 0, `x` is key 1, and so on.
+//!
 //! `x=1` writes 1, `x:1` reads 1, `x:1>2` swaps 1 for 2, and `x:1!` is a failed swap that
 //! expected 1. The times of call and return follow, with `?` for an unknown return. Empty lines and
 //! lines that begin with `#` are ignored.
@@ -32,7 +35,7 @@ pub fn parse(text: &str) -> Result<Vec<Named>, String> {
 
 /// Formats a history as a line that [`parse`] accepts.
 pub fn line(name: &str, history: &[Operation]) -> String {
-    let write = |operation: &Operation| {
+    let format_operation = |operation: &Operation| {
         let register = u32::from('w') + operation.key;
         let register = char::from_u32(register).unwrap_or('?');
         let what = match operation.action {
@@ -44,15 +47,16 @@ pub fn line(name: &str, history: &[Operation]) -> String {
         let end = operation.end.map_or("?".into(), |end| end.to_string());
         format!(" | {register}{what} {}-{end}", operation.call)
     };
-    let parts: Vec<String> = history.iter().map(write).collect();
+    let parts: Vec<String> = history.iter().map(format_operation).collect();
     format!("{name}{}", parts.concat())
 }
 
 fn parse_line(line: &str) -> Result<Named, String> {
     let mut parts = line.split('|').map(str::trim);
     let name = parts.next().unwrap_or_default().to_owned();
-    let read = |part| parse_operation(part).ok_or_else(|| format!("{name}: what is \"{part}\"?"));
-    let history = parts.map(read).collect::<Result<_, _>>()?;
+    let parse_part =
+        |part| parse_operation(part).ok_or_else(|| format!("{name}: what is \"{part}\"?"));
+    let history = parts.map(parse_part).collect::<Result<_, _>>()?;
     Ok(Named { name, history })
 }
 

@@ -2,6 +2,10 @@
 //!
 //! A default model assumes no more than a simulation does. Its timers fire on time, so protocols
 //! with leases are judged fairly, and a violation counts only if it also shows in a replay.
+//!
+//! A *model* ([`SmallWorld`]) is a cluster and the [`Bounds`] within which all of its states are
+//! explored. A cluster is given as a pair of its size and its parameters. In `Bounds`, the `wishes`
+//! are the client requests of each node.
 
 use std::fmt::Write as _;
 
@@ -15,8 +19,8 @@ use crate::search::small::{Bounds, MEMBERS_MAX, Small};
 use crate::storm::{self, Options};
 use crate::story::Story;
 
-/// The default models, each with how often its time advances to the next timer. Without timeouts
-/// the same number of states reaches much deeper.
+/// The name of each default model, and how often its time may advance to the next timer. Without
+/// timeouts, the same number of states reaches much deeper.
 const DEFAULTS: [(&str, u8); 2] = [("no-timeouts", 0), ("four-timeouts", 4)];
 /// The number of seeds among which the smallest cluster is chosen.
 const SEEDS: u64 = 64;
@@ -37,12 +41,12 @@ pub(super) fn search<P: Process, J: Judge<P>>(
     }
 
     let mut report = String::new();
-    for (name, group, bounds) in models.iter().filter(|(name, ..)| is_selected(name)) {
-        match check::<P, J>(group, bounds, Limits::default())? {
+    for (name, cluster, bounds) in models.iter().filter(|(name, ..)| is_selected(name)) {
+        match check::<P, J>(cluster, bounds, Limits::default())? {
             Checked::Holds(extent) => _ = writeln!(report, "{name}: {extent}"),
             Checked::Violated(invariant, mut trace) => {
                 trace.world = Some((*name).into());
-                let trace = trace.shrink::<P, J>(group).unwrap_or(trace);
+                let trace = trace.shrink::<P, J>(cluster).unwrap_or(trace);
                 return Err(format!("{report}FAILED {name}: {invariant}\n\n{trace}"));
             }
         }
@@ -61,8 +65,8 @@ fn search_defaults<P: Process, J: Judge<P>>(
         ));
     };
 
-    let group = Story::new(seed).group::<P>();
-    let wishes = requests::<P, J>(seed, group.0);
+    let cluster = Story::new(seed).group::<P>();
+    let wishes = requests::<P, J>(seed, cluster.0);
     let limits = Limits {
         states_max: STATES_MAX,
         memory_bytes: MEMORY_BYTES,
@@ -77,13 +81,13 @@ fn search_defaults<P: Process, J: Judge<P>>(
             ..Bounds::in_time(timeouts, 0)
         };
 
-        let checked = panics::catch(|| check::<P, J>(&group, &bounds, limits));
+        let checked = panics::catch(|| check::<P, J>(&cluster, &bounds, limits));
         let checked = checked.unwrap_or_else(|panic| Err(format!("a panic ({})", panic.what)));
         let extent = match checked {
             Ok(Checked::Holds(extent)) => extent,
             Ok(Checked::Violated(invariant, trace)) => {
                 // The seed names the cluster, so `replay` and `draw` need no model.
-                if let Ok(trace) = (Story { seed, ..trace }).shrink::<P, J>(&group) {
+                if let Ok(trace) = (Story { seed, ..trace }).shrink::<P, J>(&cluster) {
                     return Err(format!("{report}FAILED {name}: {invariant}\n\n{trace}"));
                 }
                 format!(
@@ -96,7 +100,7 @@ fn search_defaults<P: Process, J: Judge<P>>(
     }
     Ok(format!(
         "{report}default models of {} nodes and one crash",
-        group.0
+        cluster.0
     ))
 }
 
@@ -104,11 +108,13 @@ fn search_defaults<P: Process, J: Judge<P>>(
 fn smallest_cluster<P: Process>() -> Option<u64> {
     let sizes = (0..SEEDS).map(|seed| (seed, Story::new(seed).group::<P>().0));
     let fitting = sizes.filter(|(_, nodes)| (1..=MEMBERS_MAX).contains(nodes));
+    // `false` sorts first, so this prefers three or more nodes, and then the size nearest to three.
     let best = fitting.min_by_key(|(_, nodes)| (*nodes < 3, nodes.abs_diff(3)));
     best.map(|(seed, _)| seed)
 }
 
-/// The first requests in the simulation of this seed, by node.
+/// Simulates the seed, and returns its first [`REQUESTS`] client requests, in one list for each
+/// node.
 fn requests<P: Process, J: Judge<P>>(seed: u64, nodes: usize) -> Vec<Vec<P::Wish>> {
     let options = Options {
         keeps_story: true,
@@ -128,7 +134,7 @@ fn requests<P: Process, J: Judge<P>>(seed: u64, nodes: usize) -> Vec<Vec<P::Wish
 
 /// The result of checking one model.
 enum Checked<Request> {
-    /// No violation, and how far the search went.
+    /// No invariant is violated. The text says how far the search went.
     Holds(String),
     /// The name of the violated invariant, and the counterexample.
     Violated(&'static str, Story<Request>),
@@ -136,7 +142,7 @@ enum Checked<Request> {
 
 /// Explores one model, and turns a violation into a trace.
 fn check<P: Process, J: Judge<P>>(
-    group: &(usize, P::Plan),
+    cluster: &(usize, P::Plan),
     bounds: &Bounds<P::Wish>,
     limits: Limits,
 ) -> Result<Checked<P::Wish>, String> {
@@ -145,7 +151,7 @@ fn check<P: Process, J: Judge<P>>(
         ..limits
     };
     let report = explore(
-        &mut Small::<P, J>::new(group.clone(), bounds.clone()),
+        &mut Small::<P, J>::new(cluster.clone(), bounds.clone()),
         &limits,
     );
 

@@ -1,4 +1,9 @@
-//! The command line that [`prove`] gives a protocol.
+//! The command line that [`prove`] provides for a protocol under test.
+//!
+//! It parses the arguments, runs the chosen check or else all of them, and prints the reports. At
+//! the first failure it saves the trace to a file and stops. Most subcommands are variants of
+//! [`Word`], which the parent module runs. The doc comments in `Command` and `Check` are the help
+//! text.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -20,7 +25,8 @@ struct Command {
     check: Option<Check>,
 }
 
-// `Word` is exhaustive, so newer subcommands are added here.
+// `Word` is an exhaustive public enum, and a new variant would break its users. So further
+// subcommands are added here.
 #[derive(Subcommand)]
 enum Check {
     #[command(flatten)]
@@ -30,7 +36,7 @@ enum Check {
     /// Verifies what the protocol declares about lost disks, duplicate ids, overload and the like.
     Hazards {
         /// Only this hazard. `slow-member` and `slowdown` run only when they are named.
-        #[arg(long, value_parser = hazard)]
+        #[arg(long, value_parser = parse_hazard)]
         hazard: Option<Hazard>,
         #[command(flatten)]
         seeds: Seeds,
@@ -40,12 +46,13 @@ enum Check {
 }
 
 /// Parses the argument of `--hazard`.
-fn hazard(name: &str) -> Result<Hazard, String> {
+fn parse_hazard(name: &str) -> Result<Hazard, String> {
     let names: Vec<&str> = Hazard::every().map(Hazard::name).collect();
     Hazard::named(name).ok_or_else(|| format!("the hazards are {}", names.join(", ")))
 }
 
-/// The `main` of a program for one protocol. If `small` has no models, default ones are checked.
+/// Runs the command line for the node `P` and its invariant checker `J`. Call it from `main`.
+/// `small` lists the configurations for model checking. If it is empty, default ones are checked.
 pub fn prove<P: Process, J: Judge<P>>(small: Vec<SmallWorld<P>>) -> ExitCode {
     let seeds = Seeds {
         seeds: None,
@@ -89,7 +96,7 @@ pub fn prove<P: Process, J: Judge<P>>(small: Vec<SmallWorld<P>>) -> ExitCode {
             Ok(report) => println!("{}", report.trim_end()),
             Err(report) => {
                 println!("{}", report.trim_end());
-                save(&report);
+                save_trace(&report);
                 return ExitCode::FAILURE;
             }
         }
@@ -98,25 +105,29 @@ pub fn prove<P: Process, J: Judge<P>>(small: Vec<SmallWorld<P>>) -> ExitCode {
 }
 
 impl Check {
+    /// Runs the subcommand, and returns its report. The report of a failure is the error.
     fn run<P: Process, J: Judge<P>>(&self, small: &[SmallWorld<P>]) -> Result<String, String> {
         let began = Instant::now();
         let report = match self {
             Check::Word(word) => return run::<P, J>(word, small),
             Check::Restarts(seeds) => restarts::check::<P, J>(seeds)?,
             Check::Determinism(seeds) => determinism::check::<P, J>(seeds)?,
-            Check::Hazards { hazard, seeds } => hazards::<P, J>(*hazard, seeds)?,
+            Check::Hazards { hazard, seeds } => check_hazards::<P, J>(*hazard, seeds)?,
         };
         Ok(format!("{report}, {} ms", began.elapsed().as_millis()))
     }
 }
 
 /// Verifies the hazard `only`, or else each of [`Hazard::ALL`] for which a response is declared.
-fn hazards<P: Process, J: Judge<P>>(only: Option<Hazard>, seeds: &Seeds) -> Result<String, String> {
+fn check_hazards<P: Process, J: Judge<P>>(
+    only: Option<Hazard>,
+    seeds: &Seeds,
+) -> Result<String, String> {
     let mut report = String::new();
     let mut checked = 0;
     for hazard in Hazard::every() {
-        // The hazards of speed run only on request: a `response` that ends in `_ => Survives` may
-        // have been written before they existed.
+        // `slow-member` and `slowdown` run only on request, because a `Process::response` that ends
+        // in `_ => Survives` may have been written without them in mind.
         let is_default = Hazard::ALL.contains(&hazard) && P::response(hazard).is_some();
         if only.map_or(is_default, |only| only == hazard) {
             let verdict = hazard::check_one::<P, J>(hazard, seeds);
@@ -133,7 +144,7 @@ fn hazards<P: Process, J: Judge<P>>(only: Option<Hazard>, seeds: &Seeds) -> Resu
 }
 
 /// Writes the trace of a failure to a new temporary file, and prints the command that draws it.
-fn save(report: &str) {
+fn save_trace(report: &str) {
     // A report that has a trace ends with it, after an empty line.
     let Some(start) = report.find("\n\nseed ") else {
         return;
@@ -150,5 +161,6 @@ fn save(report: &str) {
 
 #[test]
 fn command_line_is_as_promised() {
+    // Compares the subcommands and flags with the recorded ones, which must stay compatible.
     command_lines::check::<Command>("proof-kit");
 }

@@ -1,4 +1,9 @@
-//! The subcommands that print, read and replay traces.
+//! The subcommands that print, read and replay traces, and the report of a failed simulation.
+//!
+//! A trace ([`Story`]) is a seed and a list of events, one per line of text. It runs on a cluster,
+//! which is given as a pair of its size and its parameters. Its `expect` line names the invariant
+//! that it violates, and a [`Breach`] is a violation that a run has found. To *shrink* a trace is
+//! to remove the lines that are not needed for the violation.
 
 use std::fs;
 use std::path::Path;
@@ -22,7 +27,8 @@ const NOT_REPLAYED: &str = "\
 # Does `wish` return requests after `calm`, which keep `is_well` false? Is the run deterministic?
 ";
 
-/// Shrinking a long trace can take hours, during which a failed check would seem to hang.
+/// The time limit for shrinking. A long trace can take hours, during which a failed check would
+/// seem to hang.
 const SHRINK_TIME_MAX: Duration = Duration::from_secs(120);
 /// The note after a trace whose shrinking ran out of time.
 const PARTLY_SHRUNK: &str =
@@ -47,7 +53,7 @@ fn decode(bytes: Vec<u8>) -> Result<String, &'static str> {
 /// nodes.
 pub(super) fn load_trace<P: Process>(
     file: &Path,
-    small: &[SmallWorld<P>],
+    models: &[SmallWorld<P>],
 ) -> Result<LoadedTrace<P>, String> {
     let in_file = |error: String| format!("{}: {error}", file.display());
     let bytes = fs::read(file).map_err(|error| in_file(error.to_string()))?;
@@ -59,10 +65,11 @@ pub(super) fn load_trace<P: Process>(
     }
     let story: Story<P::Wish> = text.parse().map_err(in_file)?;
 
-    // The cluster is that of the named model. Otherwise the seed draws it.
+    // The trace's `world` line names a model or a hazard. A model has its own cluster, and in the
+    // other cases the seed draws one.
     let name = story.world.as_deref();
-    let group = match small.iter().find(|(known, ..)| Some(*known) == name) {
-        Some((_, group, _)) => group.clone(),
+    let cluster = match models.iter().find(|(known, ..)| Some(*known) == name) {
+        Some((_, cluster, _)) => cluster.clone(),
         None if name.is_none_or(|name| Hazard::named(name).is_some()) => story.group::<P>(),
         None => {
             return Err(in_file("there is no model or hazard of that name".into()));
@@ -70,12 +77,12 @@ pub(super) fn load_trace<P: Process>(
     };
 
     let mut lines = story.lines.iter().map(|(_, line)| line);
-    match lines.find(|line| line.highest_node() >= Some(group.0)) {
+    match lines.find(|line| line.highest_node() >= Some(cluster.0)) {
         Some(line) => Err(in_file(format!(
             "`{line}`: this cluster has the nodes 0 to {}",
-            group.0.saturating_sub(1)
+            cluster.0.saturating_sub(1)
         ))),
-        None => Ok((story, group)),
+        None => Ok((story, cluster)),
     }
 }
 
@@ -87,17 +94,17 @@ pub(crate) fn failure<P: Process, J: Judge<P>>(
 ) -> String {
     // The failing run recorded no trace, so it is repeated.
     let full = record_trace::<P, J>(schedule, seed, Options::default());
-    let group = full.group::<P>();
+    let cluster = full.group::<P>();
 
     let began = Instant::now();
     let has_time = || began.elapsed() < SHRINK_TIME_MAX;
-    let (story, note) = match full.shrink_while::<P, J>(&group, &has_time) {
+    let (story, note) = match full.shrink_while::<P, J>(&cluster, &has_time) {
         Ok(story) if has_time() => (story, ""),
         Ok(story) => (story, PARTLY_SHRUNK),
         Err(_) => (until_recovery(full), NOT_REPLAYED),
     };
-    // The shrunk trace may violate the invariant with other numbers.
-    let replayed = story.play::<P, J>(group).ok().flatten();
+    // Describe the violation as the shrunk trace shows it, because its details may differ.
+    let replayed = story.play::<P, J>(cluster).ok().flatten();
     let breach = replayed
         .filter(|replayed| replayed.law == breach.law)
         .unwrap_or(breach);
@@ -113,8 +120,8 @@ pub(crate) fn failure<P: Process, J: Judge<P>>(
 /// Cuts a trace off after the line that begins the recovery phase.
 fn until_recovery<W>(mut story: Story<W>) -> Story<W> {
     let mut lines = story.lines.iter();
-    if let Some(calm) = lines.position(|(_, line)| matches!(line, Decision::Calm)) {
-        story.lines.truncate(calm + 1);
+    if let Some(recovery_start) = lines.position(|(_, line)| matches!(line, Decision::Calm)) {
+        story.lines.truncate(recovery_start + 1);
     }
     story
 }
@@ -153,14 +160,14 @@ pub(super) fn trace_of_seed<P: Process, J: Judge<P>>(
 /// Replays a trace. It succeeds if the trace violates exactly the invariant that it expects, or
 /// none if it expects none.
 pub(super) fn replay<P: Process, J: Judge<P>>(
-    (story, group): LoadedTrace<P>,
+    (story, cluster): LoadedTrace<P>,
 ) -> Result<String, String> {
-    let breach = story.play::<P, J>(group.clone())?;
+    let breach = story.play::<P, J>(cluster.clone())?;
     let found = breach.as_ref().map(|breach| breach.law);
     let outcome = breach.map_or("no invariant is violated".into(), |breach| {
         breach.to_string()
     });
-    let skipped = skipped::<P, J>(&story, group);
+    let skipped = describe_skipped::<P, J>(&story, cluster);
 
     match story.expected::<P, J>()? {
         expected if found == expected => Ok(format!("{outcome}{skipped}")),
@@ -171,12 +178,16 @@ pub(super) fn replay<P: Process, J: Judge<P>>(
     }
 }
 
-/// A further line of output that counts the events that did not apply, if there were any.
-fn skipped<P: Process, J: Judge<P>>(story: &Story<P::Wish>, group: (usize, P::Plan)) -> String {
+/// Replays the trace, and returns a line of output that counts and quotes the events that did not
+/// apply, such as the delivery of a packet that was never sent. It is empty if all applied.
+fn describe_skipped<P: Process, J: Judge<P>>(
+    story: &Story<P::Wish>,
+    cluster: (usize, P::Plan),
+) -> String {
     let mut skipped = Vec::new();
-    // `Story::play` reports a panic or an unknown fault.
+    // Panics and unknown faults are ignored here, because `Story::play` has already reported them.
     _ = panics::catch(|| {
-        let mut world = story.begin::<P, J>(group).ok()?;
+        let mut world = story.begin::<P, J>(cluster).ok()?;
         for (at, line) in &story.lines {
             world.advance_to(*at);
             if world.court.breach.is_none() && !world.perform(line.clone()) {

@@ -2,6 +2,10 @@
 //!
 //! Visited states are remembered only by their fingerprints. Whole states are kept only in the
 //! frontier, which holds those that still have to be expanded.
+//!
+//! The engine knows nothing about protocols: it searches any transition system that implements
+//! [`Space`]. In a [`Step`], `print` is the fingerprint of the next state, and `broken` names the
+//! invariant that the step violates.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +18,7 @@ use super::space::{Space, Step};
 pub struct Limits {
     /// Stop after this many states.
     pub states_max: u64,
-    /// Do not go beyond this many steps from the beginning.
+    /// Do not go beyond this many steps from the initial state.
     pub depth_max: u32,
     /// Stop when the visited set, the frontier and the space's caches use this many bytes.
     pub memory_bytes: u64,
@@ -99,7 +103,8 @@ pub fn explore<S: Space>(space: &mut S, limits: &Limits) -> Report {
     explore_with(space, limits, &mut |_, _, _, _| {})
 }
 
-/// An observer that is called with each state, its fingerprint and its transitions.
+/// An observer that is called for each expanded state. Its arguments are the space, the state, the
+/// state's fingerprint and its transitions.
 pub type Watch<'a, S> =
     &'a mut dyn FnMut(&S, &StateOf<S>, u64, &[Step<StateOf<S>, <S as Space>::Action>]);
 
@@ -137,6 +142,7 @@ pub fn explore_with<S: Space>(space: &mut S, limits: &Limits, watch: Watch<'_, S
 /// The state of one breadth-first search.
 struct Search<T> {
     began: Instant,
+    /// The fingerprints of the visited states.
     seen: Seen,
     limits: Limits,
     report: Report,
@@ -157,6 +163,7 @@ impl<T: Copy> Search<T> {
 
         let mut steps = Vec::new();
         self.frontier.push(initial);
+        // The number of states of the current depth that are still to be expanded.
         let mut left_at_depth = 1;
         let mut expanded = 0_u64;
         while let Some(state) = self.frontier.pop() {
@@ -176,8 +183,8 @@ impl<T: Copy> Search<T> {
             watch(space, &state, from, &steps);
             self.report.steps += steps.len() as u64;
 
-            // Drop most steps to visited states first, so that the cache misses of the lookups
-            // overlap.
+            // Filter out most steps to visited states first. These lookups are independent of each
+            // other, so the CPU can overlap their cache misses. `visit` then does the exact check.
             steps.retain(|step| step.broken.is_some() || !self.seen.has_at_home(step.print));
             for step in &steps {
                 self.visit(space, from, step)?;
@@ -200,7 +207,8 @@ impl<T: Copy> Search<T> {
         self.report.frontier = self.report.frontier.max(self.frontier.len());
     }
 
-    /// Checks the invariants of a step, and queues its state if that is new.
+    /// Checks the invariants of a step from the state with the fingerprint `from`, and queues the
+    /// step's state if it is new.
     #[inline]
     fn visit<S: Space<State = T>>(
         &mut self,
@@ -257,8 +265,9 @@ impl<T: Copy> Search<T> {
         })
     }
 
-    /// Rebuilds the trace from the initial state. Symmetric states share a fingerprint, so it may
-    /// lead to a symmetric twin of the state that was found.
+    /// Describes the steps from the initial state to the one with the fingerprint `from`, and then
+    /// the violating step if `last` is set. Symmetric states share a fingerprint, so the steps may
+    /// lead to a state that differs from the one found by a renaming of nodes.
     fn history<S: Space<State = T>>(
         &self,
         space: &mut S,

@@ -5,6 +5,10 @@
 //! components (found with `[Tarjan72]`). That violates liveness if the path can be weakly fair:
 //! every kind of step under a fairness condition is either taken in the component or disabled
 //! somewhere in it. A waiting state without any step is a violation too.
+//!
+//! A lasso is a path that ends in a cycle. A *fairness class* ([`Liveness::kind`]) is a group of
+//! steps that must not be postponed for ever while it is enabled. A *trap* is a component that
+//! violates liveness.
 
 use super::explore::{Caught, End, Limits, Report, explore_with};
 use super::space::{Space, Step};
@@ -18,7 +22,8 @@ pub trait Liveness: Space {
     /// The fairness class of a step (below 64), or `None` if it may be postponed for ever.
     fn kind(&self, action: Self::Action) -> Option<u8>;
 
-    /// Whether no time passes in this state, so that it does not count for fairness.
+    /// Whether no time passes in this state. A fairness class that is disabled only in such states
+    /// still counts as always enabled.
     fn is_instant(&self, state: &Self::State) -> bool {
         let _ = state;
         false
@@ -32,7 +37,7 @@ pub trait Liveness: Space {
 struct Node {
     /// The index of its first step in `Graph::steps`.
     first: u32,
-    /// A bit mask of the fairness classes that are enabled.
+    /// A bit mask of the fairness classes that have a step from this state.
     enabled: u64,
     /// See [`Liveness::is_instant`].
     is_instant: bool,
@@ -62,12 +67,16 @@ pub fn lasso<S: Liveness>(space: &mut S, limits: &Limits) -> (Report, Waiting) {
     let mut graph = Graph::default();
     // Maps the fingerprint of a waiting state to its node in the graph.
     let mut node_ids = Table::default();
-    let mut report = explore_with(space, limits, &mut |space: &S, state, print, steps| {
-        if space.is_waiting(state) {
-            node_ids.insert(print, graph.nodes.len() as u32);
-            graph.add(space, state, steps);
-        }
-    });
+    let mut report = explore_with(
+        space,
+        limits,
+        &mut |space: &S, state, fingerprint, steps| {
+            if space.is_waiting(state) {
+                node_ids.insert(fingerprint, graph.nodes.len() as u32);
+                graph.add(space, state, steps);
+            }
+        },
+    );
 
     let traps = graph.traps(&node_ids);
     // A violation of safety, or a limit that was reached, stays the result.
@@ -105,6 +114,7 @@ impl Graph {
         });
     }
 
+    /// The steps from a node, each as in `Graph::steps`.
     fn steps_of(&self, node: u32) -> &[(u64, u64)] {
         let end = self.nodes.get(node as usize + 1);
         let end = end.map_or(self.steps.len(), |next| next.first as usize);
@@ -119,7 +129,7 @@ impl Graph {
             component: vec![0; self.nodes.len()],
             stack: Vec::new(),
             calls: Vec::new(),
-            clock: 0,
+            last_order: 0,
         };
         let mut components = 0;
         let mut traps = 0;
@@ -129,9 +139,9 @@ impl Graph {
             }
             // The depth-first search has an explicit stack, because paths can be very long.
             while let Some((node, step_index)) = tarjan.calls.pop() {
-                if let Some((print, _)) = self.steps_of(node).get(step_index) {
+                if let Some((fingerprint, _)) = self.steps_of(node).get(step_index) {
                     tarjan.calls.push((node, step_index + 1));
-                    match node_ids.get(*print) {
+                    match node_ids.get(*fingerprint) {
                         Some(to) if tarjan.order[to as usize] == 0 => tarjan.enter(to),
                         Some(to) => tarjan.follow_edge(node, to),
                         // The step leaves the waiting states.
@@ -166,10 +176,11 @@ impl Graph {
                 always_enabled &= node.enabled;
                 time_passes = true;
             }
+            // A step that the bounds pruned still means that the state is not a dead end.
             has_step |= node.is_cut;
-            for (print, kind) in self.steps_of(*member) {
+            for (fingerprint, kind) in self.steps_of(*member) {
                 has_step = true;
-                let to = node_ids.get(*print);
+                let to = node_ids.get(*fingerprint);
                 if to.is_some_and(|to| component[to as usize] == id) {
                     taken |= kind;
                     has_cycle = true;
@@ -197,17 +208,18 @@ struct Tarjan {
     component: Vec<u32>,
     /// The visited nodes that are not in a component yet.
     stack: Vec<u32>,
-    /// The call stack: nodes, and the next step of each.
+    /// The call stack of the search: each entry is a node and the index of its next step to follow.
     calls: Vec<(u32, usize)>,
     /// The latest discovery index.
-    clock: u32,
+    last_order: u32,
 }
 
 impl Tarjan {
+    /// Visits a node for the first time.
     fn enter(&mut self, node: u32) {
-        self.clock += 1;
-        self.order[node as usize] = self.clock;
-        self.low_link[node as usize] = self.clock;
+        self.last_order += 1;
+        self.order[node as usize] = self.last_order;
+        self.low_link[node as usize] = self.last_order;
         self.stack.push(node);
         self.calls.push((node, 0));
     }
@@ -223,9 +235,9 @@ impl Tarjan {
 
     /// Finishes a node, and returns its component if it is the root of one.
     fn leave(&mut self, node: u32) -> Option<Vec<u32>> {
-        let me = node as usize;
-        let low_link = self.low_link[me];
-        if low_link == self.order[me] {
+        let index = node as usize;
+        let low_link = self.low_link[index];
+        if low_link == self.order[index] {
             let from = self.stack.iter().rposition(|other| *other == node)?;
             return Some(self.stack.split_off(from));
         }
@@ -243,6 +255,7 @@ mod tests {
 
     /// An explicit graph whose goal is node 9.
     struct Numbers {
+        /// The source, the target and the fairness class of each step.
         steps: Vec<(u64, u64, u8)>,
     }
 

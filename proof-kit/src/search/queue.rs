@@ -1,5 +1,8 @@
-//! The search frontier, a FIFO queue of blocks. It never copies to grow, and frees memory as it
-//! drains.
+//! The frontier of the breadth-first search in [`explore`](mod@super::explore): the states that
+//! wait to be expanded.
+//!
+//! It can hold millions of states, so it is a FIFO queue of fixed-size blocks. Unlike a single
+//! `VecDeque`, it never copies states to grow, and it frees memory as it drains.
 
 use std::collections::VecDeque;
 
@@ -27,7 +30,7 @@ impl<T: Copy> Queue<T> {
         self.len
     }
 
-    /// The memory that the blocks take.
+    /// The memory that the blocks take, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         (self.blocks.len() * BLOCK * size_of::<T>()) as u64
     }

@@ -1,4 +1,6 @@
-//! The visited set: 64-bit fingerprints in open-addressing hash tables.
+//! The model checker's visited set: 64-bit fingerprints of states, in open-addressing hash tables.
+//! It can also keep each state's *parent*, the state from which it was first reached, so that a
+//! counterexample can be rebuilt.
 //!
 //! Two states with one fingerprint count as one, so a search can miss states: with `n` of them the
 //! chance that it missed any is about `n² / 2^65` (hash compaction, `[Stern95]`). A second run with
@@ -13,6 +15,7 @@ use crate::search::space::mix;
 
 /// The number of tables.
 const SEGMENTS: usize = 1 << SEGMENT_BITS;
+/// The number of top bits of a hash that select its table.
 const SEGMENT_BITS: u32 = 8;
 /// The initial number of slots in a table.
 const SLOTS_MIN: usize = 16;
@@ -52,14 +55,14 @@ impl Seen {
         self.len
     }
 
-    /// The memory that the tables take.
+    /// The memory that the tables take, in bytes: 8 for each slot, and 8 more for its parent.
     pub(super) fn bytes(&self) -> u64 {
         let has_parents = !self.segments[0].parents.is_empty();
         self.slots as u64 * if has_parents { 16 } else { 8 }
     }
 
-    /// Whether a fingerprint is in its home slot. This can give a false negative, but it is a
-    /// single independent load, so the CPU can overlap many.
+    /// Whether a fingerprint is in its *home* slot, where probing for it starts. This can give a
+    /// false negative, but it is a single independent load, so the CPU can overlap many.
     #[inline]
     pub(super) fn has_at_home(&self, fingerprint: u64) -> bool {
         let mixed = mix(fingerprint);

@@ -7,6 +7,11 @@
 //! Each transition of a node is computed once by the real code and then memoised, so a state is a
 //! handful of ids. States that differ only by a permutation of symmetric nodes count once. A
 //! violation comes with a [`Story`](crate::Story).
+//!
+//! A *host* is a node with its disk and its clock. Host states, checker states and packets are
+//! *interned*: each distinct one is stored once, and its index is its id. `cache` does that for
+//! hosts and packets, and `checker` for the invariant checker ([`Judge`]). [`Action`] lists the
+//! transitions, and [`Bounds`] limits them.
 
 mod action;
 mod bounds;
@@ -31,7 +36,8 @@ use crate::world::CLOCKS_BEGIN;
 
 /// The maximum number of nodes in a model.
 pub const MEMBERS_MAX: usize = 5;
-/// The 64-bit words in a state's packet bitmap, which limits the number of distinct packets.
+/// The number of 64-bit words in a state's packet bitmap, which limits the number of distinct
+/// packets.
 const WORDS: usize = 16;
 /// The number of entries in the cache of checker transitions.
 const CHECKER_CACHE_LEN: usize = 1 << 15;
@@ -42,17 +48,17 @@ pub struct State {
     /// The id of each host state.
     hosts: [u32; MEMBERS_MAX],
     /// The id of the checker state.
-    judge: u32,
+    checker: u32,
     /// A bitmap of the packets in flight, by id. A delivery leaves its packet in flight.
-    sent: [u64; WORDS],
-    /// The number of requests that each node has taken.
+    in_flight: [u64; WORDS],
+    /// The number of client requests that each node has handled.
     asked: [u8; MEMBERS_MAX],
     /// The number of crashes so far.
     crashes: u8,
     /// The number of failed writes so far.
     failures: u8,
     /// How often time has advanced.
-    moments: u8,
+    time_advances: u8,
     /// Whether the clocks' drift is settled. With drift, the first step chooses it.
     has_rates: bool,
 }
@@ -60,7 +66,9 @@ pub struct State {
 impl State {
     /// Whether two states are equal apart from their counters.
     fn equals_ignoring_counters(&self, other: &Self) -> bool {
-        self.hosts == other.hosts && self.judge == other.judge && self.sent == other.sent
+        self.hosts == other.hosts
+            && self.checker == other.checker
+            && self.in_flight == other.in_flight
     }
 }
 
@@ -70,14 +78,15 @@ pub struct Small<P: Process, J> {
     cache: Cache<P>,
     bounds: Bounds<P::Wish>,
     /// The interned checker states.
-    judges: Vec<J>,
+    checkers: Vec<J>,
     /// Maps a fingerprint to the id of its checker state.
-    judge_ids: Table,
+    checker_ids: Table,
     /// The fingerprint of each checker state under each permutation.
-    judge_prints: Vec<u64>,
-    /// Maps a checker state and a node's transition to the next checker state. A result is cached
-    /// only if the checker inspected no node.
+    checker_fingerprints: Vec<u64>,
+    /// A direct-mapped cache from a checker state and a node's transition, packed into a key, to
+    /// the id of the next checker state. `u64::MAX` marks an empty entry.
     checker_cache: Vec<(u64, u32)>,
+    /// Receives the violation, if the checker finds one in the step that is being computed.
     court: Court,
     /// The number of steps that the bounds pruned.
     left_out: u64,
@@ -99,9 +108,9 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         };
         Small {
             cache: Cache::new(group, host_config, bounds.wishes.clone(), bounds.alike),
-            judges: Vec::new(),
-            judge_ids: Table::default(),
-            judge_prints: Vec::new(),
+            checkers: Vec::new(),
+            checker_ids: Table::default(),
+            checker_fingerprints: Vec::new(),
             checker_cache: vec![(u64::MAX, 0); CHECKER_CACHE_LEN],
             court: Court {
                 only: bounds.only.into_iter().collect(),
@@ -114,13 +123,18 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
 
     /// The checker's view of the cluster in a state, and the checker itself.
     pub fn look<'a>(&'a self, state: &'a State) -> (Group<'a, P>, &'a J) {
-        (self.cache.group(state), &self.judges[state.judge as usize])
+        (
+            self.cache.group(state),
+            &self.checkers[state.checker as usize],
+        )
     }
 
-    /// Adds the step for an action, unless it has no effect.
+    /// Computes the state after `action`, and appends the step to `steps`, unless it has no effect
+    /// or leaves the bounds.
     fn add_step(&mut self, before: &State, action: Action, steps: &mut Steps) {
         let memoised = match action {
-            // These change the clocks first, so no transition of the present host state applies.
+            // Choosing the drift, and a timer that is not due yet, change the clocks first. So
+            // their transitions do not start from the present host state.
             Action::Rates(_) | Action::Wake(_, 1..) => None,
             action => Some(self.cache.on_action(before.hosts[action.node()], action)),
         };
@@ -139,6 +153,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
             Action::Crash(node, _) => {
                 // The crash, the restart and the first input are one step.
                 state.crashes += 1;
+                // The crash, the restart and the first input (`Greet`) are one step.
                 let start = [Action::Start(node, state.crashes), Action::Greet(node)];
                 self.apply(&mut state, action, memoised)
                     && start.iter().all(|part| self.apply(&mut state, *part, None))
@@ -147,7 +162,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
                 match action {
                     Action::Wake(_, micros @ 1..) => {
                         self.cache.pass(&mut state.hosts, micros);
-                        state.moments += 1;
+                        state.time_advances += 1;
                     }
                     Action::Written(_, _, fate) => state.failures += u8::from(fate != Fate::Stored),
                     Action::Ask(node, _) => state.asked[usize::from(node)] += 1,
@@ -195,9 +210,9 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         let is_within = !transition.is_beyond;
         let before = std::mem::replace(&mut state.hosts[node], transition.host);
         for id in &transition.sent {
-            state.sent[usize::from(*id) / 64] |= 1 << (id % 64);
+            state.in_flight[usize::from(*id) / 64] |= 1 << (id % 64);
         }
-        state.judge = self.next_checker(state, before, action, index);
+        state.checker = self.next_checker(state, before, action, index);
         is_within
     }
 
@@ -229,7 +244,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
 }
 
 /// The positions of the set bits in a word.
-fn ones(mut word: u64) -> impl Iterator<Item = usize> {
+fn set_bits(mut word: u64) -> impl Iterator<Item = usize> {
     core::iter::from_fn(move || {
         let position = word.trailing_zeros() as usize;
         // Clears the lowest set bit, or ends the iteration if there is none.
@@ -248,15 +263,16 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
             Timers::InTime { .. } => Instant::from_micros(CLOCKS_BEGIN),
             Timers::Never | Timers::AtAnyMoment => Instant::MAX,
         };
+        let (_, drift) = self.bounds.timers.in_time();
         let mut state = State {
             hosts: [0; MEMBERS_MAX],
-            judge: self.judge_id(J::default()),
-            sent: [0; WORDS],
+            checker: self.checker_id(J::default()),
+            in_flight: [0; WORDS],
             asked: [0; MEMBERS_MAX],
             crashes: 0,
             failures: 0,
-            moments: 0,
-            has_rates: self.bounds.timers.in_time().1 == 0,
+            time_advances: 0,
+            has_rates: drift == 0,
         };
 
         for node in 0..self.cache.members {
@@ -280,10 +296,11 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
 
         // Only the earliest timers may fire, so no time passes while a timer is due. Waiting for a
         // later one uses up one of the bounded advances of time.
+        let (advances_max, _) = self.bounds.timers.in_time();
         let due_in = (0..members).filter_map(|node| self.cache.due_in(state, node));
         let next_timer = due_in.min().filter(|micros| match self.bounds.timers {
             Timers::Never => false,
-            _ => *micros == 0 || state.moments < self.bounds.timers.in_time().0,
+            _ => *micros == 0 || state.time_advances < advances_max,
         });
 
         for node in 0..members {
@@ -308,7 +325,7 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
 
             // Any packet in flight to this node may arrive.
             for word in 0..self.cache.bitmap_words() {
-                for bit in ones(state.sent[word] & self.cache.inboxes[node][word]) {
+                for bit in set_bits(state.in_flight[word] & self.cache.inboxes[node][word]) {
                     let packet = (word * 64 + bit) as u16;
                     self.add_step(state, Action::Deliver(me, packet), steps);
                 }
@@ -317,58 +334,62 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
     }
 
     fn fingerprint(&self, state: &State) -> u64 {
-        let counts = [state.crashes, state.failures, state.moments];
-        let join = |all: u64, count: &u8| all << 8 | u64::from(*count);
+        // Pack the counters into one word, with a byte for each.
+        let counts = [state.crashes, state.failures, state.time_advances];
+        let join = |packed: u64, count: &u8| packed << 8 | u64::from(*count);
         let counts = counts.iter().fold(0, join);
 
         let permutations = self.cache.permutations.len();
         if permutations == 1 {
             // Without symmetry, ids are as good as fingerprints, and cheaper.
-            let judge = u64::from(state.judge) << 32 | u64::from(state.hosts[0]);
-            let mut print = fold(mix(state.asked.iter().fold(counts, join)), judge);
+            let checker = u64::from(state.checker) << 32 | u64::from(state.hosts[0]);
+            let mut hash = fold(mix(state.asked.iter().fold(counts, join)), checker);
             for hosts in state.hosts[1..self.cache.members].chunks(2) {
                 let hosts = hosts
                     .iter()
-                    .fold(0, |all, host| all << 32 | u64::from(*host));
-                print = fold(print, hosts);
+                    .fold(0, |packed, host| packed << 32 | u64::from(*host));
+                hash = fold(hash, hosts);
             }
-            for (index, word) in state.sent[..self.cache.bitmap_words()].iter().enumerate() {
+            let bitmap = &state.in_flight[..self.cache.bitmap_words()];
+            for (index, word) in bitmap.iter().enumerate() {
                 // Skip empty words, so that fingerprints stay stable as the bitmap grows.
                 if *word != 0 {
-                    print = fold(print, mix(*word) ^ index as u64);
+                    hash = fold(hash, mix(*word) ^ index as u64);
                 }
             }
-            return print;
+            return hash;
         }
 
         // With symmetry, the fingerprint is the least one under all permutations. The parts are
         // summed, so that their order does not matter.
-        let print_under = |permutation: usize| {
-            let mut sum = self.judge_prints[state.judge as usize * permutations + permutation];
+        let fingerprint_under = |permutation: usize| {
+            let mut sum =
+                self.checker_fingerprints[state.checker as usize * permutations + permutation];
             for node in 0..self.cache.members {
-                let host =
-                    self.cache.host_prints[state.hosts[node] as usize * permutations + permutation];
+                let host = self.cache.host_fingerprints
+                    [state.hosts[node] as usize * permutations + permutation];
                 sum = sum.wrapping_add(fold(host, u64::from(state.asked[node])));
             }
             for word in 0..self.cache.bitmap_words() {
-                for bit in ones(state.sent[word]) {
+                for bit in set_bits(state.in_flight[word]) {
                     let packet = (word * 64 + bit) * permutations + permutation;
-                    sum = sum.wrapping_add(self.cache.packet_prints[packet]);
+                    sum = sum.wrapping_add(self.cache.packet_fingerprints[packet]);
                 }
             }
             fold(sum, counts)
         };
-        (0..permutations).map(print_under).min().unwrap_or(0)
+        (0..permutations).map(fingerprint_under).min().unwrap_or(0)
     }
 
     fn describe(&self, _: &State, action: Action) -> String {
-        let group = (self.cache.members, &self.bounds);
-        action.lines::<P>(group, &self.cache.packets)
+        let model = (self.cache.members, &self.bounds);
+        action.lines::<P>(model, &self.cache.packets)
     }
 
     fn bytes(&self) -> u64 {
-        let judge = size_of::<J>() + 8 * self.cache.permutations.len() + 32;
-        (self.cache.bytes() + self.judges.len() * judge) as u64
+        // A checker state, its 8-byte fingerprints, and a rough allowance for its table entry.
+        let checker = size_of::<J>() + 8 * self.cache.permutations.len() + 32;
+        (self.cache.bytes() + self.checkers.len() * checker) as u64
     }
 
     fn left_out(&self) -> u64 {

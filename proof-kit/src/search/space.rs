@@ -1,4 +1,9 @@
 //! The model checker's interface: a transition system whose states are small plain values.
+//!
+//! [`explore`](mod@super::explore) searches any [`Space`], and [`Small`](super::small::Small)
+//! implements it for a cluster of nodes. The search remembers a state only by its *fingerprint*, a
+//! 64-bit hash, which [`mix`] and [`fold`] help to compute. States are *symmetric* if they differ
+//! only by a renaming of nodes.
 
 /// A transition from a state.
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +24,7 @@ pub struct Step<S, A> {
 pub trait Space {
     /// A packed state: the engine keeps millions of them.
     type State: Copy;
-    /// The name of a step among those of its state.
+    /// Identifies a step among those from the same state.
     type Action: Copy;
 
     /// The initial state.
@@ -63,9 +68,11 @@ pub const fn mix(word: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// Adds a word to a fingerprint of a sequence.
+/// Adds a word to the fingerprint of a sequence, so that the order of the words matters.
 #[inline]
 #[must_use]
 pub const fn fold(fingerprint: u64, word: u64) -> u64 {
+    // The constant is the golden-ratio increment of SplitMix64. It keeps a zero word from leaving a
+    // zero fingerprint unchanged.
     mix(fingerprint.rotate_left(5) ^ word.wrapping_add(0x9e37_79b9_7f4a_7c15))
 }

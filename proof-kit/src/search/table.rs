@@ -1,11 +1,16 @@
 //! An open-addressing hash map from 64-bit keys to small numbers, for lookups at every step.
+//!
+//! The model checker uses it to find the id of a state from its fingerprint, and to memoise
+//! transitions. Hashing a key costs one [`mix`], and entries are never removed.
 
 use crate::search::space::mix;
 
 /// A map from `u64` to `u32`. `u64::MAX` is not a valid key.
 #[derive(Clone, Debug)]
 pub struct Table {
+    /// Pairs of a key and its value. The length is a power of two.
     slots: Vec<(u64, u32)>,
+    /// The number of occupied slots.
     len: usize,
 }
 
@@ -22,7 +27,7 @@ impl Table {
     /// Marks an empty slot.
     const NO_KEY: u64 = u64::MAX;
 
-    /// The value of a key.
+    /// The value of a key, or `None` if it was never inserted.
     #[inline]
     pub fn get(&self, key: u64) -> Option<u32> {
         let (found, value) = self.slots[self.slot(key)];

@@ -1,6 +1,11 @@
 //! The ordinary events of a simulation run: deliveries, write completions, timers and requests.
 //!
-//! The methods that handle an event return whether it applied.
+//! [`Storm::step`] pops an event from the queue and calls its handler here. The handler draws any
+//! random outcome, and passes the result to the simulated cluster as a [`Decision`]. It returns
+//! whether the event *applied*, that is, whether it was still possible.
+//!
+//! `me` is a node's id, and a packet is identified by its slot in the network (`Which::Place`).
+//! Times are in microseconds, and the rates in `profile` are in thousandths.
 
 use super::{ARRIVE, CRASH, KIND_SHIFT, REQUEST, SERVE, Storm, WAKE, WRITTEN};
 use crate::clock::Moment;
@@ -12,6 +17,7 @@ use crate::process::Process;
 impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Schedules the consequences of the latest event: deliveries, write completions and timers.
     pub(super) fn schedule_effects(&mut self) {
+        // Give each newly sent packet an arrival time.
         while let Some(slot) = self.world.packets.fresh.pop() {
             let ends = self.world.packets.ends(slot);
             let mut delay = self.slowness.delay(ends, &self.profile, &mut self.rng);
@@ -41,8 +47,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         // Each pending write needs one completion event. A hung disk gets none until it resumes.
         let host = &self.world.hosts[me];
         let writes = if host.is_hung { 0 } else { host.writing.len() };
-        while self.writes[me] < writes {
-            self.writes[me] += 1;
+        while self.scheduled_writes[me] < writes {
+            self.scheduled_writes[me] += 1;
             let duration = self.slowness.write(me, &self.profile, &mut self.rng);
             // Some crashes are aimed at the time while a write is pending.
             if self.rng.chance(self.profile.write_crashes) {
@@ -54,9 +60,9 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
         // Only an earlier deadline needs a new event. A later one is picked up by `wake`.
         if let Some(at) = self.world.deadline(me)
-            && at < self.wakes[me]
+            && at < self.wake_at[me]
         {
-            self.wakes[me] = at;
+            self.wake_at[me] = at;
             self.queue.push(at, WAKE << KIND_SHIFT | me as u32);
         }
 
@@ -84,7 +90,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
     /// Ends one of a node's pending writes. There may be none left after a crash.
     pub(super) fn end_write(&mut self, me: usize) -> bool {
-        self.writes[me] -= 1;
+        self.scheduled_writes[me] -= 1;
         let writing = &self.world.hosts[me].writing;
         // Writes to different files may end in any order.
         let Some(write) = writing.get(self.rng.index(writing.len())) else {
@@ -106,13 +112,14 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Fires a node's timer, if it is still due.
     pub(super) fn wake(&mut self, me: usize) -> bool {
         // The event is stale if one for an earlier deadline has replaced it.
-        if self.wakes[me] != self.world.now {
+        if self.wake_at[me] != self.world.now {
             return false;
         }
 
-        self.wakes[me] = Moment::MAX;
+        self.wake_at[me] = Moment::MAX;
         let is_due = self.world.deadline(me) == Some(self.world.now);
-        // The node may have postponed its deadline, which must then be scheduled again.
+        // The node may have postponed its deadline. Marking it as changed makes `schedule_effects`
+        // queue a timer event for the new one.
         self.world.dirty.0 |= 1 << me;
         is_due && self.perform(Decision::Wake(me))
     }
@@ -124,10 +131,12 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let pause = self.profile.request_interval_max * if request.is_some() { 1 } else { 4 };
         let next = 1 + self.rng.below(pause);
         self.schedule_in(next, REQUEST, 0);
-        request.is_some_and(|ask| self.perform(ask))
+        request.is_some_and(|request| self.perform(request))
     }
 
-    /// The next client request. A paused node takes none, and clients avoid a slow member.
+    /// Asks the workload (`Judge::wish`) for the next client request. Returns `None` if it has
+    /// none, or if the request is for a paused node or for the slow node of `Hazard::SlowMember`,
+    /// which clients avoid.
     pub(super) fn next_request(&mut self) -> Option<Decision<P::Wish>> {
         let group = self.world.group();
         let (me, request) = self.world.judge.wish(&group, &mut self.rng)?;

@@ -1,6 +1,11 @@
 //! The faults of every simulation run: crashes, cut links and clock drift.
+//!
+//! [`Storm::step`] calls these methods for its `FAULT`, `CRASH` and `HEAL` events. Those that
+//! return a `bool` say whether the event applied. `me` is a node's id, probabilities are in
+//! thousandths, and durations are multiples of the protocol's retry timeout. No faults are injected
+//! in the recovery phase (`is_calm`).
 
-use super::{FAULT, KIND_SHIFT, MEND, START, Storm};
+use super::{FAULT, HEAL, KIND_SHIFT, START, Storm};
 use crate::clock::Moment;
 use crate::decision::{Decision, Members};
 use crate::law::{Fault, Judge};
@@ -21,7 +26,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         }
 
         self.count_case("crashes");
-        // Nodes that never write should not get these counters.
+        // Only a crash with pending writes creates these coverage counters. Otherwise they would
+        // stay at zero for a protocol that never writes, which is reported as a gap in the test.
         if pending > 0 {
             self.world.court.meet("writes done in a crash", kept as u64);
             let lost = pending - kept;
@@ -47,6 +53,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         // Target the leader half of the time, because its faults matter most.
         let leader = self.leader().filter(|_| self.rng.chance(500));
         let me = leader.unwrap_or_else(|| self.rng.index(members));
+        // A wide fault is a pause, a crash of all nodes or a partition. Only the schedule with
+        // restarts has them.
         let applied = if self.rng.chance(self.profile.wide_faults) {
             self.inject_wide_fault(me)
         } else if self.rng.chance(self.profile.crashes) {
@@ -55,17 +63,20 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             self.cut(me)
         };
 
-        self.drift(me);
+        self.redraw_drift(me);
         if self.world.host_config.fault == Fault::ClocksRunAway {
-            // The target's clock runs at half speed, and all others at double speed.
-            (0..members).for_each(|other| _ = self.perform(Decision::Rate(other, 1_000_000)));
+            // The target's clock runs at half speed, and all others at double speed. Rates are in
+            // ppm.
+            for other in 0..members {
+                self.perform(Decision::Rate(other, 1_000_000));
+            }
             self.perform(Decision::Rate(me, -500_000));
         }
         applied
     }
 
     /// Sets a clock's drift to either extreme or to zero, which exposes margins that are too small.
-    pub(super) fn drift(&mut self, me: usize) {
+    pub(super) fn redraw_drift(&mut self, me: usize) {
         let drift = self.profile.drift;
         let rate = self.rng.pick(&[-drift, 0, drift]);
         self.perform(Decision::Rate(me, rate));
@@ -81,6 +92,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let others = Members(Members::first(members).0 & !(1 << node));
         let other = Members::one(self.rng.index(members));
         let shape = self.rng.below(4);
+        // Each pair cuts the links from one set of nodes to another, and the default pair cuts
+        // none. The shapes are: one outgoing link, all outgoing, all incoming, and both.
         let cuts = match shape {
             0 => [(Members::one(node), other), Default::default()],
             1 => [(Members::one(node), others), Default::default()],
@@ -94,7 +107,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         });
 
         self.cut_until[node] = self.cut_until[node].max(until);
-        self.queue.push(until, MEND << KIND_SHIFT | node as u32);
+        self.queue.push(until, HEAL << KIND_SHIFT | node as u32);
         for (from, to) in cuts {
             self.perform(Decision::Cut(from, to));
         }
@@ -102,7 +115,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     }
 
     /// Heals all links to and from a node, unless a later fault has extended the cut.
-    pub(super) fn mend(&mut self, node: usize) -> bool {
+    pub(super) fn heal(&mut self, node: usize) -> bool {
         if self.cut_until[node] > self.world.now || self.world.is_calm {
             return false;
         }

@@ -1,4 +1,12 @@
-//! When and where a [`Hazard`] strikes in a simulation run.
+//! When and where a [`Hazard`] is injected in a simulation run.
+//!
+//! A hazard is a fault outside the usual crash-recovery model, such as a wiped disk. A run has at
+//! most one, which affects (*strikes*) one node, the *victim*. Each `HAZARD` event in the queue
+//! performs one step of it as an [`Injection`], and schedules the next. The steps end when the
+//! recovery phase begins (`is_calm`).
+//!
+//! Methods that return a `bool` say whether the step applied. `me` is the victim's id, and
+//! probabilities are in thousandths.
 
 use super::slow::WARM_UP;
 use super::{HAZARD, Options, Schedule, Storm};
@@ -8,7 +16,7 @@ use crate::injection::Injection;
 use crate::law::Judge;
 use crate::process::Process;
 
-/// Requests in one burst of an overload. There are eight bursts per timeout.
+/// The number of requests in one burst of an overload. There are eight bursts per retry timeout.
 const BURST: usize = 32;
 /// The maximum number of another cluster's packets that arrive in a row.
 const FOREIGN_MAX: usize = 30;
@@ -21,6 +29,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Schedules the first step of the run's hazard.
     pub(super) fn plan_hazard(&mut self, hazard: Hazard) {
         if matches!(hazard, Hazard::Overload | Hazard::SlowMember) {
+            // An overload affects the whole cluster, but an injection must name a node.
             self.perform(Injection::Overload.at(0));
         }
         self.plan_next_step();
@@ -80,7 +89,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         }
     }
 
-    /// Sometimes lets the other of two processes with one id run.
+    /// For [`Hazard::DuplicateId`]: sometimes suspends the running one of the two processes that
+    /// share an id, and lets the other one run.
     pub(super) fn maybe_swap(&mut self) {
         if let Some(me) = self.victim
             && self.world.hosts[me].twin.is_some()
@@ -95,14 +105,14 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
     /// The node that the hazard strikes. It is chosen once, among the nodes that are exposed to it.
     fn choose_victim(&mut self, hazard: Hazard) -> Option<usize> {
-        // These strike the cluster as a whole, until a member is chosen to be slow.
+        // A slowdown affects the whole cluster, and `compare_with_slow_member` chooses its own
+        // victim. Node 0 is only a placeholder.
         if matches!(hazard, Hazard::SlowMember | Hazard::Slowdown) {
             return Some(0);
         }
 
         if self.victim.is_none() {
-            let exposed = 0..self.world.hosts.len();
-            let exposed: Vec<usize> = exposed
+            let exposed: Vec<usize> = (0..self.world.hosts.len())
                 .filter(|me| {
                     hazard == Hazard::Overload || P::is_exposed(&self.world.plan, hazard, *me)
                 })
@@ -115,6 +125,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.victim
     }
 
+    /// Takes the backup of a node's disk that a later step restores.
     fn back_up(&mut self, me: usize) -> bool {
         // Half of the backups are restored soon, while packets from before are still in flight.
         if self.rng.chance(500) {
@@ -146,8 +157,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.perform(Decision::Start(me))
     }
 
-    /// Simulates another cluster, and delivers a run of consecutive packets that were sent to its
-    /// node `me`.
+    /// Simulates another cluster, and delivers some consecutive packets that were sent to its node
+    /// `me` to our node with the same id.
     fn send_foreign(&mut self, me: usize) -> bool {
         let cluster = (self.world.hosts.len(), P::foreign_plan(&self.world.plan));
         let seed = self.rng.next_u64() >> 1;
@@ -172,7 +183,9 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     fn burst(&mut self) -> bool {
         let mut applied = false;
         for _ in 0..BURST {
-            applied |= self.next_request().is_some_and(|ask| self.perform(ask));
+            if let Some(request) = self.next_request() {
+                applied |= self.perform(request);
+            }
         }
         applied
     }

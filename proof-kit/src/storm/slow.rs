@@ -1,4 +1,9 @@
-//! The two hazards of speed: one slow member, and a slowdown of everything.
+//! The two hazards that test speed: [`Hazard::SlowMember`] and [`Hazard::Slowdown`].
+//!
+//! The first finds a protocol that waits for all nodes when a quorum would do. The second finds a
+//! timeout that never backs off. `inject_hazard` calls the methods here, which return whether the
+//! hazard's step applied. A *timeout* is the protocol's retry timeout, and an *answer* is a
+//! response to a client, as counted by [`Judge::answered`].
 
 use super::Storm;
 use crate::fault_profile::Slowness;
@@ -43,8 +48,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         };
         self.victim = victim;
 
-        // A member that answers within the timeout is never taken for dead, unlike a slower one, so
-        // both factors matter.
+        // Both factors matter. With 5, a packet or a write still takes less than a timeout, so the
+        // other nodes may never suspect the slow one. With 20, it takes longer than a timeout.
         let factor = if self.seed.is_multiple_of(2) { 5 } else { 20 };
 
         let saved = self.clone();
@@ -62,6 +67,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
                 ..saved.clone()
             };
             let slow = self.count_answers();
+
+            // Record that the hazard took effect, and require a third of the healthy throughput.
             self.count_case(STRUCK);
             self.world.court.must(THROUGHPUT.name, 3 * slow >= healthy, || {
                 format!(

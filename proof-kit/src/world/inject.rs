@@ -1,4 +1,10 @@
-//! Carries out an [`Injection`], and checks the invariants that come with hazards.
+//! Carries out an [`Injection`] on the simulated cluster, and checks the invariants that come with
+//! hazards.
+//!
+//! A [`Hazard`] is a fault outside the usual crash-recovery model, and an injection is one step of
+//! it, such as wiping a disk. `me` is the id of the affected node. `court.meet` adds to a coverage
+//! counter, and `court.must` asserts an invariant. The counter `STRUCK` shows that the hazard took
+//! effect.
 
 use core::mem::{replace, swap};
 
@@ -20,7 +26,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
 
         // Injections that are not hazards themselves return early.
         let hazard = match injection {
-            Injection::StartLate => return self.start(me, Timers::Late),
+            Injection::StartLate => return self.start(me, StartMode::Late),
             Injection::BackUp => {
                 host.backup = Some(host.disk.clone());
                 return true;
@@ -116,13 +122,16 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         }
     }
 
-    /// Checks fairness at the end of an overload.
+    /// If the run has an overload, checks that every client got an answer, and none more than twice
+    /// as many as another. It is called when the recovery phase begins.
     pub(super) fn check_fairness(&mut self) {
         if !matches!(self.group().struck(), Some((Hazard::Overload, _))) {
             return;
         }
 
         let answered = self.judge.answered(&self.group());
+        // Pair each count of answers with its client, so that `last` is the client with the fewest
+        // answers and `first` the one with the most. Without clients there is nothing to check.
         let clients = || answered.iter().copied().zip(0_usize..);
         let (Some((least, last)), Some((most, first))) = (clients().min(), clients().max()) else {
             return;
@@ -138,7 +147,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
 
 /// When a starting node gets its first [`Input::Time`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Timers {
+pub(super) enum StartMode {
     /// Before any other input.
     Prompt,
     /// If a timer is due at once, only when that timer fires, so that packets can arrive first.

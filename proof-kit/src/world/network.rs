@@ -1,4 +1,8 @@
 //! The network of a simulated cluster: finding and delivering packets, and cutting links.
+//!
+//! [`World::perform`] calls these methods for the events that concern the network. [`Which`]
+//! identifies a packet in flight, either by its slot, as the scheduler does, or by its link and its
+//! description, as a trace does. [`Members`] is a set of nodes, as a bit mask.
 
 use super::World;
 use crate::decision::{Decision, Members, Which};
@@ -39,6 +43,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             return false;
         };
 
+        // Two injected faults act here, to show that an invariant detects them. `MixesUp` gives
+        // every tenth packet a wrong sender, and `Bends` modifies or drops packets.
         let claimed_sender = match self.host_config.fault {
             Fault::MixesUp if number.is_multiple_of(10) => to,
             _ => from,
@@ -62,6 +68,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     }
 
     /// Cuts or heals the links from one set of nodes to another, and returns whether any changed.
+    /// For each sender, `change` gets the set of nodes that it cannot reach, and the receivers to
+    /// add to that set or to remove from it.
     pub(super) fn change_links(
         &mut self,
         from: Members,
@@ -69,10 +77,10 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         change: fn(&mut Members, Members),
     ) -> bool {
         let before = self.cut.clone();
-        for (me, cut) in self.cut.iter_mut().enumerate() {
-            if from.contains(me) {
+        for (sender, cut) in self.cut.iter_mut().enumerate() {
+            if from.contains(sender) {
                 // A node's link to itself is never cut.
-                change(cut, Members(to.0 & !(1 << me)));
+                change(cut, Members(to.0 & !(1 << sender)));
             }
         }
         self.cut != before

@@ -1,4 +1,8 @@
-//! The transitions of a model.
+//! The transitions of a model, which is a small cluster whose states the model checker explores.
+//!
+//! An [`Action`] is the model checker's compact counterpart of a simulation's [`Decision`]: it
+//! refers to packets and client requests by index. The actions of a counterexample are converted to
+//! the lines of a trace, so that it can be replayed.
 
 use super::Bounds;
 use crate::decision::{Decision, Which};
@@ -10,22 +14,26 @@ use crate::process::Process;
 pub enum Action {
     /// The clocks of the nodes in this bit mask run fast, and the others slow.
     Rates(u8),
-    /// A timer fires, this many microseconds after the previous step.
+    /// A timer fires. The second field is the microseconds since the previous step.
     Wake(u8, u64),
-    /// The driver does one task of this kind.
+    /// The node's driver does one pending task. The second field is the task's kind; see
+    /// [`Process::CHORES`].
     Serve(u8, u8),
-    /// The node crashes with this many pending writes stored, and restarts.
+    /// The node crashes and restarts. The second field is the number of its oldest pending writes
+    /// that survive.
     Crash(u8, u8),
-    /// The node starts, after this many crashes in the cluster. It is part of a `Crash` step.
+    /// The node starts, at the beginning or as a part of a `Crash` step. The second field is the
+    /// number of crashes in the cluster so far, from which the node's RNG seed is derived.
     Start(u8, u8),
-    /// The node gets its first input after a start, which is the time. It is also part of a `Crash`
-    /// step.
+    /// The node gets its first input after a start, which is `Input::Time`. This directly follows
+    /// every `Start`.
     Greet(u8),
-    /// The oldest pending write to a file completes.
+    /// The oldest pending write to a file ends. The other fields are the file and the outcome.
     Written(u8, u8, Fate),
-    /// The node gets its request with this index.
+    /// The node gets a client request. The second field is its index in the node's list in
+    /// [`Bounds::wishes`].
     Ask(u8, u8),
-    /// The packet with this id arrives.
+    /// A packet arrives. The second field is the packet's id.
     Deliver(u8, u16),
 }
 
@@ -44,7 +52,9 @@ impl Action {
         usize::from(node)
     }
 
-    /// A cache key for the action, which ignores the node and the elapsed time.
+    /// A cache key for the action: its kind in the high 16 bits, and its argument in the low 16. It
+    /// omits the node and the elapsed time, which the host state in the rest of the key already
+    /// reflects.
     pub(super) fn cache_key(self) -> u32 {
         let (kind, argument) = match self {
             Action::Rates(_) => (0, 0),
@@ -61,7 +71,8 @@ impl Action {
         kind << 16 | argument
     }
 
-    /// The trace lines that replay this action in a [`World`](crate::World).
+    /// The trace lines that replay this action in a [`World`](crate::World). `members` is the
+    /// number of nodes, and `packets` has the sender, receiver and bytes of each packet, by id.
     pub(super) fn lines<P: Process>(
         self,
         (members, bounds): (usize, &Bounds<P::Wish>),
@@ -104,6 +115,7 @@ impl Action {
 
         let lines: Vec<String> = decisions.iter().map(Decision::to_string).collect();
         match self {
+            // A line starts with the milliseconds since the previous one, unless that is zero.
             Action::Wake(_, micros @ 1..) => {
                 format!("+{}.{:03} {}", micros / 1000, micros % 1000, lines[0])
             }

@@ -1,4 +1,7 @@
 //! The bounds of a model: the requests, timers and faults that the model checker explores.
+//!
+//! A *model* is a small cluster whose states are all visited ([`Small`](super::Small)). The bounds
+//! keep their number manageable. `W` is the type of a client request, which the API calls a *wish*.
 
 use serde::de::DeserializeOwned;
 
@@ -17,7 +20,7 @@ pub enum Timers {
     AtAnyMoment,
     /// On time. Time advances from one timer to the next, on clocks that drift.
     InTime {
-        /// How often time may advance.
+        /// How often time may advance to the next timer.
         moments: u8,
         /// The drift in ppm. Every combination of fast and slow clocks is explored. Use a round
         /// number, because a timer fires at the next moment when all clocks read whole
@@ -29,7 +32,8 @@ pub enum Timers {
 /// The bounds of a model, and its injected fault.
 #[derive(Clone, Debug)]
 pub struct Bounds<W> {
-    /// Each node's requests, in order. A request that has no effect is offered again later.
+    /// The client requests for each node, in order. A request that has no effect is offered again
+    /// later.
     pub wishes: Vec<Vec<W>>,
     /// When timers fire.
     pub timers: Timers,
@@ -44,8 +48,8 @@ pub struct Bounds<W> {
     /// Symmetric nodes, which differ only in their id and get the same requests. All fingerprints
     /// must add node ids with [`Print::member`](crate::Print::member).
     pub alike: Members,
-    /// The injected fault. Those that affect only some writes or packets, or links or clocks, work
-    /// only in simulation.
+    /// The injected fault. A fault that affects links, clocks, or only some of the writes or
+    /// packets works only in simulation.
     pub fault: Fault,
     /// The only invariant to enforce, if any.
     pub only: Option<&'static str>,
@@ -78,7 +82,8 @@ impl<W> Bounds<W> {
 }
 
 impl Timers {
-    /// How often time may advance, and the drift in ppm.
+    /// Returns how often time may advance, and the drift in ppm. Both are zero unless this is
+    /// `InTime`.
     pub(super) const fn in_time(self) -> (u8, i64) {
         match self {
             Timers::InTime { moments, drift } => (moments, drift),

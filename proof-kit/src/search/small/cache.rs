@@ -3,6 +3,10 @@
 //!
 //! Host states and packets are interned: each distinct one is stored once, and is known by its
 //! index. Two host states count as the same if their fingerprints are equal.
+//!
+//! A *host* is a node with its disk and its clock. A transition is identified by its index in
+//! `Cache::transitions`, or is [`NOTHING`]. For symmetry reduction, every host state and packet has
+//! one fingerprint ([`Print`]) for each permutation of the interchangeable nodes.
 
 use std::collections::HashMap;
 
@@ -26,6 +30,7 @@ pub(super) struct Transition<F> {
     pub(super) host: u32,
     /// The ids of the packets that the node sends.
     pub(super) sent: Vec<u16>,
+    /// The observations that the node reports to the checker.
     pub(super) facts: Vec<F>,
     /// Whether the new state is outside the bounds.
     pub(super) is_beyond: bool,
@@ -38,14 +43,15 @@ const UNKNOWN: u32 = u32::MAX - 1;
 
 /// Cached data about an interned host state.
 struct HostInfo {
-    /// The true time until its next timer.
+    /// The microseconds of true time until the node's next timer, if it has one.
     due_in: Option<u64>,
-    /// The index of the transition for each packet id.
+    /// The index of the transition for each packet id, or [`UNKNOWN`].
     on_packet: Vec<u32>,
 }
 
 /// The interned host states and packets, and the memoised transitions.
 pub(super) struct Cache<P: Process> {
+    /// The number of nodes.
     pub(super) members: usize,
     plan: P::Plan,
     host_config: HostConfig,
@@ -53,7 +59,9 @@ pub(super) struct Cache<P: Process> {
     pub(super) requests: Vec<Vec<P::Wish>>,
     /// The permutations of node ids, for symmetry reduction. The first is the identity.
     pub(super) permutations: Vec<[u8; MEMBERS_MAX]>,
+    /// The interned host states, by id.
     pub(super) hosts: Vec<Host<P>>,
+    /// The cached data of each host state, by id.
     host_info: Vec<HostInfo>,
     /// Maps a fingerprint to the id of its host state.
     host_ids: Table,
@@ -66,11 +74,13 @@ pub(super) struct Cache<P: Process> {
     /// Maps a host state and an action other than a delivery to the index of its transition.
     transition_ids: Table,
     /// Maps a host state and an elapsed time to the later host state.
-    later: Table,
-    /// The fingerprint of each host state under each permutation.
-    pub(super) host_prints: Vec<u64>,
-    /// The fingerprint of each packet under each permutation.
-    pub(super) packet_prints: Vec<u64>,
+    aged_host_ids: Table,
+    /// The fingerprint of each host state under each permutation, at the index
+    /// `id * permutations.len() + permutation`.
+    pub(super) host_fingerprints: Vec<u64>,
+    /// The fingerprint of each packet under each permutation, indexed in the same way.
+    pub(super) packet_fingerprints: Vec<u64>,
+    /// The buffer for a node's output, which is reused to save allocations.
     out: Out<P::Fact>,
 }
 
@@ -95,9 +105,9 @@ impl<P: Process> Cache<P> {
             inboxes: [[0; WORDS]; MEMBERS_MAX],
             transitions: Vec::new(),
             transition_ids: Table::default(),
-            later: Table::default(),
-            host_prints: Vec::new(),
-            packet_prints: Vec::new(),
+            aged_host_ids: Table::default(),
+            host_fingerprints: Vec::new(),
+            packet_fingerprints: Vec::new(),
             out: Out::default(),
         }
     }
@@ -110,7 +120,7 @@ impl<P: Process> Cache<P> {
             now: Moment::default(),
             cut: &[],
             is_calm: false,
-            has_looked: false.into(),
+            has_inspected_node: false.into(),
             has_asked_links: false.into(),
             plan: &self.plan,
         }
@@ -121,14 +131,15 @@ impl<P: Process> Cache<P> {
         self.host_info[state.hosts[node] as usize].due_in
     }
 
-    /// The words of the packet bitmap that are in use.
+    /// The number of words of the packet bitmap that are in use.
     #[inline]
     pub(super) fn bitmap_words(&self) -> usize {
         self.packets.len().div_ceil(64)
     }
 
-    /// An estimate of the memory that the cache takes.
+    /// An estimate of the memory that the cache takes, in bytes.
     pub(super) fn bytes(&self) -> usize {
+        // `on_packet` takes 4 bytes per packet. 512 and 64 are rough allowances for heap data.
         let host = size_of::<Host<P>>() + size_of::<HostInfo>() + 4 * self.packets.len() + 512;
         self.hosts.len() * host + self.transitions.len() * (size_of::<Transition<P::Fact>>() + 64)
     }
@@ -136,18 +147,19 @@ impl<P: Process> Cache<P> {
     /// Interns a host state, and returns its id.
     pub(super) fn host_id(&mut self, node: usize, host: Host<P>) -> u32 {
         let now = host.clock.reading(Moment::default());
-        let before = self.host_prints.len();
+        let before = self.host_fingerprints.len();
         for permutation in &self.permutations {
             let mut print = Print::new(now, permutation);
             print.member(node);
             host.print(&mut print);
-            self.host_prints.push(print.end());
+            self.host_fingerprints.push(print.end());
         }
 
-        // The fingerprint under the identity is the key. A known state needs no second set.
-        let key = self.host_prints[before];
+        // The first permutation is the identity, and its fingerprint is the lookup key. If the
+        // state is already interned, the fingerprints that were just added are dropped again.
+        let key = self.host_fingerprints[before];
         if let Some(id) = self.host_ids.get(key) {
-            self.host_prints.truncate(before);
+            self.host_fingerprints.truncate(before);
             return id;
         }
 
@@ -178,7 +190,7 @@ impl<P: Process> Cache<P> {
             print.member(from);
             print.member(to);
             P::print_packet(&key.2, &mut print);
-            self.packet_prints.push(mix(print.end()));
+            self.packet_fingerprints.push(mix(print.end()));
         }
 
         self.packets.push(key.clone());
@@ -320,15 +332,16 @@ impl<P: Process> Cache<P> {
         self.transitions.len() as u32 - 1
     }
 
-    /// Advances every host by `micros` of true time.
+    /// Advances every host's clock by `micros` of true time, and replaces the ids in `hosts` with
+    /// those of the resulting states.
     pub(super) fn pass(&mut self, hosts: &mut [u32; MEMBERS_MAX], micros: u64) {
         for (node, id) in hosts.iter_mut().take(self.members).enumerate() {
             let key = elapsed_key(*id, micros);
-            *id = self.later.get(key).unwrap_or_else(|| {
+            *id = self.aged_host_ids.get(key).unwrap_or_else(|| {
                 let mut host = self.hosts[*id as usize].clone();
                 host.clock.pass(micros);
                 let later = self.host_id(node, host);
-                self.later.insert(key, later);
+                self.aged_host_ids.insert(key, later);
                 later
             });
         }
@@ -345,7 +358,7 @@ impl<P: Process> Cache<P> {
     }
 }
 
-/// All permutations of the symmetric nodes, starting with the identity.
+/// All permutations of the symmetric nodes `alike`, starting with the identity.
 fn permutations(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
     let identity: [u8; MEMBERS_MAX] = core::array::from_fn(|me| me as u8);
     let symmetric: Vec<usize> = alike.iter().take_while(|me| *me < members).collect();

@@ -1,5 +1,9 @@
-//! The invariant checker as a part of a model's state. Its states are interned and its transitions
-//! are cached, like those of the nodes.
+//! The invariant checker ([`Judge`]) as a part of a model's state.
+//!
+//! A checker remembers earlier events, so two states are equal only if their checkers are. Like the
+//! states of nodes, each distinct checker state is stored once (*interned*) and known by its index,
+//! and its transitions are cached. A checker state has one fingerprint for each permutation of the
+//! symmetric nodes.
 
 use clocks::Instant;
 
@@ -12,36 +16,38 @@ use crate::search::space::mix;
 
 impl<P: Process, J: Judge<P>> Small<P, J> {
     /// Interns a checker state, and returns its id.
-    pub(super) fn judge_id(&mut self, judge: J) -> u32 {
-        let before = self.judge_prints.len();
+    pub(super) fn checker_id(&mut self, checker: J) -> u32 {
+        let before = self.checker_fingerprints.len();
         for permutation in &self.cache.permutations {
             let mut print = Print::new(Instant::ZERO, permutation);
-            judge.print(&mut print);
-            self.judge_prints.push(print.end());
+            checker.print(&mut print);
+            self.checker_fingerprints.push(print.end());
         }
 
-        // The fingerprint under the identity is the key. A known state needs no second set.
-        let key = self.judge_prints[before];
-        if let Some(id) = self.judge_ids.get(key) {
-            self.judge_prints.truncate(before);
+        // The first permutation is the identity, and its fingerprint is the lookup key. If the
+        // state is already interned, the fingerprints that were just added are dropped again.
+        let key = self.checker_fingerprints[before];
+        if let Some(id) = self.checker_ids.get(key) {
+            self.checker_fingerprints.truncate(before);
             return id;
         }
 
-        let id = self.judges.len() as u32;
-        self.judges.push(judge);
-        self.judge_ids.insert(key, id);
+        let id = self.checkers.len() as u32;
+        self.checkers.push(checker);
+        self.checker_ids.insert(key, id);
         id
     }
 
-    /// The checker's state after the transition `index` of the host state `before`.
+    /// Returns the id of the checker's state after it has seen a node's transition. In `state`, the
+    /// node has already made the transition, and `before` is the id of its earlier host state.
     pub(super) fn next_checker(
         &mut self,
         state: &State,
         before: u32,
         action: Action,
-        index: u32,
+        transition_index: u32,
     ) -> u32 {
-        let key = u64::from(state.judge) << 32 | u64::from(index);
+        let key = u64::from(state.checker) << 32 | u64::from(transition_index);
         let slot = mix(key) as usize % CHECKER_CACHE_LEN;
         if self.checker_cache[slot].0 == key {
             return self.checker_cache[slot].1;
@@ -49,30 +55,31 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
 
         // The key omits the other nodes, so a result that may depend on them is not cached. Nor is
         // a violation, which must be recorded each time.
-        let (judge, has_looked) = self.run_checker(state, before, action, index);
-        if !has_looked && self.court.breach.is_none() {
-            self.checker_cache[slot] = (key, judge);
+        let (checker, has_inspected_node) =
+            self.run_checker(state, before, action, transition_index);
+        if !has_inspected_node && self.court.breach.is_none() {
+            self.checker_cache[slot] = (key, checker);
         }
-        judge
+        checker
     }
 
-    /// Gives the checker the same events as a [`World`](crate::World) would. Returns its new state,
-    /// and whether it inspected a node.
+    /// Gives a copy of the checker the same events as a [`World`](crate::World) would. Returns the
+    /// id of its new state, and whether it inspected a node.
     fn run_checker(
         &mut self,
         state: &State,
         before: u32,
         action: Action,
-        index: u32,
+        transition_index: u32,
     ) -> (u32, bool) {
         let node = action.node();
         let cache = &self.cache;
-        let mut judge = self.judges[state.judge as usize].clone();
-        let mut has_looked = false;
+        let mut checker = self.checkers[state.checker as usize].clone();
+        let mut has_inspected_node = false;
         let mut observe = |state: &State, event: Event<'_, P>| {
             let group = cache.group(state);
-            judge.look(&group, &event, &mut self.court);
-            has_looked |= group.has_looked.get();
+            checker.look(&group, &event, &mut self.court);
+            has_inspected_node |= group.has_inspected_node.get();
         };
 
         match action {
@@ -88,7 +95,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
             _ => {}
         }
 
-        let transition = &cache.transitions[index as usize];
+        let transition = &cache.transitions[transition_index as usize];
         for fact in &transition.facts {
             observe(state, Event::Told(node, fact));
         }
@@ -99,6 +106,6 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         if !matches!(action, Action::Crash(..) | Action::Start(..)) {
             observe(state, Event::Served(node));
         }
-        (self.judge_id(judge), has_looked)
+        (self.checker_id(checker), has_inspected_node)
     }
 }
