@@ -1,4 +1,7 @@
 //! `serde` support for arrays of any length, as tuples. `serde` itself stops at 32 elements.
+//!
+//! A field uses it with `#[serde(with = "crate::array")]`. Deserialisation needs `T: Default`,
+//! because the array is first filled with default values and then overwritten.
 
 use core::fmt;
 use core::marker::PhantomData;

@@ -12,7 +12,7 @@
 //! Commit wait: a transaction takes the interval's upper end as its timestamp, and completes only
 //! once that time has definitely passed ([`Clock::commit_wait`]). Its timestamp is then lower than
 //! that of every transaction that starts later on any machine, even if the machines never
-//! communicate. The paper calls this external consistency.
+//! communicate. The paper, which describes Google's Spanner, calls this external consistency.
 //!
 //! # Bounds
 //!

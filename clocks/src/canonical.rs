@@ -112,6 +112,7 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
+/// Implements [`Canonical`] for unsigned integers, as their big-endian bytes.
 macro_rules! impl_for_integers {
     ($($number:ty)*) => {
         $(impl Canonical for $number {
@@ -133,7 +134,7 @@ macro_rules! impl_for_integers {
 
 impl_for_integers! { u8 u16 u32 u64 u128 }
 
-/// The bytes unchanged, for identifiers such as a MAC address.
+/// A byte array is its own encoding. This suits identifiers such as a MAC address.
 impl<const N: usize> Canonical for [u8; N] {
     const LEN_MAX: usize = N;
 
@@ -151,7 +152,7 @@ impl<const N: usize> Canonical for [u8; N] {
     }
 }
 
-/// The address, then the port, for members that are identified by their listen address.
+/// Encodes the address and then the port, for members that are identified by their listen address.
 impl Canonical for SocketAddrV4 {
     const LEN_MAX: usize = 6;
 

@@ -1,4 +1,8 @@
 //! The happens-before relation between two events or versions.
+//!
+//! It is the result of comparing vector clocks, version vectors or interval tree clocks. The left
+//! side is the receiver of the comparison, so `a.causality(&b)` is `Before` if `a` happened before
+//! `b`.
 
 use core::cmp::Ordering;
 

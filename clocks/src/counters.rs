@@ -59,7 +59,8 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
             .map_or(0, |entry| entry.1)
     }
 
-    /// Raises the counter of `id` to at least `minimum`.
+    /// Raises the counter of `id` to at least `minimum`. Fails if that needs a new entry and the
+    /// map is full.
     #[inline]
     pub(crate) fn raise(&mut self, id: I, minimum: u64) -> Result<(), Full> {
         let index = self.index(id);
@@ -144,6 +145,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
     /// Merges a sorted list of non-zero counters in place, back to front, so that no entry moves
     /// twice.
     fn merge_entries(&mut self, mut others: &[(I, u64)]) -> Result<(), Full> {
+        // Every entry here is a pair, whose `.0` is the id and whose `.1` is the counter.
         let Some(&filler) = others.first() else {
             return Ok(());
         };
@@ -212,7 +214,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
     }
 }
 
-/// The number of entries in two bytes, then each identifier and its counter.
+/// Encodes the number of entries in two bytes, and then each id and its counter.
 impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Counters<I, N> {
     const LEN_MAX: usize = u16::LEN_MAX + N * (I::LEN_MAX + u64::LEN_MAX);
 

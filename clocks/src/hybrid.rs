@@ -8,7 +8,7 @@
 //! timestamp that is at least as late. It is then the greatest such timestamp with its logical
 //! counter incremented `[Kulkarni14]`. So an effect is never stamped before its cause, and
 //! timestamps lead the physical clock by at most the clock skew. The physical time and the counter
-//! are packed into one integer, and the algorithm is:
+//! are packed into one integer, whose low `LOGICAL` bits are the counter. The algorithm is:
 //!
 //! ```text
 //! send      next = max(last + 1, now << LOGICAL)

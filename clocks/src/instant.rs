@@ -4,6 +4,9 @@
 //! `now` is always an argument. The type is the same on a server and on a microcontroller with a
 //! 32-bit counter: a `u64` of microseconds since an origin that the driver chooses. That lasts
 //! 584,000 years, so callers need not handle overflow, and arithmetic saturates.
+//!
+//! The *driver* is the code that does the I/O for a sans-IO state machine, including reading the
+//! clock.
 
 use crate::Duration;
 
@@ -51,6 +54,7 @@ impl Instant {
     }
 
     /// The instant `duration` later, at most [`Instant::MAX`].
+    // On a microcontroller, a call takes less flash than a copy at each use.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     #[must_use]

@@ -110,7 +110,9 @@ use walk::overlay;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamp<const LEAVES: usize> {
+    /// The parts of the interval that this stamp owns, as `true` leaves.
     id: Tree<bool, LEAVES>,
+    /// The event counter for each part of the interval.
     events: Events<LEAVES>,
 }
 
@@ -250,6 +252,8 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
     fn joined_events(&self, other: &Events<LEAVES>) -> Result<Events<LEAVES>, JoinError> {
         // Only this stamp raises counters within its id. A higher one there means that the id has
         // a second user, or that this stamp is out of date.
+        //
+        // `overlay` yields `(shape, (left value, right value))` for each part of the interval.
         let both = overlay(self.events.0.leaves(), other.0.leaves());
         let mut owned = overlay(self.id.leaves(), both).filter(|(_, (owned, _))| *owned);
         if owned.any(|(_, (_, (ours, theirs)))| theirs > ours) {

@@ -49,6 +49,7 @@ impl Jitter {
     }
 
     /// The next number, uniform over all of `u64`.
+    // On a microcontroller, a call takes less flash than a copy at each use.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub const fn next_u64(&mut self) -> u64 {
@@ -82,6 +83,7 @@ impl Jitter {
         if bound <= 1 {
             return 0;
         }
+        // The smallest mask of low bits that covers `bound - 1`.
         let mask = u64::MAX >> (bound - 1).leading_zeros();
         let mut drawn = self.next_u64() & mask;
         let mut draws = 1;

@@ -36,7 +36,9 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Clock {
+    /// The last counter issued.
     last: u64,
+    /// How far a remote counter may be above `last`.
     accept_ahead: u64,
 }
 
@@ -112,7 +114,7 @@ pub(crate) const fn next_local(last: u64) -> Result<u64, Exhausted> {
     }
 }
 
-/// The counter of a receive event.
+/// The counter of a receive event: one more than the greater of `last` and `remote`.
 #[inline]
 pub(crate) const fn next_received(
     last: u64,
@@ -188,7 +190,7 @@ pub enum ObserveError {
         /// How far it is ahead.
         ahead: u64,
     },
-    /// As [`Exhausted`].
+    /// The counter has reached `u64::MAX`; see [`Exhausted`].
     Exhausted,
 }
 

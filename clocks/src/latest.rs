@@ -34,6 +34,7 @@ use crate::{Duration, Instant};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Latest {
+    /// The latest time.
     now: Instant,
     /// The previous reading if it was far behind, and otherwise [`Instant::MAX`].
     far_behind: Instant,

@@ -1,4 +1,9 @@
 //! The offset of a local clock from wall time, and estimates of it.
+//!
+//! A node's own clock is monotonic, with an arbitrary origin ([`Instant`]). A synchronisation
+//! protocol such as NTP measures its offset from wall time, and returns an [`Estimate`] with an
+//! error bound. [`bounded::Clock`](crate::bounded::Clock) turns estimates into uncertainty
+//! intervals.
 
 use crate::bounded::{Drift, Interval};
 use crate::{Duration, Instant, WallTime};

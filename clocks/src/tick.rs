@@ -44,10 +44,11 @@ const MICROS_PER_SEC: u64 = 1_000_000;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Tick32 {
+    /// The counter's frequency. It fits in 32 bits, and is widened for the divisions.
     hertz: NonZeroU64,
     /// The last value observed.
     last: u32,
-    /// Whole seconds, in microseconds.
+    /// The time of the last observation, rounded down to a whole second.
     whole_seconds: Instant,
     /// Ticks since the last whole second, fewer than `hertz`.
     remainder_ticks: u64,

@@ -104,14 +104,15 @@ pub trait TimerKey: Copy {
 /// let timers = TimerTable::<Only, 2>::new();
 /// ```
 pub struct TimerTable<K, const COUNT: usize> {
-    /// Zero for a timer that is not set. With the bitmap `set`, this takes half the space of
-    /// `Option`s.
+    /// Each timer's deadline, or zero if it is not set. Together with the bitmap `set`, this takes
+    /// half the space of `Option`s.
     deadlines: [Instant; COUNT],
     /// A bitmap of the timers that are set.
     set: u32,
-    /// The cached index and deadline of the earliest timer, with ties going to the lowest index.
-    /// Always up to date, but meaningless if no timer is set.
+    /// The cached index of the earliest timer, with ties going to the lowest index. It is always up
+    /// to date, but meaningless if no timer is set.
     earliest: u8,
+    /// The cached deadline of that timer.
     earliest_deadline: Instant,
     keys: PhantomData<fn() -> K>,
 }
@@ -156,6 +157,7 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
     }
 
     /// Cancels the timer if it is set.
+    // On a microcontroller, a call takes less flash than a copy at each use.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub fn clear(&mut self, key: K) {
         self.clear_index(key.index());

@@ -116,6 +116,7 @@ impl<W, const N: usize> Event<W, N> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recorder<W, const N: usize, const LEN: usize> {
     events: Deque<Event<W, N>, LEN>,
+    /// The number of events that were dropped to make room.
     dropped: u64,
 }
 

@@ -1,4 +1,5 @@
-//! A `u64` in a critical section, for targets without compare-and-swap.
+//! The storage of an atomic clock on targets without compare-and-swap: a `u64` in a critical
+//! section. It implements [`Number`], which has the operations that the clocks need.
 //!
 //! A Cortex-M0 has only atomic loads and stores, so an atomic update must disable interrupts. The
 //! `critical-section` crate is the standard interface for that. `portable-atomic` would do the same

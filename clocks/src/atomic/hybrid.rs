@@ -1,4 +1,11 @@
-//! The atomic hybrid logical clock.
+//! The atomic hybrid logical clock (HLC).
+//!
+//! The last timestamp is one `u64` in a [`Storage`]. Each call computes the next one with [`Rule`],
+//! the algorithm that the single-threaded clock also uses, and installs it atomically. `LOGICAL` is
+//! the number of low bits that hold a timestamp's logical counter.
+//!
+//! The cfg `quorate_loom` selects the build for the concurrency checker `loom`, whose atomics
+//! cannot be created in a `const fn`.
 
 use core::num::NonZeroU32;
 
@@ -30,6 +37,7 @@ use crate::hybrid::{Limits, ObserveError, Run, RunError, TickError, Time};
 /// ```
 #[derive(Debug)]
 pub struct AtomicHlc<const LOGICAL: u32 = 12, S = Native> {
+    /// The bits of the last timestamp issued.
     last: S,
     rule: Rule,
 }
@@ -62,6 +70,7 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     /// changed.
     #[inline]
     pub fn tick(&self, now: WallTime) -> Result<Time<LOGICAL>, Refused<TickError>> {
+        // The 0 asks for no extra timestamps beyond the first.
         self.issue(|last| self.rule.tick(last, now, 0))
     }
 

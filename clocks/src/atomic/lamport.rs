@@ -1,4 +1,10 @@
 //! The atomic Lamport clock.
+//!
+//! The last counter is one `u64` in a [`Storage`]. Each call computes the next one with the
+//! functions that the single-threaded clock also uses, and installs it atomically.
+//!
+//! The cfg `quorate_loom` selects the build for the concurrency checker `loom`, whose atomics
+//! cannot be created in a `const fn`.
 
 use super::{Crowded, Native, Refused, Storage};
 use crate::lamport::{Exhausted, ObserveError, next_local, next_received};
@@ -18,7 +24,9 @@ use crate::lamport::{Exhausted, ObserveError, next_local, next_received};
 /// ```
 #[derive(Debug)]
 pub struct AtomicLamport<S = Native> {
+    /// The last counter issued.
     last: S,
+    /// How far a remote counter may be above the last one.
     accept_ahead: u64,
 }
 

@@ -1,4 +1,9 @@
 //! The interface to an atomically updated `u64`, and its errors.
+//!
+//! The atomic clocks keep their last value in a [`Storage`], which is memory, not a disk. There is
+//! one implementation for each kind of target: `Word64` with 64-bit compare-and-swap, `Words32`
+//! with only 32 bits, and `Guarded` with none. The cfg `quorate_loom` selects the build for the
+//! concurrency checker `loom`.
 
 use core::convert::Infallible;
 use core::fmt;
@@ -10,11 +15,12 @@ pub trait Storage: Number {}
 /// The atomic operations on the `u64` in a `Storage`. Other crates cannot name this trait, so it
 /// may change.
 pub trait Number: Sized {
-    /// Holds 0.
+    /// A storage that holds 0.
     #[cfg(not(quorate_loom))]
     const ZERO: Self;
 
-    /// Holds 0. Loom registers its atomics when they are created, so they cannot be constants.
+    /// Creates a storage that holds 0. Loom registers its atomics when they are created, so they
+    /// cannot be constants.
     #[cfg(quorate_loom)]
     fn zero() -> Self;
 

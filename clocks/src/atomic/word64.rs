@@ -1,4 +1,7 @@
-//! An atomic `u64`, for targets with 64-bit compare-and-swap.
+//! The storage of an atomic clock on targets with 64-bit compare-and-swap: one `AtomicU64`.
+//!
+//! It implements [`Number`], which has the operations that the clocks need. With the cfg
+//! `quorate_loom`, it uses the atomics of the concurrency checker `loom`.
 
 #[cfg(quorate_loom)]
 use loom::sync::atomic::{AtomicU64, Ordering};

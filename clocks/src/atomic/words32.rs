@@ -1,4 +1,5 @@
-//! A lock-free `u64`, for targets with only 32-bit compare-and-swap (CAS).
+//! The storage of an atomic clock on targets with only 32-bit compare-and-swap (CAS): a lock-free
+//! `u64`.
 //!
 //! A Cortex-M3 or M4 has no 64-bit CAS. A lock around two words deadlocks when an interrupt handler
 //! needs the clock that the interrupted thread has locked. A version tag can wrap while a thread is
@@ -25,7 +26,8 @@
 //! an attempt fails only because another one succeeded.
 //!
 //! Every change of the word is an `AcqRel` read-modify-write and so happens before the next. The
-//! slots therefore need only relaxed accesses. `tests/loom_atomic.rs` model checks the algorithm.
+//! slots therefore need only relaxed accesses. `tests/loom_atomic.rs` model checks the algorithm
+//! with `loom`, under the cfg `quorate_loom`.
 //!
 //! # Bounds
 //!
@@ -55,6 +57,7 @@ pub const CONTEXTS_MAX: usize = SLOTS - 1;
 /// its slot for longer only if it is preempted.
 #[derive(Debug)]
 pub struct Words32 {
+    /// The bits of a [`SlotStates`].
     states: AtomicU32,
     slots: [Slot; SLOTS],
 }
@@ -91,6 +94,7 @@ impl Slot {
 
     #[inline]
     fn write(&self, number: u64) {
+        // Split the number by its bytes, because the crate's lints deny truncating casts.
         let [a, b, c, d, e, f, g, h] = number.to_be_bytes();
         let high = u32::from_be_bytes([a, b, c, d]);
         let low = u32::from_be_bytes([e, f, g, h]);
@@ -132,7 +136,8 @@ impl SlotStates {
         self.fresh() & !self.claimed()
     }
 
-    /// Claims a slot, if one is left.
+    /// Claims a free slot. Returns the new states and the claim, which is `None` if no slot is
+    /// free.
     #[inline]
     const fn claim(self) -> (Self, Option<Claim>) {
         // A free slot has neither bit set. The first operand is the mask of all slots.
@@ -154,7 +159,8 @@ impl SlotStates {
         (states, Claim { own, current })
     }
 
-    /// Makes the claimed slot current, or renews the claim if another writer has committed first.
+    /// Makes the claimed slot current, by making it the only fresh one. If another writer has
+    /// committed first, it returns a renewed claim instead.
     #[inline]
     const fn commit(self, own: SlotMask) -> (Self, Option<Claim>) {
         self.release(own, own)

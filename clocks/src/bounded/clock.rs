@@ -1,4 +1,9 @@
 //! A local clock with an error bound.
+//!
+//! A synchronisation protocol such as NTP supplies an [`Estimate`]: the offset of wall time from
+//! the local monotonic clock, with a maximum error. [`Clock`] keeps the latest one, and widens its
+//! error by the possible drift since then. This gives the [`Interval`] that contains the true time.
+//! The [parent module](super) explains commit wait.
 
 use core::fmt;
 
@@ -66,6 +71,7 @@ pub struct Clock {
     state: State,
 }
 
+/// Whether the clock has an estimate to compute intervals from.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum State {
@@ -151,6 +157,8 @@ impl Clock {
             - i128::from(estimate.error.as_micros());
         let remaining = i128::from(stamp.as_micros()) - earliest;
 
+        // Convert the remaining true time to local time, assuming that the local clock runs as fast
+        // as its drift allows.
         let until = u64::try_from(remaining.max(0))
             .ok()
             .and_then(|remaining| {

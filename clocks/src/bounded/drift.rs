@@ -1,4 +1,8 @@
 //! The bound on an oscillator's frequency error.
+//!
+//! Between two synchronisations, a clock's error grows with the elapsed time. [`Drift::growth`]
+//! computes by how much. The crate uses no floats, so the rate is a fixed-point number with 32
+//! fractional bits, and every rounding makes the error larger.
 
 use crate::Duration;
 
@@ -22,6 +26,7 @@ const PPB_UNBOUNDED: u32 = 500_000_000;
 #[cfg_attr(feature = "serde", serde(from = "u32", into = "u32"))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Drift {
+    /// The declared drift, in parts per billion.
     ppb: u32,
     /// The maximum error per unit of local time, in units of 2^-32, rounded up.
     rate: u32,

@@ -1,4 +1,8 @@
-//! The uncertainty interval.
+//! The uncertainty interval that a [`Clock`](super::Clock) returns in place of a single time, like
+//! `TTinterval` in Spanner's TrueTime.
+//!
+//! Two events are definitely ordered only if their intervals are disjoint. Both decoders,
+//! [`Canonical`] and `serde`, reject an interval that ends before it begins.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, Duration, WallTime};
 

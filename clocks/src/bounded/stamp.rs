@@ -1,4 +1,9 @@
 //! Hybrid logical clock (HLC) timestamps with an uncertainty bound.
+//!
+//! A [`Stamp`] combines a timestamp from [`hybrid`](crate::hybrid) with the upper end of an
+//! uncertainty [`Interval`]. A multi-version store can use it in place of commit wait: a read that
+//! meets a value within its uncertainty window restarts, as in CockroachDB. `LOGICAL` is the number
+//! of bits in the HLC's logical counter.
 
 use super::Interval;
 use crate::hybrid::Time;
@@ -44,7 +49,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamp<const LOGICAL: u32 = 12> {
     time: Time<LOGICAL>,
-    /// Not before the wall time of `time`.
+    /// The latest possible true time of issue. It is never before the wall time of `time`.
     latest: WallTime,
 }
 
@@ -108,6 +113,7 @@ impl<const LOGICAL: u32> Stamp<LOGICAL> {
         }
     }
 
+    /// Builds a stamp, or returns `None` if `time` is after its upper bound.
     #[inline]
     const fn from_parts(time: Time<LOGICAL>, latest: WallTime) -> Option<Self> {
         if time.wall().as_micros() > latest.as_micros() {

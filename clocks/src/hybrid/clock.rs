@@ -1,4 +1,9 @@
-//! The single-threaded, in-memory HLC.
+//! The single-threaded, in-memory hybrid logical clock (HLC).
+//!
+//! A [`Clock`] stores its last timestamp, and [`Rule`] computes the next one; the [parent
+//! module](super) explains the algorithm. A timestamp has microseconds of wall time in its high
+//! bits, and a logical counter in its low `LOGICAL` bits. The caller reads the physical clock and
+//! passes it in as `now`.
 
 use core::num::NonZeroU32;
 
@@ -33,6 +38,7 @@ use crate::{Duration, WallTime};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Clock<const LOGICAL: u32 = 12> {
+    /// The last timestamp issued.
     last: Time<LOGICAL>,
     rule: Rule,
 }
@@ -67,6 +73,7 @@ impl<const LOGICAL: u32> Clock<LOGICAL> {
     /// [`TickError`]; nothing changed.
     #[inline]
     pub fn tick(&mut self, now: WallTime) -> Result<Time<LOGICAL>, TickError> {
+        // The 0 asks for no extra timestamps beyond the first.
         self.last = self.rule.tick(self.last, now, 0)?;
         Ok(self.last)
     }

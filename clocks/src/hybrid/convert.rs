@@ -1,4 +1,5 @@
-//! Order-preserving conversions between HLC timestamps and NTP64 or UUIDv7.
+//! Order-preserving conversions between hybrid logical clock (HLC) timestamps and NTP64 or UUIDv7.
+//! An HLC timestamp is a microsecond of wall time and a logical counter within that microsecond.
 //!
 //! Both formats have binary fractions that are finer than a microsecond, so each microsecond spans
 //! several of their values. A timestamp with counter 0 maps to the first of them, and higher
@@ -83,6 +84,8 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
 
         // Round up, so that the inverse, which rounds down, finds the same microsecond.
         let fraction = ((wall % MICROS_PER_MILLI) << 12).div_ceil(MICROS_PER_MILLI);
+        // From the top bit down, `high` has the milliseconds (48 bits), the version (4) and the
+        // fraction (12). `low` has the variant (2), the counter (16), zeros (14) and the node (32).
         let high = (millis << 16) | (UUID_VERSION << 12) | fraction;
         let low = (UUID_VARIANT << 62) | (self.logical() << UUID_COUNTER_SHIFT) | node as u64;
         Some(((high as u128) << 64) | low as u128)
@@ -96,6 +99,7 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
     #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "each half has 64 bits")]
     pub const fn from_uuid_v7(uuid: u128) -> Option<Self> {
+        // `to_uuid_v7` describes the bit layout.
         let high = (uuid >> 64) as u64;
         let low = uuid as u64;
         if (high >> 12) & 15 != UUID_VERSION || low >> 62 != UUID_VARIANT {

@@ -1,4 +1,4 @@
-//! An HLC that never issues a timestamp twice, even across crashes.
+//! A hybrid logical clock (HLC) that never issues a timestamp twice, even across crashes.
 //!
 //! A restarted clock has forgotten the timestamps that it issued. If the physical clock was set
 //! back, or the timestamps were ahead of it, they are issued again. Persisting each timestamp
@@ -16,6 +16,10 @@
 //! A wrong clock reading far in the future leads to a stored bound far in the future. If no
 //! timestamp was issued from that reading, a write that lowers the bound is due as soon as the
 //! clock gets a correct reading. A bound at the maximum timestamp is never lowered.
+//!
+//! The clock does no I/O. Its caller, the *driver*, polls it for a [`Write`], stores that bound,
+//! and reports the outcome with the write's [`Ticket`]. An *incarnation* is the time from one start
+//! of the process to its end.
 //!
 //! # Bounds
 //!
@@ -331,7 +335,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         self.clock.last()
     }
 
-    /// Completes the outstanding write if the ticket belongs to it, and returns its bound.
+    /// Ends the write in flight if the ticket belongs to it, and returns its bound. Returns
+    /// `Ok(None)` for the ticket of a write that has already ended.
     const fn finish_write(
         &mut self,
         ticket: &Ticket,
@@ -418,6 +423,7 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
 pub struct Ticket {
     /// The incarnation of the clock that started the write.
     start: u64,
+    /// The write's sequence number in that incarnation, from 1.
     write_number: u64,
     /// The bits of the bound that is being written.
     bound: u64,

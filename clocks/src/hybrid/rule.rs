@@ -1,7 +1,11 @@
-//! The HLC algorithm as pure functions, shared by [`Clock`](super::Clock) and the atomic clock.
+//! The hybrid logical clock (HLC) algorithm as pure functions, shared by [`Clock`](super::Clock)
+//! and the atomic clock.
 //!
 //! A timestamp is one integer: the physical time in microseconds, shifted left by `LOGICAL` bits,
 //! plus a logical counter. The tests check the algorithm exhaustively for small field widths.
+//!
+//! To *tick* is to issue a timestamp for a local or send event, and to *observe* is to issue one
+//! for a receive event. The *horizon* is the latest physical time that fits in a timestamp.
 
 use core::fmt;
 use core::num::NonZeroU32;
@@ -105,7 +109,8 @@ impl fmt::Display for ObserveError {
 
 impl core::error::Error for ObserveError {}
 
-/// The cap on [`Limits::mint_ahead`], on which the overflow check in [`Rule::tick`] relies.
+/// The cap on [`Limits::mint_ahead`], about eight years. The overflow check in [`Rule::tick`]
+/// relies on it being below 2^48 microseconds.
 const ISSUE_AHEAD_CAP: Duration = Duration::from_micros((1 << 48) - 1);
 
 /// Capped [`Limits`] with the functions that compute the next timestamp. The caller stores the last

@@ -1,4 +1,8 @@
 //! A run: a batch of consecutive timestamps that are reserved in one call.
+//!
+//! `tick_run` of a hybrid logical clock advances the clock by a whole batch at once, and returns a
+//! [`Run`] that yields the timestamps. `LOGICAL` is the number of bits in a timestamp's logical
+//! counter; see [`Time`].
 
 use core::fmt;
 use core::iter::FusedIterator;
@@ -16,7 +20,7 @@ use super::{TickError, Time};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the times are taken whether they are used or not"]
 pub struct Run<const LOGICAL: u32 = 12> {
-    /// The predecessor of the next timestamp.
+    /// The bits of the next timestamp, minus one.
     previous: u64,
     remaining: u32,
 }

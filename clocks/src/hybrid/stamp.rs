@@ -1,4 +1,8 @@
 //! A total order over the events of all processes.
+//!
+//! Two hybrid logical clocks (HLC) can issue the same [`Time`], so a [`Stamp`] adds the id of the
+//! issuing process. That makes it unique, as a key or as the version of a last-writer-wins
+//! register. `LOGICAL` is the number of bits in the time's logical counter.
 
 use super::Time;
 use crate::{BufferTooSmall, Canonical, DecodeError};

@@ -2,8 +2,8 @@
 //!
 //! A [`Time`] exceeds 2^53, so JavaScript would round it as a JSON number. Its text is the
 //! microseconds, a hyphen and the logical counter. Both numbers are padded with zeros, so texts
-//! with the same `LOGICAL` sort in time order. A [`Stamp`] adds `@` and its id, which is not
-//! padded.
+//! with the same number of counter bits (`LOGICAL`) sort in time order. A [`Stamp`] adds `@` and
+//! its id, which is not padded.
 //!
 //! ```
 //! use clocks::hybrid::{Stamp, Time};
@@ -114,7 +114,7 @@ fn parse_decimal(digits: &str) -> Result<u64, ParseError> {
 ///
 /// # Errors
 ///
-/// Those of the serialiser.
+/// Any error of the serialiser.
 #[cfg(feature = "serde")]
 pub fn serialize<T: fmt::Display, S: serde::Serializer>(
     timestamp: &T,

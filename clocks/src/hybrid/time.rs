@@ -1,4 +1,8 @@
-//! The HLC timestamp: physical time and a logical counter, packed into a `u64`.
+//! The timestamp of a hybrid logical clock (HLC): physical time and a logical counter, packed into
+//! a `u64`.
+//!
+//! The clocks of the [parent module](super) issue these timestamps. This file has only their bit
+//! layout and their encoding.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 
@@ -49,6 +53,7 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
         LOGICAL
     };
 
+    /// The largest logical counter, which is also the mask of its bits.
     pub(super) const COUNTER_MAX: u64 = (1 << Self::SHIFT) - 1;
 
     /// The minimum timestamp. No clock issues it.
@@ -110,7 +115,7 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
     }
 }
 
-/// 8 bytes that sort as the times do.
+/// Encodes as 8 big-endian bytes, which sort in the same order as the timestamps.
 impl<const LOGICAL: u32> Canonical for Time<LOGICAL> {
     const LEN_MAX: usize = u64::LEN_MAX;
 

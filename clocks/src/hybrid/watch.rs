@@ -1,4 +1,8 @@
 //! Detection of steps of the local physical clock.
+//!
+//! A step is a sudden jump of the wall clock, as when an operator or NTP sets it. A hybrid logical
+//! clock (HLC) trusts the wall time that it is given, so its caller passes each reading to a
+//! [`Watch`] first.
 
 use core::fmt;
 
@@ -34,6 +38,7 @@ use crate::{Duration, Instant, Latest, WallTime};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Watch {
+    /// How far the two clocks may diverge between two checks.
     tolerance: Duration,
     /// The monotonic reading at the last successful check.
     now: Instant,

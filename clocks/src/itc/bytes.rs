@@ -1,4 +1,5 @@
-//! The bit-level encoding of trees.
+//! The bit-level [`Canonical`] encoding of interval tree clocks. A [`Stamp`] has two binary trees:
+//! an id tree with a `bool` in each leaf, and an event tree with a `u64` counter in each.
 //!
 //! A tree is encoded in preorder: a 1 bit for an inner node, and a 0 bit and a value for a leaf. In
 //! the code, a leaf's `opens` is the number of inner nodes directly before it in that order. The
@@ -21,6 +22,7 @@ const CONTINUATION: u8 = 1 << GROUP_BITS;
 
 /// The value of a leaf, which is encoded relative to that of the `previous` leaf.
 trait Value: Copy + Default + PartialEq {
+    /// The maximum length of an encoded value, in bits.
     const BITS_MAX: usize;
 
     fn put(self, previous: Self, bits: &mut Writer<'_>) -> Result<(), BufferTooSmall>;
@@ -129,7 +131,7 @@ impl<const LEAVES: usize> Canonical for Events<LEAVES> {
     }
 }
 
-/// The id, then the events.
+/// Encodes the id tree and then the event tree.
 impl<const LEAVES: usize> Canonical for Stamp<LEAVES> {
     const LEN_MAX: usize = Tree::<bool, LEAVES>::LEN_MAX + Events::<LEAVES>::LEN_MAX;
 
@@ -168,14 +170,14 @@ impl<'a> Writer<'a> {
         self.pending = (self.pending << count) | u16::from(bits);
         self.pending_bits = self.pending_bits.saturating_add(count);
 
-        // Write out a complete byte, if there is one. `count` bits then remain in the buffer.
-        if let Some(count) = self.pending_bits.checked_sub(8) {
+        // Write out a complete byte, if there is one. `left_over` bits then remain in the buffer.
+        if let Some(left_over) = self.pending_bits.checked_sub(8) {
             let (slot, rest) = mem::take(&mut self.rest)
                 .split_first_mut()
                 .ok_or(BufferTooSmall)?;
-            [_, *slot] = (self.pending >> count).to_be_bytes();
+            [_, *slot] = (self.pending >> left_over).to_be_bytes();
             self.rest = rest;
-            self.pending_bits = count;
+            self.pending_bits = left_over;
         }
         Ok(())
     }

@@ -1,4 +1,8 @@
 //! The errors of interval tree clocks. A failed operation leaves the stamp unchanged.
+//!
+//! A [`Stamp`] consists of an id, which is the part of the interval from 0 to 1 that its member
+//! owns, and a tree of event counters. Both are binary trees with room for `LEAVES` leaves. Each
+//! operation has its own error type, with only the failures that it can have.
 
 use core::fmt;
 
@@ -18,7 +22,7 @@ pub struct Full;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum EventError {
-    /// As [`Full`].
+    /// The result needs more than `LEAVES` leaves; see [`Full`].
     Full,
     /// A counter has reached `u64::MAX`, which happens only after receiving a forged or corrupt
     /// stamp. Leave the group and rejoin with a new stamp.
@@ -30,7 +34,7 @@ pub enum EventError {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum JoinError {
-    /// As [`Full`].
+    /// The result needs more than `LEAVES` leaves; see [`Full`].
     Full,
     /// The ids overlap, or the other side has events within this stamp's id that this stamp did not
     /// record.
@@ -58,11 +62,12 @@ pub struct NotTaken<const LEAVES: usize> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReceiveError {
-    /// As [`Full`].
+    /// The result needs more than `LEAVES` leaves; see [`Full`].
     Full,
-    /// As [`EventError::Exhausted`].
+    /// A counter has reached `u64::MAX`; see [`EventError::Exhausted`].
     Exhausted,
-    /// As [`JoinError::Overlap`].
+    /// The message has events within this stamp's id that this stamp did not record; see
+    /// [`JoinError::Overlap`].
     Overlap,
 }
 
@@ -71,6 +76,7 @@ const FULL: &str =
 const EXHAUSTED: &str = "the event counter is exhausted: leave, and rejoin with a new stamp";
 const OVERLAP: &str = "the stamps' ids overlap: give one of the two members a new stamp";
 
+/// Implements `Display` and `Error` for each type, from the message of each of its variants.
 macro_rules! impl_errors {
     ($($error:ident { $($variant:pat => $text:ident),* })*) => {
         $(impl fmt::Display for $error {

@@ -4,6 +4,10 @@
 //! A `Tree<bool>` is an id, whose `true` leaves are the parts of the interval that it owns. A
 //! `Tree<u64>` is an event tree. Both are stored as leaves, from left to right. A leaf's `opens` is
 //! the number of inner nodes whose leftmost leaf it is.
+//!
+//! For example, `((a, b), c)` has the `opens` 2, 0, 0. Each inner node halves its part of the
+//! interval from 0 to 1. A member may raise counters only in the parts that its id owns, and
+//! [`Stamp::event`](super::Stamp::event) must raise at least one.
 
 use core::cmp::Reverse;
 
@@ -15,13 +19,14 @@ use super::walk::{Depths, Stack, overlay};
 #[derive(Clone, Copy)]
 struct CounterRange {
     lowest: u64,
-    /// For an owned leaf, `fill` and `grow` raise this to the leaf's new counter.
+    /// The maximum. For an owned leaf, `fill` and `grow` raise it to the leaf's new counter.
     highest: u64,
     /// The last leaf of the event tree that overlaps this leaf of the id.
     event_leaf: usize,
 }
 
 impl CounterRange {
+    /// A range without counters, which the first counter replaces through `min` and `max`.
     const EMPTY: Self = Self {
         lowest: u64::MAX,
         highest: 0,
@@ -78,6 +83,8 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
             }
         }
 
+        // Build a tree with the shape of the id. The caller takes the pointwise maximum with it, so
+        // the zeros change nothing.
         let mut raised = Self::empty();
         for ((opens, owned), range) in id.leaves().zip(&ranges) {
             raised.push(opens, if owned { range.highest } else { 0 })?;
@@ -107,6 +114,7 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
         id: &Tree<bool, LEAVES>,
         ranges: &[CounterRange; LEAVES],
     ) -> (u8, usize) {
+        // Compute the depth of each leaf of the event tree.
         let mut leaf_depths = [0; LEAVES];
         let mut depths = Depths::<LEAVES>::new();
         for (depth, opens) in leaf_depths.iter_mut().zip(self.opens()) {
@@ -114,6 +122,8 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
         }
 
         let mut depths = Depths::<LEAVES>::new();
+        // Each owned leaf of the id gets the cost `(new leaves, depth, Reverse(index))`, and the
+        // least cost wins.
         let costs = id.leaves().zip(ranges).enumerate();
         let costs = costs.filter_map(|(index, ((opens, owned), range))| {
             let depth = depths.next(opens);

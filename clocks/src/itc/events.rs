@@ -1,4 +1,8 @@
 //! The event tree of an interval tree clock stamp.
+//!
+//! A [`Stamp`](super::Stamp) is an id and an [`Events`]. Only the events travel with messages,
+//! where they play the role of a vector clock. The tree has room for `LEAVES` leaves, each the
+//! counter for one part of the interval.
 
 use super::Full;
 use super::tree::Tree;
@@ -41,6 +45,7 @@ impl<const LEAVES: usize> Events<LEAVES> {
     pub fn causality(&self, other: &Self) -> Causality {
         let mut left_ahead = false;
         let mut right_ahead = false;
+        // `overlay` pairs the counters of both trees for each part of the interval.
         for (_, (left, right)) in overlay(self.0.leaves(), other.0.leaves()) {
             left_ahead |= left > right;
             right_ahead |= right > left;

@@ -1,6 +1,11 @@
-//! The id tree, whose leaves are `true` for the parts of the interval that the stamp owns.
+//! The id of an interval tree clock stamp: a binary tree over the interval from 0 to 1, whose
+//! leaves are `true` for the parts that the stamp owns.
 //!
-//! A leaf's `opens` is the number of inner nodes whose leftmost leaf it is.
+//! [`Stamp::fork`](super::Stamp::fork) splits an id, and
+//! [`Stamp::take_over`](super::Stamp::take_over) sums two. A [`Tree`] is stored as its leaves, from
+//! left to right. A leaf's `opens` is the number of inner nodes whose leftmost leaf it is, so
+//! `((a, b), c)` has the `opens` 2, 0, 0. In *normal form*, no node has two equal leaves as
+//! children.
 
 use super::tree::Tree;
 use super::walk::{Depths, overlay};
@@ -29,6 +34,7 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
                 .enumerate()
                 .filter(|(_, owned)| **owned)
         };
+        // The indexes of the first and the last owned leaf. Leaves before `cut` go to the left id.
         let first = owned().next().map_or(0, |(leaf, _)| leaf);
         let last = owned().next_back().map_or(0, |(leaf, _)| leaf);
         let cut = self.split_point(first, last);
@@ -59,11 +65,13 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
     /// taken.
     fn split_point(&self, first: usize, last: usize) -> usize {
         let mut pending = 1_usize;
+        // The smallest `pending` so far, and the index of its leaf.
         let mut shallowest = (usize::MAX, first);
         for (leaf, opens) in self.opens().iter().enumerate() {
             if leaf > first && leaf <= last {
                 shallowest = shallowest.min((pending, leaf));
             }
+            // The leaf completes one subtree, and each node that it opens adds a right child.
             pending = pending
                 .saturating_add(usize::from(*opens))
                 .saturating_sub(1);

@@ -1,6 +1,10 @@
 //! `serde` support for interval tree clocks. A tree is a sequence of leaves, each a pair
 //! `(opens, value)`. `opens` is the number of inner nodes whose leftmost leaf it is, which
 //! determines the tree's shape.
+//!
+//! For example, `((a, b), c)` is `[(2, a), (0, b), (0, c)]`. The input is untrusted, so [`Decoder`]
+//! checks that the leaves form a complete tree, and that it is in *normal form*: no node has two
+//! equal leaves as children.
 
 use core::fmt;
 use core::marker::PhantomData;
@@ -62,7 +66,7 @@ impl<'de, const LEAVES: usize> Deserialize<'de> for Events<LEAVES> {
     }
 }
 
-/// The id and the events.
+/// Serialises as a pair of the id tree and the event tree.
 impl<const LEAVES: usize> Serialize for Stamp<LEAVES> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         (&self.id, &self.events).serialize(serializer)

@@ -21,6 +21,7 @@ use crate::DecodeError;
 /// functions have equal trees.
 #[derive(Clone)]
 pub(super) struct Tree<V, const LEAVES: usize> {
+    /// For each leaf, the number of inner nodes that it opens.
     opens: [u8; LEAVES],
     values: [V; LEAVES],
     /// The number of leaves in use. Both arrays may hold stale data beyond it.
@@ -77,7 +78,7 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
         self.opens().iter().copied().zip(values)
     }
 
-    /// Adds a leaf on the right.
+    /// Adds a leaf on the right, and collapses it with its left sibling if they are equal.
     #[inline]
     pub(super) fn push(&mut self, opens: u8, value: V) -> Result<(), Full> {
         self.len = push(&mut self.opens, &mut self.values, self.len, opens, value)?;

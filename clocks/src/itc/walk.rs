@@ -1,7 +1,10 @@
-//! Iterative traversals of binary trees that are stored as their leaves, from left to right.
+//! Iterative traversals of the binary trees of interval tree clocks. Such a tree divides the
+//! interval from 0 to 1, with each inner node halving its part. It is stored as its leaves, from
+//! left to right.
 //!
 //! A leaf *opens* the inner nodes whose leftmost leaf it is, and is stored with their number,
-//! `opens`. A subtree is *pending* if a preorder walk has yet to visit it.
+//! `opens`. So `((a, b), c)` has the `opens` 2, 0, 0. A subtree is *pending* if a preorder walk has
+//! yet to visit it.
 
 use core::cmp::Ordering;
 
@@ -32,6 +35,7 @@ struct Overlay<L, R, A, B> {
 /// Which tree's current leaf spans a whole subtree of the other tree. It holds that leaf's value
 /// and the number of subtrees pending within the span.
 enum Wider<A, B> {
+    /// The next leaves of both trees start at the same point.
     Neither,
     Left(A, u8),
     Right(B, u8),
@@ -91,6 +95,7 @@ fn pending_after(pending: u8, opens: u8) -> u8 {
 pub(super) struct Depths<const LEAVES: usize> {
     /// The depths of the pending right children.
     pending_depths: Stack<u8, LEAVES>,
+    /// The depth at which the next subtree starts.
     next_subtree: u8,
 }
 

@@ -63,6 +63,7 @@ use crate::{Duration, Offset};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Round<I, const N: usize> {
+    /// The maximum difference between two correct clocks.
     gamma: Duration,
     /// Each member's offset from the coordinator, followed by the free slots.
     clocks: [Option<(I, Offset)>; N],

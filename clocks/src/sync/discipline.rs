@@ -38,6 +38,7 @@ use crate::{Duration, Estimate, Instant, Latest, Offset, Reading, WallTime};
 /// still advances when both slow it down.
 const RATE_MAX: Rate = (1 << 30) - 1;
 
+/// The denominator of parts per billion (ppb).
 const BILLION: u32 = 1_000_000_000;
 
 /// The extra fractional bits of the stored frequency, without which small corrections would be
@@ -112,10 +113,13 @@ impl Default for Config {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Discipline {
+    /// The largest frequency correction, from [`Config::drift_max_ppb`].
     drift_max: Rate,
+    /// The rate at which the displayed time approaches the model, from [`Config::slew_max_ppb`].
     slew: Rate,
     step_min: Duration,
     time_constant: Duration,
+    /// `None` until the first estimate.
     running: Option<Running>,
 }
 
@@ -207,6 +211,7 @@ impl Discipline {
         let measured = fixed_time(estimate.offset.wall(estimate.at));
         let measured = advance(measured, lag, running.rate());
 
+        // Record how far off the displayed time was, for `is_settled`.
         let difference = wall(measured.abs_diff(running.displayed)).as_micros();
         running.difference = Some(Duration::from_micros(difference));
 
@@ -341,6 +346,7 @@ impl Running {
         // The proportional term moves the model's time by the fraction `gain` of the difference.
         let is_ahead = measured < self.model;
         let difference = measured.abs_diff(self.model);
+        // `gain` has 32 fractional bits, which are shifted out in two halves to avoid overflow.
         let time_correction = ((difference >> 16) * u128::from(gain)) >> 16;
         self.model = if is_ahead {
             self.model.saturating_sub(time_correction)

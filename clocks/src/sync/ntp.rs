@@ -15,6 +15,8 @@
 //! [`select`](crate::sync::select) chooses among servers, and
 //! [`Synchroniser`](crate::sync::synchroniser::Synchroniser) combines all of this into a client.
 //!
+//! `[Mills10]` is RFC 5905, the specification of NTP version 4.
+//!
 //! # Bounds
 //!
 //! A packet takes 48 bytes and a filter 264. All operations take constant time, and any input

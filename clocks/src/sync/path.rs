@@ -1,4 +1,8 @@
 //! Bounds on network delay, and the estimate that follows from a two-way exchange.
+//!
+//! Cristian's algorithm, NTP and PTP all send one message in each direction. Each message bounds
+//! the offset between the two clocks on one side. Every protocol computes its two bounds, and
+//! `estimate` turns them into a midpoint and an error.
 
 use crate::bounded::Drift;
 use crate::{Duration, Estimate, Instant, Offset};

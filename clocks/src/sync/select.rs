@@ -18,6 +18,8 @@
 //! and drops outliers while that reduces the spread [Mills10 §11.2.2]. It then averages the rest,
 //! weighted by the inverse of their errors [Mills10 §11.2.3].
 //!
+//! `[Mills10]` is RFC 5905, the specification of NTP version 4.
+//!
 //! # Bounds
 //!
 //! The only extra memory is one copy of the intervals in [`select`]. For n sources, [`marzullo`]

@@ -1,4 +1,7 @@
-//! Escaping and truncation of user-supplied text.
+//! Escaping and truncation of user-supplied text: the labels and process names in diagrams.
+//!
+//! The crate has no allocator, so no function here builds a string. `truncate` and `xml` return a
+//! value that transforms the text character by character while it is being formatted.
 
 use core::fmt::{self, Display, Write};
 

@@ -1,4 +1,8 @@
 //! A view of recorded events, for rendering and analysis.
+//!
+//! A [`History`] borrows events with vector timestamps, and adds the names of their processes. It
+//! matches each receive with its send, and is the entry point to the three renderers: `text`, `svg`
+//! and `shiviz`. `W` is the type of an event's label.
 
 use core::fmt;
 

@@ -1,5 +1,10 @@
 //! The layout of an SVG space-time diagram, in pixels. Each process has a vertical line, its
 //! *lane*, and each event has a row. Labels are kept off arrows where possible.
+//!
+//! The renderer in `svg` takes its positions from a [`Layout`]. A point is `(x, y)` from the top
+//! left corner, and time runs down. An event is identified by its index in the [`History`], which
+//! is also its row, and its *mark* is the dot on its lane. The small literal numbers are paddings
+//! and offsets in pixels.
 
 use core::fmt::Display;
 
@@ -23,7 +28,9 @@ const LABEL_LEN_MAX: usize = 24;
 pub(super) struct Arrow {
     /// The index of the send event, or `None` if either end of the message is missing.
     pub(super) send_event: Option<usize>,
+    /// The position of the arrow's tail.
     pub(super) from: (i64, i64),
+    /// The position of the arrow's head.
     pub(super) to: (i64, i64),
 }
 
@@ -63,6 +70,7 @@ pub(super) struct Layout {
 }
 
 impl Layout {
+    /// Computes the dimensions that the events and labels of `history` need.
     pub(super) fn of<W: Display, const N: usize>(history: &History<'_, W, N>) -> Self {
         let labels = history.events.iter().map(|event| char_count(&event.what));
         let label_len = labels.chain(history.names.iter().map(char_count)).max();
@@ -112,7 +120,7 @@ impl Layout {
             Kind::Receive { .. } | Kind::Send | Kind::Local => return None,
         };
 
-        // Shorten the arrow so that it ends at the edge of the event's mark.
+        // Shorten the arrow by 7 pixels, so that it ends at the edge of the event's mark.
         let (dx, dy) = (to.0 - from.0, to.1 - from.1);
         let length = (dx * dx + dy * dy).checked_isqrt().unwrap_or(0);
         let shorten = |to: i64, delta: i64| to - (delta * 7).checked_div(length).unwrap_or(0);
@@ -135,7 +143,8 @@ impl Layout {
         let x = self.x(event.map_or(0, |event| event.process)) + 12;
         let y = self.y(index);
 
-        // Each candidate is a baseline, paired with how much the arrows overlap the label there.
+        // Each candidate is a pair of its overlap with the arrows, which is summed below, and its
+        // baseline: level with the event, above it, or below it.
         let mut candidates = [(0, y + 4), (0, y - 5), (0, y + 15)];
         // The arrows of earlier events end above this label.
         let relevant = index.saturating_sub(1)..history.events.len();

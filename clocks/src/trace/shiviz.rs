@@ -1,8 +1,8 @@
-//! The ShiViz log format. Each event is two lines: its label, then its process and its vector clock
-//! as JSON.
+//! The log format of ShiViz, a tool that draws space-time diagrams from vector clocks. Each event
+//! is two lines: its label, then its process and its vector clock as JSON.
 //!
-//! ShiViz's pattern also matches inside labels: it would read `set {x}` as the process `set` and
-//! its clock. A second space before the brace prevents that.
+//! ShiViz parses a log with a regular expression, which also matches inside labels: it would read
+//! `set {x}` as the process `set` and its clock. A second space before the brace prevents that.
 
 use core::fmt::{self, Display, Write};
 

@@ -1,4 +1,6 @@
-//! The SVG renderer. It uses only integers, so its output is the same on every target.
+//! Renders a [`History`] of events as an SVG space-time diagram. It uses only integers, so its
+//! output is the same on every target. Positions come from [`Layout`], and the small literal
+//! numbers here are offsets and sizes in pixels.
 //!
 //! Each process is drawn as a vertical *lane*. If the caller has chosen an event to highlight, each
 //! lane has three parts. A vector clock only grows, so the chosen event's past is a prefix of the
@@ -22,6 +24,7 @@ const fn colours(relation: Option<Causality>) -> (&'static str, &'static str) {
     }
 }
 
+/// Each relation to the chosen event, with its text in the legend.
 const LEGEND: [(Causality, &str); 4] = [
     (Causality::Equal, "this event"),
     (Causality::Before, "its past: may have caused it"),

@@ -1,4 +1,9 @@
 //! One NTP request, and the validation of its response.
+//!
+//! An [`Exchange`] remembers when the request was sent (T1), and its nonce. The response says when
+//! the server received the request (T2) and when it answered (T3), and arrives at T4.
+//! [`Exchange::judge`] validates it, and computes a [`Sample`]: the offset of wall time from the
+//! local clock, with an error bound. The caller does the I/O. `[Mills10]` is RFC 5905.
 
 use core::fmt;
 
@@ -70,7 +75,9 @@ impl Default for Assumptions {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Exchange {
+    /// The local time at which the request was sent (T1).
     sent_at: Instant,
+    /// The request's transmit timestamp, which the response must echo as its origin.
     nonce: Timestamp,
 }
 
@@ -168,6 +175,7 @@ impl Exchange {
             return Err(Refusal::Kiss(Kiss::from(response.reference_id)));
         }
 
+        // Stratum 16 means that the server is not synchronised, and higher ones are reserved.
         let is_synchronised = response.stratum < 16
             && response.header.leap() != Leap::Unsynchronised
             && response.receive != Timestamp::UNKNOWN
@@ -180,17 +188,21 @@ impl Exchange {
     }
 }
 
-/// 2 to the power of `exponent`, in seconds, rounded up to a microsecond.
+/// Converts the precision field of a packet, which means `2^exponent` seconds, to a duration that
+/// is rounded up to a microsecond.
 fn precision(exponent: i8) -> Duration {
     // The shift rounds down, so a negative exponent adds one microsecond.
     let power = u32::from(exponent.unsigned_abs());
-    let micros = 1_000_000u64;
+    let micros_per_second = 1_000_000u64;
     Duration::from_micros(if exponent < 0 {
-        micros.checked_shr(power).unwrap_or(0).saturating_add(1)
+        micros_per_second
+            .checked_shr(power)
+            .unwrap_or(0)
+            .saturating_add(1)
     } else {
         1u64.checked_shl(power)
             .unwrap_or(u64::MAX)
-            .saturating_mul(micros)
+            .saturating_mul(micros_per_second)
     })
 }
 

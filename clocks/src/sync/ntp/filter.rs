@@ -1,4 +1,9 @@
-//! The NTP clock filter.
+//! The NTP clock filter, which selects the best of one server's recent samples.
+//!
+//! Each valid response gives a [`Sample`] of the clock's offset. The client keeps one [`Filter`]
+//! for each server, and compares their outputs ([`Measure`]) to decide which servers to trust.
+//! *Jitter* is how much a server's offsets scatter, and *dispersion* is high while its samples are
+//! few, old or inexact. `[Mills10]` is RFC 5905.
 
 use core::mem;
 
@@ -85,9 +90,11 @@ impl Filter {
     /// there are no samples.
     #[must_use]
     pub fn measure(&self, now: Instant, drift: Drift) -> Option<Measure> {
+        // The sample with the smallest current error, paired with that error.
         let mut best: Option<(Duration, Sample)> = None;
         let mut errors = [ERROR_MISSING; STAGES];
         for sample in self.samples() {
+            // A sample's error grows by the possible drift since it was taken.
             let Estimate { error, .. } = sample.estimate.carried_to(now, drift);
             // The comparison is strict, so that ties go to the newest sample.
             if best.is_none_or(|(smallest, _)| error < smallest) {

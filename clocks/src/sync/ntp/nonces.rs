@@ -52,6 +52,7 @@ impl defmt::Format for Nonces {
 
 /// SipHash-2-4 of the eight little-endian bytes of `word`.
 fn siphash([key_0, key_1]: [u64; 2], word: u64) -> u64 {
+    // These are the initialisation constants of the SipHash specification.
     let mut state = [
         key_0 ^ 0x736f_6d65_7073_6575,
         key_1 ^ 0x646f_7261_6e64_6f6d,
@@ -64,11 +65,14 @@ fn siphash([key_0, key_1]: [u64; 2], word: u64) -> u64 {
         state = sip_round(sip_round(state));
         state[0] ^= block;
     }
+
+    // The finalisation has four rounds.
     state[2] ^= 0xff;
     let [a, b, c, d] = sip_round(sip_round(sip_round(sip_round(state))));
     a ^ b ^ c ^ d
 }
 
+/// One `SipRound` of the specification, on its four words of state.
 const fn sip_round([mut a, mut b, mut c, mut d]: [u64; 4]) -> [u64; 4] {
     a = a.wrapping_add(b);
     b = b.rotate_left(13) ^ a;

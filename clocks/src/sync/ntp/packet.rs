@@ -1,4 +1,8 @@
-//! The 48-byte NTP packet.
+//! The 48-byte NTP packet, and its wire format. `[Mills10]` is RFC 5905.
+//!
+//! The fields are encoded in the order of their declaration, big-endian, through the crate's
+//! [`Canonical`] trait, whose `put` encodes and whose `take` decodes. Nothing is validated here,
+//! because [`Exchange`](super::Exchange) does that.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, Duration};
 
@@ -34,8 +38,8 @@ use super::Timestamp;
 pub struct Packet {
     /// The leap indicator, the version and the mode.
     pub header: Header,
-    /// The server's distance from a reference clock, from 1 to 15. 0 marks a [`Kiss`](super::Kiss),
-    /// and 16 means unsynchronised.
+    /// The server's distance from a reference clock, from 1 to 15. 16 means unsynchronised. 0 marks
+    /// a kiss-o'-death packet ([`Kiss`](super::Kiss)), which asks the client to slow down or stop.
     pub stratum: u8,
     /// The poll interval, in log2 seconds. This crate ignores it.
     pub poll: i8,

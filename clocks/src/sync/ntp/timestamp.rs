@@ -1,4 +1,7 @@
 //! The 64-bit NTP timestamp, which wraps every 136 years.
+//!
+//! This is the format of the timestamps in a [`Packet`](super::Packet). It converts to and from
+//! [`WallTime`], which counts microseconds since 1970. `[Mills10]` is RFC 5905.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, Duration, WallTime};
 

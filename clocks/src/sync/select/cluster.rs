@@ -2,6 +2,10 @@
 //!
 //! A source with a wrong time is a *falseticker*, or a liar in the public names. Clustering drops
 //! outliers from the other sources, and the *survivors* are averaged.
+//!
+//! A source is a time server with its current estimate of the clock's offset. The NTP client calls
+//! [`select`] whenever those estimates change. It classifies each source by the overlap of their
+//! intervals, drops outliers one at a time, and averages the rest. `[Mills10]` is RFC 5905.
 
 use core::{array, fmt};
 
@@ -142,7 +146,8 @@ pub fn select<const N: usize>(
     })
 }
 
-/// The status of a source before clustering.
+/// The status of a source before clustering. `possible` is the range that must contain the true
+/// offset, and `overlap` is the range on which a majority agrees.
 fn classify(source: &Source, overlap: Interval, possible: Interval) -> Standing {
     let reported = Interval::from(source.estimate);
     if reported.latest < possible.earliest || possible.latest < reported.earliest {

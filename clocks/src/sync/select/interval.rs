@@ -1,5 +1,11 @@
-//! Interval overlap algorithms. They check only endpoints, because the number of overlapping
-//! intervals changes nowhere else.
+//! The interval overlap algorithms of time source selection.
+//!
+//! Each time server, or *source*, gives an interval that should contain the true offset of the
+//! local clock. A source whose interval does not is a *falseticker*, or a liar in the public names.
+//! [`select`](super::select) uses these functions to find the range that the correct sources agree
+//! on. `[Mills10]` is RFC 5905.
+//!
+//! They check only endpoints, because the number of overlapping intervals changes nowhere else.
 
 use crate::{Duration, Estimate, Offset};
 

@@ -1,5 +1,9 @@
 //! The NTP client's events. Each is derived from the difference between the client's current state
 //! and what it has already reported.
+//!
+//! [`Synchroniser::poll_event`](super::Synchroniser::poll_event) returns them. A server is
+//! identified by its index, and a set of servers is a `u32` bitmap. A *falseticker* is a server
+//! with a wrong time. With a *kiss-o'-death* packet, a server asks the client to slow down or stop.
 
 use core::array;
 

@@ -1,5 +1,11 @@
 //! The NTP client's state for one server: the request in flight, the clock filter and the poll
 //! interval.
+//!
+//! The [`Synchroniser`](super::Synchroniser) owns one [`Server`] for each server that it polls, and
+//! keeps the timers itself. So the methods here return the delay until the next poll. Polling
+//! starts with a *burst* of closely spaced requests, which fills the [`Filter`] of the server's
+//! last eight samples. With a *kiss-o'-death* packet ([`Kiss`]), a server asks the client to slow
+//! down or stop.
 
 use crate::bounded::Drift;
 use crate::sync::ntp::{
@@ -30,15 +36,18 @@ pub(super) struct Server {
     burst_left: u8,
     /// The number of requests in a row without a valid response.
     unanswered: u8,
-    /// The number of requests since the start, or `None` after the first valid response.
+    /// The number of requests since the start. It is `None` after the first valid response or a
+    /// `RATE` kiss-o'-death packet, which end the early retries.
     startup_polls: Option<u8>,
 }
 
 impl Config {
+    /// The minimum poll interval, raised to at least 1 ms.
     fn effective_interval_min(&self) -> Duration {
         self.interval_min.max(Duration::from_millis(1))
     }
 
+    /// The maximum poll interval, raised to at least the minimum.
     fn effective_interval_max(&self) -> Duration {
         self.interval_max.max(self.effective_interval_min())
     }
