@@ -13,7 +13,7 @@
 //! | [`Dense`] | processes numbered `0..N` | `8 * N` |
 //! | [`Sparse`] | up to `N` processes with ids, which may join over time | 2, plus 8 and an id per process |
 //! | [`delta::Clock`] | FIFO links | `8 + N / 8`, plus 8 per changed counter |
-//! | [`Matrix`] | garbage collection of what all processes have seen | `2 + 8 * N * N`, or `8 * N` with a delay |
+//! | [`Matrix`] | dropping data that all have seen | `2 + 8 * N * N`, or `8 * N` with a delay |
 //! | [`Bloom`] | probabilistic causality among any number of processes | `4 * M`, for any `M` |
 //!
 //! # Causal broadcast
@@ -113,7 +113,7 @@ pub enum ObserveError {
     /// knows of.
     #[doc(alias = "NoSlot")]
     NoPlace,
-    /// As [`TickError::Exhausted`].
+    /// This process's counter has reached `u64::MAX`, as for [`TickError::Exhausted`].
     Exhausted,
     /// The message has a higher counter for this process than the process itself. Either the
     /// process restarted without its clock, two processes share a slot, or the sender is faulty.

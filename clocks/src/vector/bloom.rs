@@ -1,4 +1,8 @@
 //! Bloom clocks: probabilistic causality in a fixed size, for any number of processes.
+//!
+//! A vector clock needs one counter per process. A [`Bloom`] clock hashes all events into `M`
+//! shared counters instead, so comparing two timestamps gives a [`Guess`], which may wrongly order
+//! two concurrent events.
 
 use core::fmt;
 
@@ -152,7 +156,8 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
         }
     }
 
-    /// A bound on the false positive rate for two timestamps that differ in `differing` counters.
+    /// Returns a bound on the false positive rate, in parts per million, for two timestamps that
+    /// differ in `differing` counters.
     ///
     /// A concurrent event looks earlier only if all its `K` increments hit counters in which the
     /// other timestamp was already ahead. The candidates are the counters that still differ, plus
@@ -160,7 +165,8 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     fn doubt_ppm(differing: u64) -> u32 {
         let total = M.max(1) as u64;
         let candidates = differing.saturating_add(K as u64).min(total);
-        // Each step rounds up, so that the result remains an upper bound.
+        // Start from certainty, a million parts. Each step rounds up, so that the result remains an
+        // upper bound.
         let probability = (0..K).fold(1_000_000, |ppm: u64, _| (ppm * candidates).div_ceil(total));
         u32::try_from(probability).unwrap_or(1_000_000)
     }

@@ -47,6 +47,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Clock<const N: usize> {
+    /// The index of the process that owns this clock, below `N`.
     own_index: usize,
     clock: Dense<N>,
     /// For each counter, this process's own counter when it was last updated.
@@ -75,14 +76,14 @@ pub struct Delta<const N: usize> {
 }
 
 impl<const N: usize> Clock<N> {
-    /// Creates the clock of the process with index `place`, or returns `None` if `place >= N`.
+    /// Creates the clock of the process with index `process`, or returns `None` if `process >= N`.
     ///
     /// `clock` is the persisted vector after a restart, and all zeros for a new process. The first
     /// message to each peer carries the full vector.
     #[must_use]
-    pub fn new(place: usize, clock: Dense<N>) -> Option<Self> {
-        (place < N).then_some(Self {
-            own_index: place,
+    pub fn new(process: usize, clock: Dense<N>) -> Option<Self> {
+        (process < N).then_some(Self {
+            own_index: process,
             clock,
             last_update: [0; N],
             last_sent: [0; N],
@@ -116,6 +117,7 @@ impl<const N: usize> Clock<N> {
     pub fn send(&mut self, to: usize) -> Result<Delta<N>, TickError> {
         let last_sent = self.last_sent.get_mut(to).ok_or(TickError::NoPlace)?;
         self.clock.tick(self.own_index)?;
+        // This process's own counter at the previous send to this peer. The new one replaces it.
         let since = core::mem::replace(last_sent, self.clock.get(self.own_index).unwrap_or(0));
         // The first message on a link, or the first after `resynchronise`, has the full vector.
         if since == 0 {
@@ -237,8 +239,9 @@ impl fmt::Display for ReceiveError {
 
 impl core::error::Error for ReceiveError {}
 
-/// The previous send event. Then, for each group of eight processes, a bitmap byte (least
-/// significant bit first) and the changed counters.
+/// The encoding starts with the sender's counter at its previous message, in 8 bytes. Each group of
+/// eight processes then has a bitmap of the counters that changed (one byte, least significant bit
+/// first), followed by those counters.
 impl<const N: usize> Canonical for Delta<N> {
     const LEN_MAX: usize = u64::LEN_MAX + N.div_ceil(8) + Dense::<N>::LEN_MAX;
 

@@ -1,4 +1,8 @@
 //! The vector clock as an array of counters.
+//!
+//! [`Dense`] is the textbook vector clock, for a fixed group of processes that are numbered from 0.
+//! The differential clock and the matrix clock are built on it. For processes that join over time,
+//! use [`Sparse`](super::Sparse).
 
 use core::cmp::Ordering;
 
@@ -61,50 +65,50 @@ impl<const N: usize> Dense<N> {
         &self.counters
     }
 
-    /// The counter of the process with index `place`, or `None` if `place >= N`.
+    /// The counter of `process`, or `None` if `process >= N`.
     #[inline]
     #[must_use]
-    pub fn get(&self, place: usize) -> Option<u64> {
-        self.counters.get(place).copied()
+    pub fn get(&self, process: usize) -> Option<u64> {
+        self.counters.get(process).copied()
     }
 
-    /// Records a local or send event of the process with index `place`.
+    /// Records a local or send event of `process`.
     ///
     /// # Errors
     ///
     /// [`TickError`]; nothing changed.
     #[inline]
-    pub fn tick(&mut self, place: usize) -> Result<(), TickError> {
-        let counter = self.counters.get_mut(place).ok_or(TickError::NoPlace)?;
+    pub fn tick(&mut self, process: usize) -> Result<(), TickError> {
+        let counter = self.counters.get_mut(process).ok_or(TickError::NoPlace)?;
         *counter = counter.checked_add(1).ok_or(TickError::Exhausted)?;
         Ok(())
     }
 
-    /// Merges a message's timestamp, and records the receive event of the process with index
-    /// `place`.
+    /// Merges a message's timestamp, and records the receive event of `process`.
     ///
     /// # Errors
     ///
     /// [`ObserveError`]; nothing changed.
     #[inline]
-    pub fn observe(&mut self, place: usize, message: &Self) -> Result<(), ObserveError> {
-        let next = self.counter_after_receive(place, message)?;
+    pub fn observe(&mut self, process: usize, message: &Self) -> Result<(), ObserveError> {
+        let next = self.counter_after_receive(process, message)?;
         self.merge(message);
-        if let Some(counter) = self.counters.get_mut(place) {
+        if let Some(counter) = self.counters.get_mut(process) {
             *counter = next;
         }
         Ok(())
     }
 
-    /// The counter of `place` after it has received `message`.
+    /// Returns the counter that `process` will have after receiving `message`. It changes nothing,
+    /// so callers use it to check for errors before they merge.
     #[inline]
     pub(super) fn counter_after_receive(
         &self,
-        place: usize,
+        process: usize,
         message: &Self,
     ) -> Result<u64, ObserveError> {
-        let known = self.get(place).ok_or(ObserveError::NoPlace)?;
-        if message.get(place) > Some(known) {
+        let known = self.get(process).ok_or(ObserveError::NoPlace)?;
+        if message.get(process) > Some(known) {
             // The sender has seen more events of this process than the process itself remembers.
             return Err(ObserveError::Forgotten);
         }

@@ -1,4 +1,8 @@
 //! Matrix clocks, which hold the latest known vector clock of every process.
+//!
+//! A [`Matrix`] has one row, a [`Dense`] vector clock, for each process. The minimum of column `p`
+//! is the number of events of process `p` that all processes have seen. A replicated log may drop
+//! the entries of those events. The field `place` is the index of the process that owns the matrix.
 
 use super::{Dense, ObserveError, TickError};
 use crate::{BufferTooSmall, Canonical, DecodeError};

@@ -1,4 +1,7 @@
 //! The vector clock as a map from process id to counter.
+//!
+//! Unlike [`Dense`](super::Dense), it needs no agreed numbering, so processes can join at any time.
+//! The sorted map itself is [`Counters`], which version vectors use too.
 
 use core::cmp::Ordering;
 

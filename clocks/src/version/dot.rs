@@ -1,4 +1,8 @@
 //! The identifiers of updates and of replica incarnations.
+//!
+//! A [`Dot`] names one update by its replica and that replica's counter, as in the literature on
+//! dotted version vectors. It stays unique only while the replica never counts from 1 again, so a
+//! replica that may lose its state uses an [`Incarnation`] as its id.
 
 use core::num::NonZeroU64;
 
@@ -20,8 +24,8 @@ pub struct Dot<I> {
     pub counter: NonZeroU64,
 }
 
-/// The id, then the counter. The encoding preserves the order of dots if that of `I` preserves the
-/// order of ids.
+/// The encoding is the id, then the counter. It preserves the order of dots if that of `I`
+/// preserves the order of ids.
 impl<I: Canonical> Canonical for Dot<I> {
     const LEN_MAX: usize = I::LEN_MAX + u64::LEN_MAX;
 
@@ -66,7 +70,7 @@ pub struct Incarnation<I> {
     pub epoch: u32,
 }
 
-/// The identifier, then the epoch.
+/// The encoding is the id, then the epoch in 4 bytes.
 impl<I: Canonical> Canonical for Incarnation<I> {
     const LEN_MAX: usize = I::LEN_MAX + u32::LEN_MAX;
 

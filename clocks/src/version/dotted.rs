@@ -1,4 +1,8 @@
 //! Dotted version vectors, which describe a single version.
+//!
+//! A [`Dotted`] is the id of one update (a [`Dot`]) and a [`VersionVector`] of the updates that its
+//! writer had seen. A store attaches one to each version of a data item, to tell whether two
+//! versions conflict.
 
 use super::{Dot, VersionVector};
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
@@ -45,7 +49,7 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Dotted<I, const N: usize> {
     dot: Dot<I>,
-    /// Does not include the dot.
+    /// The updates that the writer had seen. They never include `dot`.
     past: VersionVector<I, N>,
 }
 
@@ -67,7 +71,7 @@ impl<I: Copy + Ord, const N: usize> Dotted<I, N> {
         self.dot
     }
 
-    /// The updates that its writer had seen.
+    /// The updates that this version's writer had seen.
     #[inline]
     #[must_use]
     pub const fn past(&self) -> &VersionVector<I, N> {

@@ -1,4 +1,9 @@
 //! Version vectors with exceptions, for updates that arrive out of order.
+//!
+//! A replica keeps a [`Knowledge`] to recognise duplicate updates and to request missing ones. An
+//! update is identified by a [`Dot`]: the replica that made it, and that replica's counter. For
+//! each replica, the set holds a *base*, up to which all updates are known, and a *window*, a
+//! bitmap of the next 64.
 
 use core::fmt;
 use core::iter::from_fn;
@@ -178,6 +183,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
         Ok(())
     }
 
+    /// Returns the index of a replica in `entries`, or `None` if it has no entry.
     #[inline]
     fn index(&self, id: I) -> Option<usize> {
         self.entries.binary_search_by(|entry| entry.0.cmp(&id)).ok()
@@ -242,6 +248,7 @@ struct Entry {
 impl Entry {
     const EMPTY: Self = Self { base: 0, window: 0 };
 
+    /// Whether the update with this counter is known.
     #[inline]
     fn includes(self, counter: u64) -> bool {
         counter <= self.base || self.bit(counter).is_some_and(|bit| self.window & bit != 0)
@@ -306,14 +313,16 @@ impl Entry {
             && self.base.checked_add(highest.into()).is_some()
     }
 
-    /// The mask of an update, or `None` if it is outside the window.
+    /// Returns the bit of `window` that stands for the update `counter`, or `None` if the update is
+    /// outside the window.
     #[inline]
     fn bit(self, counter: u64) -> Option<u64> {
         let index = counter.checked_sub(self.base)?.checked_sub(1)?;
         1_u64.checked_shl(u32::try_from(index).ok()?)
     }
 
-    /// The window relative to `base`, which must be at least `self.base`.
+    /// Returns the window as it would be with `base` as the base, which must be at least
+    /// `self.base`.
     #[inline]
     fn window_from(self, base: u64) -> u64 {
         shift_right(self.window, base.saturating_sub(self.base))

@@ -1,4 +1,9 @@
-//! The current values of a replicated key.
+//! The current values of a replicated key, as in Dynamo and Riak.
+//!
+//! Writes that did not see each other are all kept, as *siblings*. Each replica holds one
+//! [`Siblings`] set per key. It calls [`event`](Siblings::event) for a client's write, and
+//! [`sync`](Siblings::sync) with the set of a peer. A write is identified by a [`Dot`]: the replica
+//! that accepted it, and that replica's counter.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -175,8 +180,8 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
             Err(IncrementError::Exhausted) => return Err(EventError::Exhausted(value)),
         };
 
-        // The new value must fit within this replica's share, next to its values that the client
-        // has not read.
+        // This replica's values that the client has not read remain. Together with the new value,
+        // they must not exceed `PER_REPLICA`.
         let survives = |(dot, _): &(Dot<I>, V)| !context.includes(*dot);
         let is_own_survivor = |sibling: &&(Dot<I>, V)| sibling.0.id == id && survives(sibling);
         if self.values.iter().filter(is_own_survivor).count() >= Self::PER_REPLICA {
@@ -279,6 +284,7 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         self.seen.retire(last)
     }
 
+    /// Whether this set still holds the value with this dot.
     fn is_current(&self, dot: Dot<I>) -> bool {
         self.value(dot).is_some()
     }
@@ -369,7 +375,7 @@ where
     }
 }
 
-/// Why a write failed. The error returns the value, and nothing changed.
+/// Why a write ([`Siblings::event`]) failed. The error returns the value, and nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

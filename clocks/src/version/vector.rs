@@ -1,4 +1,8 @@
 //! Version vectors, with one counter per replica.
+//!
+//! A [`VersionVector`] summarises which updates a copy of a data item includes. An update is
+//! identified by a [`Dot`]: the replica that made it, and that replica's counter. The sorted map
+//! itself is [`Counters`], which the sparse vector clock uses too.
 
 use core::cmp::Ordering;
 use core::fmt;
