@@ -6,6 +6,10 @@
 //! can instead be computed from the quorum system alone `[Naor98]`, and `[Whittaker21]` shows how
 //! to choose a system from the results.
 //!
+//! A *strategy* says with which probability a client uses each quorum. Its *load* is the share of
+//! operations in which the busiest member takes part. Names that end in `_ppb` are in parts per
+//! billion.
+//!
 //! - [`Availability`]: how many members may fail, and the probability that a quorum is up.
 //! - [`Quorums`]: the minimal quorums, or the minimal sets that still hold a quorum after some
 //!   failures.

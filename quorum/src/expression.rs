@@ -6,7 +6,8 @@
 //!
 //! Each of those systems is a circuit of threshold *gates*: at least `k` of some members or
 //! subexpressions, which are called *groups*. An [`Expression`] lists its gates in postfix order,
-//! and one loop evaluates them with a stack of bits in a single word.
+//! as instructions that are called *steps*. One loop evaluates them with a stack of bits in a
+//! single word.
 //!
 //! All three questions use that evaluator. A vote is won if the members that granted it are a
 //! quorum, and lost if those that have not refused are no longer a quorum. A value is committed if
@@ -82,12 +83,15 @@ use crate::{Member, MemberSet, Outcome, System, WideSet};
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Expression<const STEPS: usize, const WORDS: usize = 1> {
+    /// The instructions in postfix order, padded with `Step::End`.
     steps: [Step; STEPS],
+    /// All members that any step mentions.
     members: WideSet<WORDS>,
 }
 
-/// One instruction. Each gate pushes its result on a stack of bits, from which a later gate pops
-/// it.
+/// One instruction. `Choose` and `Combine` are gates. Each gate pushes its result on a stack of
+/// bits, from which a later gate pops it. The weight of the `Weigh` steps just before a gate counts
+/// towards its `needed`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -160,6 +164,8 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         let mut dual = *self;
         // The total weight of the members that `Weigh` steps have added to the next gate.
         let mut pending_weight = 0u32;
+
+        // The builder has ruled out overflow, so the wrapping operations only avoid panics.
         let mut steps = dual.steps.as_mut_slice();
         while let [step, rest @ ..] = steps {
             match step {
@@ -194,6 +200,8 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         let mut results = 0u64;
         // The weight of the agreeing members that `Weigh` steps have added to the next gate.
         let mut pending_weight = 0u32;
+
+        // A `const fn` cannot use iterators, so the loop matches on the slice.
         let mut steps = self.steps.as_slice();
         while let [step, rest @ ..] = steps {
             match *step {
@@ -217,7 +225,8 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
                 }
                 Step::Combine { groups, needed } => {
                     // The top of the stack is the lowest bit. Count the lowest `groups` bits, pop
-                    // them, and push the gate's result.
+                    // them, and push the gate's result. `groups` is at most 63, so the mask `& 63`
+                    // only shows the compiler that the shifts cannot overflow.
                     let true_groups = (results & !(u64::MAX << (groups & 63))).count_ones();
                     results = results >> (groups & 63) << 1
                         | (true_groups.wrapping_add(pending_weight) >= needed) as u64;
@@ -230,14 +239,17 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         results & 1 == 1
     }
 
-    /// The largest `value` that a quorum has reached.
+    /// Returns the largest `value` that a quorum has reached, or 0 if there is none. `value` takes
+    /// a member's index. The search works like quickselect, without sorting or storing the values.
     #[inline]
     fn largest_reached(&self, value: impl Fn(usize) -> u64) -> u64 {
         let mut committed = 0;
         // The members whose values are above all remaining candidates.
         let mut above = WideSet::EMPTY;
+        // The members whose values may still be the result.
         let mut candidates = self.members;
         while let Some(pivot) = candidates.iter().next() {
+            // Find the candidates that have reached the pivot's value, and those that exceed it.
             let pivot_value = value(pivot);
             let mut reached = WideSet::EMPTY;
             let mut above_pivot = WideSet::EMPTY;

@@ -79,8 +79,9 @@ impl fmt::Display for IntersectionError {
 
 impl Error for IntersectionError {}
 
-/// The search for a counterexample. It is a macro so that it also works for expressions in a
-/// `const`, where trait methods cannot be called.
+/// Searches for two quorums that share fewer than `shared_min` members, and returns the result from
+/// the enclosing function. It is a macro so that it also works for expressions in a `const`, where
+/// trait methods cannot be called.
 macro_rules! search {
     ($first:expr, $second:expr, $shared_min:expr) => {{
         let mut partition = Partition::new($first.members(), $second.members());
@@ -106,7 +107,8 @@ macro_rules! search {
                 false
             } else if shared_max == 0 && partition.unassigned.len() <= VARYING {
                 // Try all splits of the remaining members at once. The second quorum gets the
-                // complement of the first, so bit `i` pairs with bit `63 - i`.
+                // complement of the first, so bit `i` pairs with bit `63 - i`. The 64 splits count
+                // as 64 steps, of which one is already counted.
                 steps += 63;
                 let first = $first.quorums_among(partition.first, partition.unassigned);
                 let second = $second.quorums_among(partition.second, partition.unassigned);
@@ -132,7 +134,7 @@ macro_rules! search {
     }};
 }
 
-/// A minimal quorum within `quorum`.
+/// Shrinks `quorum` to a minimal quorum of `system`. It is a macro for the same reason as `search`.
 macro_rules! minimal_quorum {
     ($system:expr, $quorum:expr) => {{
         let mut quorum = $quorum;
@@ -329,14 +331,14 @@ impl Partition {
             }
 
             let last = Member::highest(assigned.bits());
-            // It was in the first system only: move it to the second.
+            // If the member was in the first system only, move it to the second.
             if !self.second.contains(last) {
                 self.first.remove(last);
                 self.second.insert(last);
                 self.last_reduced = Side::First;
                 return true;
             }
-            // It was in the second only: put it in both, unless too many members are then shared.
+            // If it was in the second only, put it in both, unless too many are then shared.
             if !self.first.contains(last) {
                 self.first.insert(last);
                 if assigned

@@ -33,7 +33,9 @@ use crate::{Majority, Member, MemberSet, Outcome};
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Joint {
+    /// The new configuration, or the only one.
     incoming: Majority,
+    /// The old configuration, during a membership change.
     outgoing: Option<Majority>,
 }
 

@@ -99,7 +99,7 @@ impl Majority {
     ///
     /// With `value` the log index that each member is known to have stored, everything up to the
     /// result is stored by a quorum. (Whether it is *committed* also depends on the term of the
-    /// entry [Ongaro14 §3.6.2], which is the caller's to check.)
+    /// entry [Ongaro14 §3.6.2], which the caller must check.)
     ///
     /// `value` is called exactly once for each member, in ascending order. Beyond that, up to five
     /// members take at most 10 `min` or `max` operations. A larger group of `n` takes
@@ -116,13 +116,14 @@ impl Majority {
     #[inline]
     pub(crate) fn committed_by<F: Fn(Member) -> u64>(&self, value: &F) -> u64 {
         let mut members = self.0.iter();
+        // Returns the value of the next member, or 0 after the last one.
         let mut next = || match members.next() {
             Some(member) => value(member),
             None => 0,
         };
 
         // Find the size by removing members, which is cheaper than counting them on targets without
-        // a popcount instruction.
+        // a popcount instruction. `after_3rd` is empty if there are at most three, and so on.
         let after_1st = self.0.without_lowest();
         let after_3rd = after_1st.without_lowest().without_lowest();
         let after_5th = after_3rd.without_lowest().without_lowest();
@@ -147,7 +148,7 @@ impl Majority {
 fn committed_beyond_5<F: Fn(Member) -> u64>(majority: &Majority, value: &F) -> u64 {
     let members = majority.members();
     let rank = majority.size();
-    // Up to nine members, a smaller scratch array is enough.
+    // A majority of up to nine members is at most five, so a smaller scratch array is enough.
     if rank <= 5 {
         nth_largest::<5, F>(members, rank, value)
     } else {

@@ -1,4 +1,8 @@
 //! The state of a vote.
+//!
+//! A candidate passes the sets of members that have granted and refused its request to
+//! [`System::outcome`](crate::System::outcome), and gets an [`Outcome`]. etcd calls it
+//! `VoteResult`.
 
 /// The result of a vote, from the responses so far.
 ///

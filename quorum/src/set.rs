@@ -66,7 +66,7 @@ impl MemberSet {
         Self(member.bit())
     }
 
-    /// Adds `member`; `true` if it was not there before.
+    /// Adds `member`. Returns `true` if it was not present before.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub const fn insert(&mut self, member: Member) -> bool {
@@ -75,7 +75,7 @@ impl MemberSet {
         added
     }
 
-    /// Takes `member` out; `true` if it was there before.
+    /// Removes `member`. Returns `true` if it was present before.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub const fn remove(&mut self, member: Member) -> bool {

@@ -151,6 +151,7 @@ impl<const WORDS: usize> WideSet<WORDS> {
         }
     }
 
+    /// The word with this index, or `None` if it is out of range.
     #[inline]
     pub(crate) const fn word_mut(&mut self, word: usize) -> Option<&mut MemberSet> {
         match self.0.as_mut_slice().split_at_mut_checked(word) {

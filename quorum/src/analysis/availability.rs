@@ -1,4 +1,4 @@
-//! Resilience and availability.
+//! Resilience (how many members may fail) and availability (the probability that a quorum is up).
 //!
 //! For each size `k`, count the sets of `k` members that contain a quorum. These counts are the
 //! coefficients of the availability polynomial `[Naor98]`. If each member is up independently with
@@ -43,6 +43,7 @@ const SETS_OF_SIZE: [u64; 7] = [
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Availability {
+    /// The number of members.
     members: u32,
     /// Entry `k` is the number of sets of `k` members that contain a quorum.
     sets: [u32; MEMBERS_MAX + 1],
@@ -62,8 +63,10 @@ impl Availability {
         TooManyMembers::check(members)?;
 
         let mut sets = [0; MEMBERS_MAX + 1];
+        // The first six members are the varying ones, whose subsets are checked in one call.
         let varying: MemberSet = members.iter().take(SETS_OF_SIZE.len() - 1).collect();
-        // With fewer than six varying members the bits repeat, so mask off the copies.
+        // Only the lowest `2^varying` bits stand for distinct sets. With fewer than six varying
+        // members the higher bits repeat them, so mask those off.
         let distinct_mask = u64::MAX >> (64 - (1u32 << varying.len()));
 
         // `up` runs through all subsets of the other members.
@@ -101,7 +104,8 @@ impl Availability {
     /// member more than this.
     #[must_use]
     pub fn resilience(&self) -> Option<u32> {
-        // The number of all sets of `up` members. The failures are tolerated if each has a quorum.
+        // `subsets` is the number of all sets of `up` members. A number of failures is tolerated if
+        // every one of those sets contains a quorum.
         let mut subsets = 1;
         let mut tolerated = None;
         for failed in 0..=self.members {
@@ -128,6 +132,7 @@ impl Availability {
         const ONE: u128 = 100_000_000_000_000_000_000_000_000_000;
         let up_ppb = up_ppb.min(BILLION);
         let scale = |value, ppb: u32| value * u128::from(ppb) / u128::from(BILLION);
+
         let mut available = 0;
         for up in 0..=self.members {
             // The probability that a given set of `up` members is up, and all others are down.

@@ -1,5 +1,8 @@
 //! The load-optimal strategy, with a lower bound that certifies it.
 //!
+//! A *strategy* gives each quorum a probability of being used, and a member's *load* is the share
+//! of operations in which it takes part. Names that end in `_ppb` are in parts per billion.
+//!
 //! A group's throughput is limited by its busiest member. Minimising that member's load is a linear
 //! program `[Naor98]` with one variable per quorum. There can be thousands, and a microcontroller
 //! has room for dozens, so the module `program` solves it by column generation.
@@ -101,6 +104,8 @@ impl Balance {
         TooManyMembers::check(members)?;
         let reads_ppb = reads_ppb.min(BILLION);
         let shares_ppb = [reads_ppb, BILLION - reads_ppb];
+
+        // The program has one row per member, and two for the totals of reads and writes.
         let program = Program::<{ MEMBERS_MAX + 2 }>::new(
             [reads, writes],
             shares_ppb,
@@ -149,7 +154,8 @@ impl Balance {
             return None;
         }
 
-        // Each mix has its workload's ratio of reads to writes, so both shares are set to one.
+        // A `Mix` is the solver's form of a workload. It carries the ratio of reads to writes
+        // itself, so the program's own shares of reads and writes are both set to 100 %.
         let mixes = weighted.map(|workload| Mix::new(workload.percent(), workload.weight));
         let program = Program::<{ Self::LIMITS_MAX + 2 }>::new(
             [reads, writes],
@@ -160,7 +166,7 @@ impl Balance {
         let (strategy, lower_ppb) = program.solve();
 
         // `Mix::new` reduces each workload's ratio of reads to writes to lowest terms, and scales
-        // up its weight to compensate. Undo that scaling.
+        // up its weight to compensate. Undo that scaling. The 100 converts from percentages.
         let scaled_weight = mixes.fold(0, |sum, mix| sum + mix.weight.unsigned_abs());
         let weights = workloads.iter().map(|workload| u64::from(workload.weight));
         let lower_ppb = lower_ppb
@@ -219,7 +225,7 @@ impl Balance {
         &self.strategy
     }
 
-    /// No strategy has a load below this, in parts per billion.
+    /// A lower bound on the load of any strategy, in parts per billion.
     #[inline]
     #[must_use]
     pub const fn load_lower_ppb(&self) -> u32 {

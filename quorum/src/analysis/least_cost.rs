@@ -61,6 +61,9 @@ impl LeastCost {
     ) -> Option<Self> {
         TooManyMembers::check(reads.members().union(writes.members())).ok()?;
         let reads_ppb = reads_ppb.min(BILLION);
+
+        // The program has one row per member, and two for the totals of reads and writes.
+        // `Mix::ONE` stands for a single workload, with the given shares of reads and writes.
         let program = Program::<{ MEMBERS_MAX + 2 }>::new(
             [reads, writes],
             [reads_ppb, BILLION - reads_ppb],
@@ -82,7 +85,7 @@ impl LeastCost {
         &self.strategy
     }
 
-    /// No strategy within the limit costs less than this on average, in billionths.
+    /// A lower bound on the mean cost of any strategy within the load limit, in billionths.
     #[inline]
     #[must_use]
     pub const fn cost_lower_ppb(&self) -> u64 {

@@ -1,5 +1,9 @@
 //! The linear program for the optimal load, solved by the simplex method with column generation.
 //!
+//! `Balance` and `LeastCost` build a [`Program`] to find a *strategy*: a probability for each
+//! quorum. The *load* is the share of operations in which the busiest member takes part. This
+//! module chooses the pivots, and [`Basis`] does their arithmetic.
+//!
 //! There is one variable per quorum, but only those in the basis are stored. The dual assigns a
 //! weight (a price) to each member, and the weights sum to one. Whatever they are, no strategy has
 //! a load below the weight of the lightest quorum. The solver starts with one read and one write
@@ -21,15 +25,16 @@ use crate::{Member, MemberSet};
 /// The most pivots before the solver settles for the best strategy so far.
 const PIVOTS_MAX: u32 = 1000;
 
-/// Probabilities are computed in billionths times this factor.
+/// Probabilities are computed in billionths times this factor, which leaves room for the
+/// perturbations in `right_hand_side`.
 const SCALE: i64 = 1 << 16;
 
 /// A variable of the program.
 #[derive(Clone, Copy)]
 enum Variable {
-    /// The load of the busiest member in a mix.
+    /// The load of the busiest member in the mix with this index.
     Load(usize),
-    /// The slack between the first mix's load and its upper bound.
+    /// The slack between the first mix's load and its upper bound. Only `cheapest` uses it.
     LoadSlack,
     /// The slack of a constraint: a member's unused capacity.
     Slack(usize),
@@ -39,8 +44,8 @@ enum Variable {
     Write(MemberSet),
 }
 
-/// Multipliers for the shares of reads and writes, and the weight of the resulting load in the
-/// objective.
+/// One workload. `reads` and `writes` multiply the program's shares of reads and writes, and
+/// `weight` is the weight of the resulting load in the objective.
 #[derive(Clone, Copy)]
 pub(super) struct Mix {
     pub(super) reads: i64,
@@ -49,7 +54,7 @@ pub(super) struct Mix {
 }
 
 impl Mix {
-    /// Leaves the shares unchanged.
+    /// The mix of a program with a single workload. It leaves the shares unchanged.
     pub(super) const ONE: Self = Self {
         reads: 1,
         writes: 1,
@@ -117,18 +122,21 @@ const fn gcd(mut a: i64, mut b: i64) -> i64 {
 /// the totals of reads and writes.
 pub(super) struct Program<'a, const ROWS: usize> {
     members: MemberSet,
-    /// Indexed by mix. Unused entries are 0.
+    /// The weight of each mix's load in the objective. Unused entries are 0.
     weights: Vector<ROWS>,
-    /// Indexed by constraint. Unused entries are 0.
+    /// The member's scaled capacity in each constraint. Unused entries are 0.
     capacities: Vector<ROWS>,
     reads: Side<'a, ROWS>,
     writes: Side<'a, ROWS>,
 }
 
 impl<'a, const ROWS: usize> Program<'a, ROWS> {
+    /// The row that fixes the total of the read quorums.
     const READS: usize = ROWS - 2;
+    /// The row that fixes the total of the write quorums.
     const WRITES: usize = ROWS - 1;
 
+    /// Sets up the program for these read and write quorums, and their shares of all operations.
     /// `ROWS` must be at least members times mixes, plus two.
     pub(super) fn new<C: Into<Capacity>>(
         [reads, writes]: [&'a Quorums<'a>; 2],
@@ -150,7 +158,8 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
             let capacity = capacity(member).into();
             let [reads, writes] =
                 [capacity.reads, capacity.writes].map(|rate| i64::from(rate.get()));
-            // Scale to the least common multiple, so that both costs are integers.
+            // A read uses `1 / reads` of the member's capacity, and a write `1 / writes`. Scale the
+            // capacity to their least common multiple, so that both costs are integers.
             let common = gcd(reads, writes).max(1);
             *scaled_capacity = reads / common * writes;
             *read = writes / common * mix.reads;
@@ -165,7 +174,8 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         }
     }
 
-    /// The best strategy, and a lower bound on the weighted mean load in parts per billion.
+    /// Returns the best strategy found, and a lower bound on the weighted mean load in parts per
+    /// billion.
     pub(super) fn solve(&self) -> (Strategy, u64) {
         let (basis, lower_ppb) = self.minimise_load();
         (self.strategy(&basis), lower_ppb)
@@ -206,7 +216,8 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
                 | Variable::Slack(_) => None,
             });
 
-        // A side with a share of zero has no weights, so give it the smallest quorum.
+        // On a side with a share of zero all probabilities are zero, which is no distribution. Give
+        // it the smallest quorum instead.
         let smallest = |side: &Side<'_, ROWS>| Distribution::always(side.quorums.lightest(|_| 1).0);
         Strategy {
             reads: Distribution::new(reads).unwrap_or_else(|_| smallest(&self.reads)),
@@ -241,21 +252,24 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         capacities.take_while(|capacity| *capacity > 0)
     }
 
-    /// Builds a feasible basis with a single read quorum and a single write quorum.
+    /// Builds a feasible basis with a single read quorum and a single write quorum. Returns `None`
+    /// if a pivot fails.
     fn start(&self, basis: &mut Basis<Variable, ROWS>) -> Option<()> {
+        // With a weight of 1 for every member, the lightest quorum is the smallest one.
         let (read, _) = self.reads.quorums.lightest(|_| 1);
         let (write, _) = self.writes.quorums.lightest(|_| 1);
         let enter = |basis: &mut Basis<Variable, ROWS>, variable, row| {
-            basis.exchange(variable, &self.column(variable), row)
+            basis.pivot(variable, &self.column(variable), row)
         };
         enter(basis, Variable::Read(read), Self::READS)?;
         enter(basis, Variable::Write(write), Self::WRITES)?;
 
         // Each constraint's row now holds its work. The load of a mix is that of its busiest
         // member.
-        let mut first = 0;
+        let mut first = 0; // The first constraint of the current mix.
         for mix in 0..self.capacities().count() / self.constraints_per_mix() {
-            // The constraint with the highest ratio of work to capacity, and those two numbers.
+            // The busiest constraint so far, as `(constraint, work, capacity)`. It is the one with
+            // the highest ratio of work to capacity.
             let mut busiest = (first, 0, 1);
             let constraints = basis.rows().iter().zip(self.capacities()).enumerate();
             for (constraint, (row, capacity)) in
@@ -280,13 +294,14 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         Some(())
     }
 
-    /// One pivot. Returns `None` at the optimum, or on overflow.
+    /// Performs one pivot, and raises `lower_ppb` if the prices prove a better bound. Returns
+    /// `None` at the optimum, or on overflow.
     fn improve(&self, basis: &mut Basis<Variable, ROWS>, lower_ppb: &mut u64) -> Option<()> {
         // The prices are the objective's coefficients times the inverse of the basis. Only the
         // loads have a coefficient, which is the weight of their mix.
         let mut prices = [0i64; ROWS];
         for row in basis.rows() {
-            let Some(Variable::Load(mix)) = row.column else {
+            let Some(Variable::Load(mix)) = row.variable else {
                 continue;
             };
             let weight = self.weights.get(mix)?;
@@ -298,7 +313,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         let variable = self.entering(&prices, lower_ppb)?;
         let column = self.column(variable);
         let leaving = basis.leaving(&column)?;
-        basis.exchange(variable, &column, leaving)
+        basis.pivot(variable, &column, leaving)
     }
 
     /// The variable that should enter the basis at these prices, or `None` if none reduces the
@@ -345,7 +360,8 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         (*lowest < 0).then_some(constraint)
     }
 
-    /// The read or write quorum that is cheaper than those in the basis, if either is.
+    /// Returns the read or write quorum that is cheaper than those in the basis, or `None` if
+    /// neither is. Each pair is the cheapest quorum of a side, with its price.
     fn improving_quorum(
         &self,
         prices: &Vector<ROWS>,

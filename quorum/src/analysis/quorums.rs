@@ -5,8 +5,12 @@
 //! stored as a bitmap with one bit per set of members, and processed 64 sets at a time. A quorum is
 //! minimal if no set with one member fewer is a quorum.
 //!
-//! For `n` members that takes a buffer of 2^n bits and at most one quorum check per set, or two if
-//! the quorums must survive failures.
+//! Bit `b` of word `w` stands for set number `64 * w + b`, and bit `i` of a set's number says
+//! whether it contains the `i`-th member. The solvers behind `Balance` and `LeastCost` search this
+//! bitmap.
+//!
+//! For `n` members the bitmap takes a buffer of 2^n bits and at most one quorum check per set, or
+//! two if the quorums must survive failures.
 
 use core::error::Error;
 use core::fmt;
@@ -19,7 +23,7 @@ use crate::{Member, MemberSet, System};
 /// members.
 const MEMBERS_PER_WORD: usize = 6;
 
-/// For each of those members, the bits of the sets that do not contain it.
+/// For each of the first six members, the bits of a word whose sets do not contain that member.
 const WITHOUT: [u64; MEMBERS_PER_WORD] = [
     0x5555_5555_5555_5555,
     0x3333_3333_3333_3333,
@@ -119,6 +123,7 @@ impl<'a> Quorums<'a> {
             }
         }
 
+        // Mark all quorums. Each round then keeps the sets that survive one more failure.
         tabulate(system, memory);
         for _ in 0..failures {
             keep_surviving(memory);
@@ -157,6 +162,7 @@ impl<'a> Quorums<'a> {
         for (slot, member) in weights.iter_mut().zip(self.members) {
             *slot = weight(member);
         }
+
         // The sum of the weights that the bits of `chosen` select.
         let sum = |weights: &[i64], chosen: usize| {
             let chosen = MemberSet::from_bits(chosen as u64).iter();
@@ -197,6 +203,8 @@ fn tabulate<S: System + ?Sized>(system: &S, memory: &mut [u64]) {
     let low: MemberSet = members.iter().take(MEMBERS_PER_WORD).collect();
     // With fewer than six members the bits repeat, so mask off the copies.
     let distinct = u64::MAX >> (64 - (1u32 << low.len()));
+
+    // `base` is the subset of the members after the sixth that the current word stands for.
     let mut base = MemberSet::EMPTY;
     for word in memory {
         *word = system.quorums_among(base, low) & distinct;
@@ -208,6 +216,8 @@ fn tabulate<S: System + ?Sized>(system: &S, memory: &mut [u64]) {
 /// depends on earlier ones.
 fn keep_minimal(memory: &mut [u64]) {
     for index in (0..memory.len()).rev() {
+        // A set is not minimal if it is still a quorum without one member. Removing a member after
+        // the sixth leads to another word, and removing one of the first six to another bit.
         let mut non_minimal = without_one(memory, index).fold(0, |any, word| any | word);
         if let Some(word) = memory.get_mut(index) {
             for (member, without) in WITHOUT.iter().enumerate() {
@@ -242,7 +252,8 @@ fn without_one(memory: &[u64], index: usize) -> impl Iterator<Item = u64> {
     members.filter_map(move |member| memory.get(index ^ 1 << member.index()).copied())
 }
 
-/// The subset of `members` that bit `bit` of word `index` represents. `bit` is only a bit position.
+/// The subset of `members` that bit `bit` of word `index` represents. Here the type `Member` only
+/// holds a bit position from 0 to 63.
 fn set_at(index: usize, bit: Member, members: MemberSet) -> MemberSet {
     let number = index << MEMBERS_PER_WORD | bit.index();
     let positions = members.iter().enumerate();

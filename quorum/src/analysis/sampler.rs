@@ -1,5 +1,8 @@
 //! Draws a random quorum in constant time, by the alias method.
 //!
+//! A client builds a [`Sampler`] from a [`Distribution`], which gives each quorum a probability in
+//! parts per billion (`_ppb`), and draws from it for each request.
+//!
 //! A cumulative search would take one step per quorum. The alias method splits the probabilities
 //! into columns of equal height with at most two quorums each. One multiplication selects the
 //! column, and one comparison the quorum.
@@ -36,10 +39,12 @@ struct Column {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Sampler {
     columns: [Column; Distribution::QUORUMS_MAX],
+    /// The number of columns in use, which is one per quorum.
     len: u32,
 }
 
 impl Sampler {
+    /// Builds the alias table. Each column starts with one quorum, and has a height of one billion.
     pub(super) fn new(distribution: &Distribution) -> Self {
         let len = distribution.len();
         let mut columns = [Column {
@@ -47,6 +52,7 @@ impl Sampler {
             upper: MemberSet::EMPTY,
             cut_ppb: BILLION,
         }; Distribution::QUORUMS_MAX];
+
         // The unassigned probability of each quorum, scaled so that the mean is one full column.
         let mut unassigned = [0; Distribution::QUORUMS_MAX];
         for ((slot, column), (quorum, ppb)) in unassigned
@@ -67,6 +73,7 @@ impl Sampler {
         let full = u64::from(BILLION);
         let mut unfinished = MemberSet::first(len as usize);
         for _ in 0..len {
+            // Finds an unfinished column whose unassigned probability passes the comparison `fits`.
             let find_column = |fits: fn(u64, u64) -> bool| {
                 let mut all = unfinished.iter();
                 all.find(|position| {

@@ -1,5 +1,9 @@
 //! A simplex basis and its inverse, in integer arithmetic.
 //!
+//! This is the arithmetic of the revised simplex method. The module `program` chooses the variable
+//! that enters the basis. [`Basis::leaving`] finds the row that it replaces, and [`Basis::pivot`]
+//! makes the exchange.
+//!
 //! The inverse of an integer matrix, times its determinant, is an integer matrix. In this form a
 //! pivot needs only exact divisions (Bareiss, 1968). With columns of zeros and ones the numbers fit
 //! machine words, and there is no floating-point tolerance for what counts as zero.
@@ -17,8 +21,9 @@ pub(super) struct Basis<T, const ROWS: usize> {
 #[derive(Clone, Copy)]
 pub(super) struct Row<T, const ROWS: usize> {
     /// The basic variable of this row, or `None` while it is still the artificial one.
-    pub(super) column: Option<T>,
-    /// Its value times the determinant. It is wider, because the right-hand side can be large.
+    pub(super) variable: Option<T>,
+    /// The variable's value times the determinant. It has 128 bits, because the right-hand side can
+    /// be large.
     pub(super) value: i128,
     /// The row of the inverse, times the determinant.
     pub(super) inverse: Vector<ROWS>,
@@ -28,7 +33,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
     /// The identity basis of artificial variables, whose values are the right-hand side.
     pub(super) fn new(right: &Vector<ROWS>) -> Self {
         let mut rows = [Row {
-            column: None,
+            variable: None,
             value: 0,
             inverse: [0; ROWS],
         }; ROWS];
@@ -53,7 +58,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         let determinant = i128::from(self.determinant);
         self.rows.iter().filter_map(move |row| {
             let value = row.value.checked_div(determinant)?;
-            Some((row.column?, u64::try_from(value).ok()?))
+            Some((row.variable?, u64::try_from(value).ok()?))
         })
     }
 
@@ -72,7 +77,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
             .rows
             .get_mut(row)
             .filter(|row| row.value <= upper_bound)?;
-        row.column = Some(slack);
+        row.variable = Some(slack);
         row.value = upper_bound - row.value;
         row.inverse = row.inverse.map(i64::saturating_neg);
         Some(())
@@ -101,8 +106,9 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         leaving.map(|(index, ..)| index)
     }
 
-    /// Pivots `column` into the row `leaving`. Returns `None` and changes nothing on overflow.
-    pub(super) fn exchange(
+    /// Makes `variable`, whose column is `column`, the basic variable of the row `leaving`. Returns
+    /// `None` and changes nothing on overflow, or if the pivot element is zero.
+    pub(super) fn pivot(
         &mut self,
         variable: T,
         column: &Vector<ROWS>,
@@ -118,6 +124,8 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         let mut rows = self.rows;
         for (index, row) in rows.iter_mut().enumerate() {
             let slope = dot_product(&row.inverse, column)?;
+            // The new value of an entry, from its old value and that of the same entry in the pivot
+            // row. The pivot row itself changes at most its sign.
             let eliminate = |old: i128, pivot_old: i128| {
                 if index == leaving {
                     return old.checked_mul(sign);
@@ -134,7 +142,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         }
 
         if let Some(row) = rows.get_mut(leaving) {
-            row.column = Some(variable);
+            row.variable = Some(variable);
         }
         self.rows = rows;
         self.determinant = pivot.checked_abs()?;
@@ -142,7 +150,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
     }
 }
 
-/// The inner product; `None` if it does not fit.
+/// Returns the inner product, or `None` on overflow.
 fn dot_product<const ROWS: usize>(row: &Vector<ROWS>, column: &Vector<ROWS>) -> Option<i64> {
     row.iter()
         .zip(column)

@@ -3,7 +3,7 @@
 //! A quorum system says which sets suffice, but not which to use. Always using the same quorum
 //! overloads its members while the others idle, and asking all members sends the most messages. A
 //! strategy gives each quorum a probability `[Naor98]`, separately for reads and writes
-//! `[Whittaker21]`.
+//! `[Whittaker21]`. Names that end in `_ppb` are in parts per billion.
 //!
 //! A [`Distribution`] takes 256 bytes. It holds at most 21 quorums, which is enough because an
 //! optimal strategy never needs more quorums than there are members, plus one under a load limit.
@@ -25,6 +25,7 @@ pub struct Distribution {
     quorums: [MemberSet; Distribution::QUORUMS_MAX],
     /// The probabilities, in parts per billion. They sum to a billion. Unused entries are 0.
     ppb: [u32; Distribution::QUORUMS_MAX],
+    /// The number of entries of both arrays that are in use.
     len: u32,
 }
 
@@ -37,6 +38,7 @@ impl Distribution {
     pub const fn always(quorum: MemberSet) -> Self {
         let mut quorums = [MemberSet::EMPTY; Self::QUORUMS_MAX];
         let mut ppb = [0; Self::QUORUMS_MAX];
+        // The pattern reaches the first elements without indexing, which this crate forbids.
         let ([first, ..], [first_ppb, ..]) = (&mut quorums, &mut ppb);
         *first = quorum;
         *first_ppb = BILLION;
@@ -77,7 +79,9 @@ impl Distribution {
             len: 0,
         };
         let mut slots = distribution.quorums.iter_mut().zip(&mut distribution.ppb);
-        // Rounding the running sum, not each part, makes the parts add up.
+
+        // Round the running sum instead of each probability, so that the probabilities add up to
+        // exactly a billion. `previous` is the rounded sum before the current quorum.
         let mut sum = 0;
         let mut previous = 0;
         for (quorum, weight) in given {
@@ -236,7 +240,8 @@ impl Strategy {
         self.load_by_capacity_ppb(reads_ppb, |_| NonZeroU8::MIN)
     }
 
-    /// The load when members differ: the work of one with a [`Capacity`] of 2 counts half.
+    /// The load if members differ in capacity, in parts per billion. The work of a member with a
+    /// [`Capacity`] of 2 counts half.
     #[must_use]
     pub fn load_by_capacity_ppb<C: Into<Capacity>>(
         &self,
@@ -266,7 +271,7 @@ impl Strategy {
         u32::try_from(loads.div_ceil(weights.max(1))).unwrap_or(BILLION)
     }
 
-    /// The load for this ratio of reads to writes.
+    /// Returns the load for this ratio of reads to writes, in parts per billion.
     fn load_of<C: Into<Capacity>>(
         &self,
         [reads, writes]: [u32; 2],
@@ -275,6 +280,7 @@ impl Strategy {
         let all = self.reads.iter().chain(self.writes.iter());
         let members = all.fold(MemberSet::EMPTY, |all, (quorum, _)| all.union(quorum));
         let operations = u128::from(reads) + u128::from(writes);
+
         let load = |member| {
             let capacity = capacity(member).into();
             let read_capacity = u128::from(capacity.reads.get());
@@ -287,6 +293,7 @@ impl Strategy {
             (read * write_capacity + write * read_capacity)
                 .div_ceil((read_capacity * write_capacity * operations).max(1))
         };
+
         let busiest = members.iter().map(load).max().unwrap_or(0);
         u32::try_from(busiest).unwrap_or(BILLION)
     }

@@ -1,5 +1,10 @@
 //! Evaluates an expression for 64 sets of members at once, with one bit of a word for each set.
 //! Each set consists of the `agreeing` members and one subset of six `varying` members.
+//!
+//! This implements `System::quorums_among`, with which the intersection check and the analyses
+//! enumerate sets. It runs the same instructions (*steps*) as `Expression::evaluate`, but the
+//! result of each threshold (*gate*) is a word with one bit per set, and a [`Tally`] counts the
+//! votes of all 64 sets.
 
 use super::{Expression, Step};
 use crate::MemberSet;
@@ -23,8 +28,8 @@ impl<const STEPS: usize> Expression<STEPS> {
         }
     }
 
-    /// Evaluates the expression with counters of `DIGITS` bits. Returns `None` if a member's weight
-    /// is above `weight_max`.
+    /// Evaluates the expression with counters of `DIGITS` bits, and returns a bit for each set that
+    /// is a quorum. Returns `None` if a member's weight is above `weight_max`.
     #[inline]
     const fn tally<const DIGITS: usize>(
         &self,
@@ -35,6 +40,7 @@ impl<const STEPS: usize> Expression<STEPS> {
         let mut tally = Tally::<DIGITS>::new(agreeing, varying);
         // The stack of results. Each comes from a different step, so `STEPS` entries are enough.
         let mut results = [0; STEPS];
+        // The number of results on the stack.
         let mut depth = 0usize;
         let mut steps = self.steps.as_slice();
         while let [step, rest @ ..] = steps {
@@ -71,6 +77,8 @@ impl<const STEPS: usize> Expression<STEPS> {
             }
             depth += 1;
         }
+
+        // The result of the outermost gate is the only one left on the stack.
         match results.as_slice() {
             [result, ..] => Some(*result),
             [] => None,

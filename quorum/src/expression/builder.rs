@@ -1,5 +1,9 @@
 //! Builds and validates expressions, in postfix order. A *gate* is a threshold: at least `k` of its
 //! inputs. Its inputs are members, or subexpressions, which are called *groups*.
+//!
+//! An [`Expression`] is a list of at most `STEPS` instructions (*steps*). Every method is a
+//! `const fn`, so that an invalid expression can be a compile error. That is why the loops match on
+//! slices instead of using iterators.
 
 use super::{Expression, ExpressionError, Step};
 use crate::{Member, MemberSet, WideSet};
@@ -34,9 +38,11 @@ pub struct Builder<const STEPS: usize, const WORDS: usize = 1> {
     steps: usize,
     /// The number of groups on the stack.
     groups: u8,
-    /// The members already added to the next gate. `weight` is their total weight.
+    /// The members already added to the next gate.
     pending: WideSet<WORDS>,
+    /// The total weight of `pending`.
     weight: u32,
+    /// The first error, which `build` returns.
     error: Option<ExpressionError>,
 }
 
@@ -54,7 +60,8 @@ impl<const STEPS: usize> Builder<STEPS> {
 }
 
 impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
-    /// The most groups that can be waiting to be combined.
+    /// The most groups that can be waiting to be combined. Evaluation keeps their results in one
+    /// word.
     pub const GROUPS_MAX: u8 = 63;
 
     /// [`new`](Builder::new) for up to `64 * WORDS` members.
@@ -129,6 +136,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
     /// Takes one step, and one more for each different weight above 1. The order of `weights` does
     /// not matter.
     pub const fn weighted(mut self, needed: u32, weights: &[(Member, u32)]) -> Self {
+        // Reject zero weights and repeated members.
         let mut listed = MemberSet::EMPTY;
         let mut remaining = weights;
         while let [(member, weight), rest @ ..] = remaining {
@@ -152,6 +160,8 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
             });
             last = weight;
         }
+
+        // The members of weight 1 fit into the gate's own step.
         let members = members_of_weight(weights, 1);
         self.step(Step::Choose { members, needed })
     }
@@ -224,7 +234,8 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         self
     }
 
-    /// Adds `members` to the next gate.
+    /// Adds `members` to the next gate, each with `weight`. They are word number `word` of a wide
+    /// set.
     const fn add_members(mut self, word: u8, members: MemberSet, weight: u32) -> Self {
         let duplicates = self.pending.word(word as usize).intersection(members);
         if !duplicates.is_empty() {
@@ -270,6 +281,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         if needed > total {
             return self.fail(ExpressionError::TooMuchNeeded { needed, total });
         }
+        // The gate's own result needs room on the stack too.
         if remaining_groups == Self::GROUPS_MAX {
             return self.fail(ExpressionError::TooDeep);
         }
@@ -289,7 +301,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
     }
 }
 
-/// The smallest weight above `last`.
+/// Returns the smallest weight above `last`, or `None` if there is none.
 const fn next_weight(mut weights: &[(Member, u32)], last: u32) -> Option<u32> {
     let mut next = None;
     while let [(_, weight), rest @ ..] = weights {
@@ -303,6 +315,7 @@ const fn next_weight(mut weights: &[(Member, u32)], last: u32) -> Option<u32> {
     next
 }
 
+/// Returns the members whose weight is `wanted`.
 const fn members_of_weight(mut weights: &[(Member, u32)], wanted: u32) -> MemberSet {
     let mut members = MemberSet::EMPTY;
     while let [(member, weight), rest @ ..] = weights {

@@ -23,7 +23,7 @@ impl<const STEPS: usize, const WORDS: usize> Display for Expression<STEPS, WORDS
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for (index, step) in self.steps.iter().enumerate() {
             match *step {
-                // Printed with the gate that counts them.
+                // Weighted members are printed with the gate that counts them.
                 Step::Weigh { .. } => continue,
                 Step::Choose { members, needed } => {
                     self.open_gates(f, index)?;
@@ -87,8 +87,8 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         None
     }
 
-    /// The infix operator, " and " or " or ", of a gate that needs all or one of its groups and has
-    /// no members.
+    /// Returns the infix operator, " and " or " or ", of a gate that needs all or one of its groups
+    /// and has no members. Any other gate gives `None`, and is written as `k of ...`.
     fn operator(&self, index: usize) -> Option<&'static str> {
         match self.steps.get(index) {
             Some(Step::Combine { groups, needed })
@@ -104,7 +104,8 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         }
     }
 
-    /// The weighted members of the gate at `index`, heaviest first.
+    /// The `Weigh` steps of the gate at `index`, as `(word, members, weight)`. They come last step
+    /// first, which for `Builder::weighted` is heaviest first.
     fn weighted_members(&self, index: usize) -> impl Iterator<Item = (u8, MemberSet, u32)> {
         let before = self.steps.get(..index).unwrap_or_default();
         before.iter().rev().map_while(|step| match *step {
@@ -140,7 +141,8 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         Ok(())
     }
 
-    /// Writes the members that a gate counts, with their weights: `0*3, 1, 2`.
+    /// Writes the members that the gate at `index` counts, with their weights: `0*3, 1, 2`.
+    /// `unweighted` are the members of the gate's own step. `separator` precedes the first member.
     fn members_of_gate(
         &self,
         f: &mut Formatter<'_>,

@@ -1,5 +1,6 @@
-//! `serde` for [`Expression`], as a list of steps. Deserializing validates each step with a
-//! `Builder`.
+//! `serde` for [`Expression`], as the list of its instructions (*steps*).
+//!
+//! Deserialization passes each step through a [`Builder`], so it accepts only valid expressions.
 
 use core::fmt;
 

@@ -4,7 +4,7 @@
 use super::{Builder, Expression, Step};
 use crate::{Outcome, WideSet};
 
-/// For up to `64 * WORDS` members.
+/// The methods for expressions of up to `64 * WORDS` members.
 ///
 /// ```
 /// use quorum::expression::{Builder, Expression};

@@ -1,5 +1,8 @@
 //! Bit-sliced vote counting, for 64 sets of members at once.
 //!
+//! Thresholds and expressions use it to implement `System::quorums_among`. Each of the 64 sets
+//! consists of the *agreeing* members and one subset of six *varying* members.
+//!
 //! Enumerating all sets repeats nearly the same check many times. If only six members vary, there
 //! are 64 sets, and a word has one bit for each. A member's presence is then a constant word, and
 //! "and" and "or" are single instructions. Sums are kept as one word per binary digit, and added
@@ -41,7 +44,8 @@ pub(crate) struct Tally<const DIGITS: usize> {
 }
 
 impl<const DIGITS: usize> Tally<DIGITS> {
-    /// The sets are those of [`System::quorums_among`](crate::System::quorums_among).
+    /// Creates a tally of zero for each set of
+    /// [`System::quorums_among`](crate::System::quorums_among).
     #[inline]
     pub(crate) const fn new(agreeing: MemberSet, varying: MemberSet) -> Self {
         Self {
@@ -78,6 +82,7 @@ impl<const DIGITS: usize> Tally<DIGITS> {
     #[inline]
     pub(crate) const fn add(&mut self, sets: u64, mut weight: u32) {
         self.varying_max = self.varying_max.wrapping_add(weight);
+        // The digits of the upper bound that the loop has not reached yet.
         let mut remaining_max = self.varying_max;
         let mut carry = 0;
         let mut digits = self.digits.as_mut_slice();
@@ -95,7 +100,7 @@ impl<const DIGITS: usize> Tally<DIGITS> {
         }
     }
 
-    /// The sets whose sums are at least `needed`. All sums are 0 afterwards.
+    /// Returns a bit for each set whose sum is at least `needed`, and resets all sums to 0.
     #[inline]
     pub(crate) const fn take_at_least(&mut self, needed: u32) -> u64 {
         // From here on, `needed` is the amount that the varying part must contribute.

@@ -1,4 +1,8 @@
 //! Threshold systems: read and write, flexible, Fast Paxos and Byzantine quorums.
+//!
+//! In each of these systems, any set of enough members is a quorum. The constructors compute or
+//! check the sizes for which quorums intersect as the protocol requires. `n` is the number of
+//! members.
 
 use core::error::Error;
 use core::fmt;
@@ -200,8 +204,9 @@ pub const fn masking(members: MemberSet, faulty: usize) -> Result<Threshold, Too
     byzantine(members, faulty, 4, faulty.saturating_mul(2))
 }
 
-/// The smallest threshold whose quorums share more than `shared` members. With more than
-/// `members_per_fault * faulty` members, a quorum remains after `faulty` failures.
+/// Returns the smallest threshold whose quorums share more than `shared` members. It fails unless
+/// there are more than `members_per_fault * faulty` members, which ensures that a quorum remains
+/// after `faulty` failures.
 const fn byzantine(
     members: MemberSet,
     faulty: usize,

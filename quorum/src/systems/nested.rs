@@ -5,7 +5,8 @@
 //!
 //! Each system is an [`Expression`], so it shares the evaluator for votes and commit indexes. An
 //! expression is a list of at most `STEPS` instructions (*steps*), and each constructor says how
-//! many it needs.
+//! many it needs. The [`Builder`] works in postfix order: `any`, `all` and `choose` push a
+//! subexpression (a *group*), and `any_of`, `all_of` and `choose_of` combine the last few groups.
 
 use super::ReadWrite;
 use super::threshold::lowest;
@@ -42,7 +43,7 @@ pub const fn weighted_majority<const STEPS: usize>(
     let mut total = 0u32;
     let mut remaining = votes;
     while let [(_, votes), rest @ ..] = remaining {
-        // A sum that is too large is refused below.
+        // The builder rejects a sum that overflows.
         total = total.saturating_add(*votes);
         remaining = rest;
     }
@@ -108,6 +109,7 @@ pub const fn hierarchical<const STEPS: usize>(
     };
 
     let mut ungrouped = members;
+    // The number of groups of the lowest level so far.
     let mut groups = 0u32;
     // The levels that the last group did not complete.
     let mut incomplete = above;
@@ -166,7 +168,8 @@ pub const fn hierarchical<const STEPS: usize>(
 pub const fn grid<const STEPS: usize>(
     rows: &[MemberSet],
 ) -> Result<ReadWrite<Expression<STEPS>, Expression<STEPS>>, ExpressionError> {
-    let (mut read, mut write) = (Builder::new(), Builder::new());
+    let mut read = Builder::new();
+    let mut write = Builder::new();
     let mut count = 0u8;
     let mut used = MemberSet::EMPTY;
 
@@ -294,7 +297,8 @@ pub const fn tree<const STEPS: usize>(
     }
 
     // Each inner node is a threshold that needs two of three: the member and its two subtrees. The
-    // inner nodes are `0..inner_nodes`, and are visited in postorder.
+    // inner nodes are `0..inner_nodes`, and are visited in postorder. Nodes count from 0 here, so a
+    // left child has an odd number.
     let inner_nodes = count / 2;
     let mut builder = Builder::new();
     let mut parent = leftmost(0, inner_nodes);

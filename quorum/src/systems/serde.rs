@@ -1,4 +1,8 @@
-//! Unchecked forms for `serde`, which are validated by the public constructors.
+//! Deserialization of the quorum systems that have a safety condition.
+//!
+//! Each such type names one of the structs here in `#[serde(try_from)]`. `serde` reads the fields
+//! into that struct, and the conversion calls the public constructor. So deserialization cannot
+//! create an invalid threshold, or quorums that do not intersect.
 
 use serde::Deserialize;
 

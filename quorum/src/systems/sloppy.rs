@@ -29,16 +29,19 @@ use crate::systems::{Threshold, ThresholdError};
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Sloppy {
+    /// The owners, and the number of members that must answer.
     strict: Threshold,
+    /// The members that may answer in place of an owner.
     stand_ins: MemberSet,
 }
 
 impl Sloppy {
-    /// Any `size` of `owners` and `stand_ins` are enough. An owner among the stand-ins counts once.
+    /// Creates a sloppy quorum of any `size` of `owners` and `stand_ins`. An owner among the
+    /// stand-ins counts once.
     ///
     /// # Errors
     ///
-    /// See [`ThresholdError`]; `size` is at most the number of `owners`.
+    /// [`ThresholdError`] if `size` is 0 or exceeds the number of `owners`.
     pub const fn new(
         owners: MemberSet,
         stand_ins: MemberSet,

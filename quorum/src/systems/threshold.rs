@@ -104,7 +104,8 @@ impl Threshold {
         agreeing.intersection(self.members).len() >= self.size
     }
 
-    /// [`always_share`](crate::intersection::always_share) for two thresholds, as a `const fn`.
+    /// Checks that every quorum shares at least `shared_min` members with every quorum of `other`.
+    /// This is [`always_share`](crate::intersection::always_share) as a `const fn`.
     ///
     /// # Errors
     ///

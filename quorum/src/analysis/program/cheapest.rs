@@ -1,8 +1,9 @@
 //! The second stage of the linear program in [`super`]: it minimises the cost subject to a load
 //! limit. A *side* is either the reads or the writes, and *prices* are the values of the dual.
 //!
-//! It starts from the load-optimal basis, which meets the load limit if any basis does. The load
-//! then becomes a bounded variable, and the same pivots continue with the cost as the objective.
+//! `LeastCost` calls it. It starts from the load-optimal basis, which meets the load limit if any
+//! basis does. The load then becomes a bounded variable, and the same pivots continue with the cost
+//! as the objective.
 
 use super::{PIVOTS_MAX, Program, SCALE, Side, Variable};
 use crate::analysis::Strategy;
@@ -28,7 +29,7 @@ impl<const ROWS: usize> Program<'_, ROWS> {
 
         let (mut basis, _) = self.minimise_load();
         let is_load = |variable: Option<Variable>| matches!(variable, Some(Variable::Load(_)));
-        let load_row = basis.rows().iter().position(|row| is_load(row.column))?;
+        let load_row = basis.rows().iter().position(|row| is_load(row.variable))?;
         // This fails if even the optimal load is above the limit.
         basis.bound(Variable::LoadSlack, load_row, load_max_ppb * SCALE)?;
 
@@ -42,7 +43,8 @@ impl<const ROWS: usize> Program<'_, ROWS> {
         Some((self.strategy(&basis), lower_ppb))
     }
 
-    /// One pivot that reduces the cost. Returns `None` at the optimum, or on overflow.
+    /// Performs one pivot that reduces the cost, and raises `lower_ppb` if the prices prove a
+    /// better bound. Returns `None` at the optimum, or on overflow.
     fn reduce_cost(
         &self,
         basis: &mut Basis<Variable, ROWS>,
@@ -50,14 +52,15 @@ impl<const ROWS: usize> Program<'_, ROWS> {
         cost: &impl Fn(MemberSet) -> u32,
         lower_ppb: &mut u64,
     ) -> Option<()> {
-        // Read and write variables are scaled differently, so scale the costs to match.
+        // Each side's variables are scaled by its own factor `common`. Multiplying its costs by the
+        // other side's factor puts both in the same unit.
         let read_unit = self.writes.common;
         let write_unit = self.reads.common;
 
         // The prices are the costs of the quorums in the basis, times the inverse of the basis.
         let mut prices = [0i64; ROWS];
         for row in basis.rows() {
-            let cost = match row.column {
+            let cost = match row.variable {
                 Some(Variable::Read(quorum)) => i64::from(cost(quorum)) * read_unit,
                 Some(Variable::Write(quorum)) => i64::from(cost(quorum)) * write_unit,
                 Some(Variable::Load(_) | Variable::LoadSlack | Variable::Slack(_)) | None => {
@@ -69,6 +72,7 @@ impl<const ROWS: usize> Program<'_, ROWS> {
             }
         }
 
+        // Choose the variable that enters the basis: a slack with a negative price, or a quorum.
         let variable = if let Some(constraint) = self.negative_price(&prices) {
             Variable::Slack(constraint)
         } else {
@@ -77,6 +81,7 @@ impl<const ROWS: usize> Program<'_, ROWS> {
             let cheapest_on = |side, unit| {
                 self.cheapest_quorum(side, &prices, determinant.checked_mul(unit)?, cost)
             };
+            // Each result is a quorum and its price.
             let read = cheapest_on(&self.reads, read_unit)?;
             let write = cheapest_on(&self.writes, write_unit)?;
 
@@ -98,11 +103,11 @@ impl<const ROWS: usize> Program<'_, ROWS> {
 
         let column = self.column(variable);
         let leaving = basis.leaving(&column)?;
-        basis.exchange(variable, &column, leaving)
+        basis.pivot(variable, &column, leaving)
     }
 
-    /// The quorum with the least sum of its own cost, in the given unit, and the prices of its
-    /// members.
+    /// Returns the quorum of `side` with the lowest price, and that price, or `None` on overflow. A
+    /// quorum's price is its `cost` times `unit`, plus the prices of its members.
     fn cheapest_quorum(
         &self,
         side: &Side<'_, ROWS>,

@@ -1,4 +1,7 @@
-//! `serde` for [`Distribution`]: a list of quorums with weights, read by [`Distribution::new`].
+//! `serde` for [`Distribution`], as a list of pairs of a quorum and its weight.
+//!
+//! The weights that are written are the probabilities in parts per billion. Deserialization accepts
+//! any weights, and normalises them with [`Distribution::new`].
 
 use core::fmt;
 
@@ -20,14 +23,14 @@ impl Serialize for Distribution {
 
 impl<'de> Deserialize<'de> for Distribution {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Weights)
+        deserializer.deserialize_seq(WeightsVisitor)
     }
 }
 
 /// Deserialises the list of quorums and weights.
-struct Weights;
+struct WeightsVisitor;
 
-impl<'de> Visitor<'de> for Weights {
+impl<'de> Visitor<'de> for WeightsVisitor {
     type Value = Distribution;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -36,7 +39,7 @@ impl<'de> Visitor<'de> for Weights {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Distribution, A::Error> {
         // `Distribution::new` takes an iterator that cannot fail. So an error ends the iteration,
-        // and is kept here.
+        // and is kept in `failure`.
         let mut failure = None;
         let distribution = Distribution::new(core::iter::from_fn(|| {
             list.next_element().unwrap_or_else(|error| {
