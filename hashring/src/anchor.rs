@@ -4,10 +4,11 @@
 //! steps. [`jump`](crate::jump) can remove only the last node, and
 //! [`rendezvous`](crate::rendezvous) scores every node for each lookup.
 //!
-//! There is a fixed number of buckets, and a key hashes to one of them. If that bucket's node was
-//! removed, the key is hashed again among the buckets that were in use at the time of the removal,
-//! until it reaches a working one `[Mendelson21]`. So only the keys of a removed node move. They
-//! spread evenly over the other nodes, and move back when it returns.
+//! There is a fixed number of buckets. A bucket is *working* if it has a node, and otherwise
+//! *free*. A key hashes to any bucket. If that bucket's node was removed, the key is hashed again
+//! among the buckets that were in use at the time of the removal, until it reaches a working one
+//! `[Mendelson21]`. So only the keys of a removed node move. They spread evenly over the other
+//! nodes, and move back when it returns.
 //!
 //! # Changes must be ordered
 //!
@@ -46,6 +47,7 @@ use crate::{Identifier, Key, Placement, Refused, basis, hash, list};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Place<I> {
+    /// The node that has this bucket. It has no meaning while the bucket is free.
     node: I,
     /// The number of working buckets just after this one was removed, or 0 while it is working.
     working_after_removal: u16,
@@ -122,6 +124,7 @@ pub struct Anchor<I, M> {
     buckets: M,
     /// The number of buckets, working or free. The memory may be larger.
     capacity: u16,
+    /// The number of buckets that have a node.
     working: u16,
     /// The log index of the last change.
     applied: u64,
@@ -247,6 +250,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         Ok(Applied::Now)
     }
 
+    /// Gives the most recently freed bucket to `node`.
     fn insert(&mut self, node: I) -> Result<(), Refused<I>> {
         if self.find(node).is_some() {
             return Err(Refused::Duplicate(node));
@@ -297,7 +301,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         self.update(index, |bucket| {
             bucket.working_after_removal = boundary;
             bucket.successor = last;
-            // Record its old position for `undo_free`.
+            // Keep the bucket's old position, for `undo_free`.
             bucket.position = position;
         });
         self.working = boundary;
@@ -376,6 +380,7 @@ impl KeyHashes {
     )]
     const fn below(self, end: u16) -> u16 {
         // Mix `end` into the hash, and use the high half of the product, which is the better mixed.
+        // The two constants are those of SplitMix64.
         let mixed = self.0 ^ (end as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let (high, _) = halves(mixed.wrapping_mul(0xbf58_476d_1ce4_e5b9));
         uniform_below(end as u32, high) as u16

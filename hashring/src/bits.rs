@@ -1,4 +1,6 @@
-//! Integer helpers: splitting words, and range reduction.
+//! Integer helpers for hashes: splitting a word into halves, and reducing a hash to a range.
+//!
+//! The crate denies truncating casts, so intended truncations go through these functions.
 
 /// Maps the 32-bit `hash` to `0..bound`, or to 0 if `bound` is 0.
 ///
@@ -8,7 +10,7 @@ pub(crate) const fn uniform_below(bound: u32, hash: u32) -> u32 {
     halves(bound as u64 * hash as u64).0
 }
 
-/// The high and the low 32 bits.
+/// Splits a number into its high and its low 32 bits, in that order.
 #[inline]
 #[expect(
     clippy::cast_possible_truncation,

@@ -1,4 +1,7 @@
 //! The error for an invalid set of nodes or an invalid change.
+//!
+//! The constructors and membership changes of the placements, which map keys to nodes, return
+//! [`Refused`], and so does the load balancer. `I` is the node identifier.
 
 use core::fmt;
 

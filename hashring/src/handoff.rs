@@ -51,7 +51,8 @@ pub use types::{
     Access, Applied, Claim, Inbound, Move, Phase, Route, Run, Slots, StepError, Transfer,
 };
 
-/// A shard's state for one slot: the latest known claim, and whether this shard has the data.
+/// A shard's state for one slot: the latest known claim, and whether this shard has the data. The
+/// generation counts the slot's changes of owner, so a higher one is newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Slot {
@@ -61,6 +62,7 @@ struct Slot {
 }
 
 impl Slot {
+    /// A slot whose data this shard does not have.
     const fn hint(Claim { generation, owner }: Claim) -> Self {
         Self {
             generation,
@@ -69,6 +71,7 @@ impl Slot {
         }
     }
 
+    /// A slot whose data this shard has.
     const fn held(claim: Claim) -> Self {
         Self {
             is_held: true,
@@ -91,10 +94,11 @@ impl Slot {
 pub struct Handoff<const SLOTS: usize, const SOURCES: usize> {
     id: u16,
     slots: [Slot; SLOTS],
+    /// The number of the next outgoing move. Numbers start at 1.
     next_number: u64,
     /// The move of which this shard is the source. There is at most one at a time.
     outgoing: Option<(Move, Phase)>,
-    /// The state for each source. The entries in use come first.
+    /// The progress of incoming moves, for each source. The entries in use come first.
     inbound: [Option<Inbound>; SOURCES],
 }
 
@@ -234,8 +238,8 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             };
         }
 
-        // The source may have committed `give` for the slot already, and would redirect the client
-        // back here.
+        // If all chunks have arrived, the source may have committed `give` already. It would then
+        // redirect the client back here, so the client waits instead.
         if self
             .transfers()
             .any(|transfer| transfer.is_complete() && transfer.of.slots.contains(slot))
@@ -254,7 +258,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         }
     }
 
-    /// Begins a move: writes to the slots wait from now on.
+    /// Begins move `number` of `slots` to `target`. Writes to the slots wait from now on.
     ///
     /// # Errors
     /// Another move is in progress, `number` is not the next one, or the slots are not held.
@@ -375,6 +379,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             return Err(StepError::Incomplete);
         }
 
+        // A slot with a newer claim has had another owner since, and is not taken.
         for slot in self.slots_mut(of.slots)? {
             if slot.claim() <= of.claim() {
                 *slot = Slot::held(of.claim());

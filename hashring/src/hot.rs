@@ -8,7 +8,8 @@
 //! from its count, which is recorded as the possible error `[Metwally05 §3]`. So counts never
 //! underestimate, and a key with more than 1/`N` of all requests always has a counter. The counters
 //! are kept sorted, and a counter's index in that order is its *rank*. To preserve the order, an
-//! increment first swaps the counter with the first one of the same count.
+//! increment first swaps the counter with the first one of the same count. Each tracked key stays
+//! in a fixed *slot*, which is found through a hash table with chaining.
 //!
 //! A hot key is then served by the first [`width`](HotKeys::width) nodes of its
 //! [preference list](crate::replicas::Candidates::preferred). Writes go to all of them, and a read
@@ -33,7 +34,7 @@ pub use spread::reader;
 use crate::Key;
 use crate::bits::{halves, uniform_below};
 
-/// The slot number that stands for no slot.
+/// The slot number that ends a hash chain. It is never a valid index.
 const NO_SLOT: u16 = u16::MAX;
 
 /// Tracks the most requested keys with `N` counters. `N` is 1 to 65,535, and typically 8 to 256.
@@ -82,7 +83,7 @@ struct Slot {
     key: Key,
     /// The part of the count that may belong to other keys.
     error: u64,
-    /// The index of its count in `counts`.
+    /// The index of this key's count in `counts`.
     rank: u16,
     /// The next slot of the same chain.
     next: u16,
@@ -198,7 +199,7 @@ impl<const N: usize> HotKeys<N> {
         self.total = 0;
         for (count, slot) in self.counts.iter_mut().zip(&self.slot_by_rank) {
             if let Some(slot) = self.slots.get_mut(usize::from(*slot)) {
-                // The upper bound is rounded up and the lower one down. The order stays.
+                // Round the upper bound up and the lower one down. The counts stay sorted.
                 let lower_bound = count.saturating_sub(slot.error) / 2;
                 *count = count.div_ceil(2);
                 slot.error = count.saturating_sub(lower_bound);
@@ -208,7 +209,7 @@ impl<const N: usize> HotKeys<N> {
         self.find_smallest();
     }
 
-    /// The slot of `key`, if it is tracked.
+    /// Returns the index and the contents of the slot of `key`, or `None` if it is not tracked.
     #[inline]
     fn find(&self, key: Key) -> Option<(u16, &Slot)> {
         let mut slot_index = *self.chain_heads.get(chain::<N>(key))?;
@@ -221,7 +222,8 @@ impl<const N: usize> HotKeys<N> {
         None
     }
 
-    /// Reassigns the slot with the smallest count to `key`, with that count as its error.
+    /// Reassigns the slot with the smallest count to `key`, with that count as its error. Returns
+    /// the slot's index.
     fn take_over(&mut self, key: Key) -> u16 {
         let slot_index = self
             .slot_by_rank
@@ -245,7 +247,7 @@ impl<const N: usize> HotKeys<N> {
         slot_index
     }
 
-    /// Takes a slot out of its chain.
+    /// Removes a slot from its hash chain.
     fn unlink(&mut self, slot_index: u16) {
         let Some(&Slot { key, next, .. }) = self.slots.get(usize::from(slot_index)) else {
             return;
@@ -347,6 +349,7 @@ impl<const N: usize> Default for HotKeys<N> {
 }
 
 impl Slot {
+    /// Returns this slot's key and the bounds on its requests, given its count.
     const fn hot_key(&self, count: u64) -> HotKey {
         HotKey {
             key: self.key,

@@ -1,4 +1,7 @@
 //! Node identifiers and weights.
+//!
+//! Every placement and the load balancer are generic over an [`Identifier`]. Those that support
+//! unequal nodes take them as [`Weighted`].
 
 use core::fmt::Debug;
 

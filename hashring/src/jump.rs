@@ -103,7 +103,7 @@ impl Placement for JumpBack {
         let lower_jumps = jumps & low_mask;
 
         // Consecutive jumps take their targets from different halves of the word, so that they are
-        // independent.
+        // independent. The rotation swaps the halves if the number of lower jumps is odd.
         let (top_target, target) = halves(word.rotate_left(lower_jumps.count_ones() % 2 * 32));
         // The highest set bit selects the range, and `target` the shard within it.
         let mask = mask_below_top_bit(lower_jumps);

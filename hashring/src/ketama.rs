@@ -119,8 +119,8 @@ where
 /// The length of the memory to provide, in [`Point`]s. For nginx, `shares` is the total weight. For
 /// the other rings, it is the number of servers.
 ///
-/// The result is twice the number of points on the ring. One more than that number also works, with
-/// slower lookups.
+/// The result is about twice the number of points on the ring, at 160 points per share. The minimum
+/// is one more than the number of points, which gives slower lookups.
 #[must_use]
 pub const fn slots(shares: usize) -> usize {
     crate::ring::slots(shares.saturating_mul(160))
@@ -159,6 +159,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
         normalise: impl Fn(&'a [u8]) -> &'a [u8],
         positions: impl Fn(&'a [u8]) -> Positions,
     ) -> Result<Self, Refused<I>> {
+        // Validate the servers, and count their points.
         let mut point_count = 0_u64;
         for (index, server) in servers.iter().enumerate() {
             let count = count(server);
@@ -210,7 +211,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Placement for Ring<I, M, P> {
         self.table.node(key.position())
     }
 
-    /// In the order of their first points. This takes time quadratic in the number of servers.
+    /// Yields the servers in the order of their first points. This takes time quadratic in the
+    /// number of servers.
     fn nodes(&self) -> impl Iterator<Item = I> {
         let points = || self.table.points().map(|point| point.node);
         let is_first_point =

@@ -1,4 +1,7 @@
 //! Helpers for validating lists of nodes and for keeping lists sorted.
+//!
+//! The placements check their constructors' input with the first two functions. The load balancer
+//! and the shard map use [`insert`].
 
 use core::mem;
 
@@ -7,7 +10,7 @@ use heapless::Vec;
 use crate::{Identifier, Refused, Weighted};
 
 /// Checks that the list is not empty and has no duplicates, in quadratic time, and returns its
-/// first node.
+/// first node. `node` extracts the identifier from an entry.
 pub(crate) fn check_distinct<T, I: Identifier>(
     list: &[T],
     node: impl Fn(&T) -> I,
@@ -22,8 +25,8 @@ pub(crate) fn check_distinct<T, I: Identifier>(
     list.first().map(node).ok_or(Refused::NoNodes)
 }
 
-/// The sum of the weights and the smallest of them. Fails for an empty list, a weight of zero or an
-/// overflow.
+/// Returns the sum of the weights and the smallest of them. Fails for an empty list, a weight of
+/// zero or an overflow.
 pub(crate) fn weight_sum_and_min<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
 ) -> Result<(u32, u32), Refused<I>> {

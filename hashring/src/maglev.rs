@@ -96,8 +96,10 @@ pub const fn scratch(nodes: usize, entries: usize) -> usize {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Maglev<I, M> {
+    /// The node of each entry.
     pub(crate) table: M,
-    /// A fallback that avoids a panic. It is never used, because every position has an entry.
+    /// The first entry's node, as a fallback that avoids a panic. It is never needed, because every
+    /// position has an entry.
     first: I,
 }
 
@@ -191,7 +193,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
         })
     }
 
-    /// All entries once, starting at that of the key and wrapping around.
+    /// Yields the node of every entry, starting at the key's entry and wrapping around.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
         ranges::wrapping_from(self.table(), key.position())
     }

@@ -14,7 +14,8 @@
 //! hash), a few small chunks at a time. So two positions, the [`Progress`], describe where every
 //! key is. Keys below `moved` have moved, and keys from `opened` on have not started. For the few
 //! in between, both owners are consulted and the newest version wins. A router needs only these two
-//! numbers and the two placements.
+//! numbers and the two placements. A *router* is any client or proxy that sends requests to a key's
+//! owners, and the API calls a chunk a *piece*.
 //!
 //! # The guarantee
 //!
@@ -29,8 +30,8 @@
 //!    [`progress`](Migration::progress) and send it to all routers. Copy only once they all follow
 //!    it and their earlier requests have completed.
 //! 4. **Drop last.** Old owners keep their data until the migration is done, all routers know that,
-//!    and no earlier request is in flight. Each node then drops what it does not own.
-//!    [`Plan::drops`] lists that, unless a migration was stopped midway. Only then may tombstones
+//!    and no earlier request is in flight. Each node then drops the keys that it does not own.
+//!    [`Plan::drops`] lists them, unless a migration was stopped midway. Only then may tombstones
 //!    be discarded.
 //!
 //! If a single router serves all clients, its reads can skip the new owner, because the old one has
@@ -173,8 +174,8 @@ pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
     chunks: [Option<Chunk<Old::Node>>; W],
     /// The rest of the move that is being split into chunks, or `None` if no move is left.
     next: Option<Move<Old::Node>>,
-    /// With several copies: the next replica to move for the positions of the latest chunk, and its
-    /// index.
+    /// With several copies, a range of positions can have several moves. This is the next one for
+    /// the range of the latest chunk, with its index among them.
     next_replica: Option<(Move<Old::Node>, usize)>,
     /// [`Progress::opened`] from before a restart. Keys below it keep two owners until they have
     /// moved.
@@ -191,12 +192,14 @@ pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Chunk<I> {
+    /// The chunk's positions, and its old and new owner.
     moving: Move<I>,
     /// The start of the latest attempt to copy the chunk.
     started_at: Duration,
     state: State,
 }
 
+/// How far the copying of a chunk has got.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum State {
@@ -209,6 +212,7 @@ enum State {
 }
 
 impl<I> Chunk<I> {
+    /// When the chunk may be retried, or `None` unless its last attempt failed.
     fn retry_at(&self) -> Option<Duration> {
         match self.state {
             State::Failed { retry_at } => Some(retry_at),
@@ -286,6 +290,7 @@ where
             }
         };
 
+        // Note whether another replica of the same positions has to move next.
         let index = replica + 1;
         let next_replica = (index < K).then(|| self.plan.move_at(moving.positions, index));
         self.next_replica = next_replica.flatten().map(|moving| (moving, index));
@@ -445,7 +450,8 @@ fn split_chunk<I: Copy>(moving: Move<I>, positions_max: NonZeroU32) -> (Move<I>,
     (with_positions(chunk), rest.map(with_positions))
 }
 
-/// Subtracts in microseconds, because core's subtraction of durations links a path to a panic.
+/// Moves `time` back by `by`. It subtracts in microseconds, because the subtraction of
+/// `core::time::Duration` would link in a panic.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 fn move_back(time: &mut Duration, by: clocks::Duration) {
     *time = clocks::Duration::from(*time).saturating_sub(by).into();
@@ -453,6 +459,7 @@ fn move_back(time: &mut Duration, by: clocks::Duration) {
 
 /// How long it takes to copy `size` at `rate`, rounded up to microseconds.
 fn copy_time(size: u64, rate: NonZeroU64) -> Duration {
+    // Whole seconds and the rest are computed separately, so that the product rarely overflows.
     let rest = size % rate;
     let micros = match rest.checked_mul(1_000_000) {
         Some(product) => product.div_ceil(rate.get()),

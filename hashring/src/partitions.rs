@@ -27,7 +27,7 @@
 //! | 100, 16,384 | 1.00, 1.17 | 1.00, 1.17 | 1.05, 1.10 | 1.20, 1.06 | 1.82, 1.00 |
 //!
 //! If you keep the table and [rebalance](Partitions::rebalance) it instead of filling it again,
-//! only what the bound requires moves. The result then depends on the table's history.
+//! a partition moves only if the bound requires it. The result then depends on the table's history.
 //!
 //! # Bounds
 //!
@@ -52,8 +52,8 @@ use bound::Quotas;
 /// The owners of all partitions, in the memory `M`: an array, a borrowed slice, a `Vec`, or a
 /// constant. Its length is the number of partitions.
 ///
-/// `B` is the [`Basis`]: what two machines must agree on to get the same table. It is that of the
-/// placement that filled the table, until the table is edited [by hand](Self::by_hand).
+/// `B` is the [`Basis`]: the input that two machines must agree on to get the same table. It is
+/// that of the placement that filled the table, until the table is edited [by hand](Self::by_hand).
 ///
 /// ```
 /// use hashring::{Key, Placement, maglev::{self, Maglev}, partitions::Partitions};
@@ -80,7 +80,8 @@ use bound::Quotas;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Partitions<I, M, B = basis::Members> {
     pub(crate) owners: M,
-    /// A fallback that avoids a panic. It is never used, because every position has a partition.
+    /// An arbitrary node, as a fallback that avoids a panic. It is never needed, because
+    /// every position has a partition.
     first: I,
     basis: PhantomData<fn() -> B>,
 }
@@ -141,6 +142,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
 }
 
 impl<I: Identifier, M: AsRef<[I]>, B> Partitions<I, M, B> {
+    /// Wraps a filled table. Fails if it is empty.
     pub(crate) fn wrap(owners: M) -> Result<Self, Refused<I>> {
         match owners.as_ref().first().copied() {
             Some(first) => Ok(Self {

@@ -13,7 +13,7 @@ const REHASHES_MAX: u32 = 64;
 
 /// The input that determines a placement. Two machines that agree on it agree on every owner.
 pub trait Basis {
-    /// A short description.
+    /// A short description of the input, such as "the set of nodes".
     const WHAT: &'static str;
 }
 

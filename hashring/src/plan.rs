@@ -155,8 +155,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         let mut minimum = Share::default();
         let mut nodes = self.new.nodes().fuse();
         loop {
-            // The positions that each node gains and loses. Without an allocator, only a fixed
-            // number of nodes can be counted in one pass.
+            // Each balance is a node, the number of positions that it gains, and the number that it
+            // loses. Without an allocator, only a fixed number of nodes can be counted in one pass.
             let mut balances = [(); NODES_PER_PASS].map(|()| Some((nodes.next()?, 0_u64, 0_u64)));
             if balances.iter().all(Option::is_none) {
                 return minimum;
@@ -186,7 +186,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
             .find_map(|change| change.nth_move(0))
     }
 
-    /// The move of the replica with this index. The owners must be the same throughout `positions`.
+    /// Returns the move of the replica with this index, or `None` if fewer replicas move. The
+    /// holders must be the same throughout `positions`.
     pub(crate) fn move_at(&self, positions: Positions, index: usize) -> Option<Move<Old::Node>> {
         let (holders, _) = self.holders_at(positions.first);
         let (before, after) = holders?;
@@ -198,6 +199,7 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         change.nth_move(index)
     }
 
+    /// Yields all ranges whose holders change, in order of position.
     fn changes(&self) -> impl Iterator<Item = Change<Old::Node, K>> {
         self.changes_from(0)
     }
@@ -208,7 +210,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         })
     }
 
-    /// The next change of owners at `position` or after it.
+    /// Returns the first range at or after `position` whose holders change, or `None` if there is
+    /// none.
     fn change_from(&self, position: u32) -> Option<Change<Old::Node, K>> {
         let mut first = position;
         loop {
@@ -235,8 +238,9 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         }
     }
 
-    /// The old and new holders at `position` if they differ, and the last position of their common
-    /// range.
+    /// Returns the old and new holders at `position`, or `None` if they are the same nodes. The
+    /// second result is the last position that is in the same range as `position` in both
+    /// placements.
     #[expect(clippy::type_complexity, reason = "callers destructure it at once")]
     fn holders_at(
         &self,

@@ -104,7 +104,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
         self.nodes.as_ref().iter().copied()
     }
 
-    /// Each node once, by descending score. Each step rescans the list and needs no memory.
+    /// Yields each node once, by descending score. Each step rescans the list and needs no memory.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
         let scorer = Scorer::new(key);
         let mut last = None;
@@ -120,7 +120,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
     }
 }
 
-/// Computes the nodes' scores for one key.
+/// Computes the nodes' scores for one key. It holds the key's hash, mixed once more.
 #[derive(Clone, Copy)]
 struct Scorer(u64);
 
@@ -133,8 +133,9 @@ impl Scorer {
     /// A node's score. Every step is invertible, so two nodes never tie for a key.
     ///
     /// This is a cheaper variant of [`hash::mix64`], with the same two multiplications. The last
-    /// shift is omitted, because it would not change which score is highest. The first is applied
-    /// to the identifier alone, so the compiler removes it for identifiers of up to 32 bits.
+    /// shift is omitted, because it would not change which score is highest. The first shift is
+    /// applied to the identifier alone, so the compiler removes it for identifiers of up to 32
+    /// bits.
     #[inline]
     fn score<I: Identifier>(self, node: I) -> u64 {
         let number: u64 = node.into();

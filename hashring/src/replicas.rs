@@ -115,6 +115,7 @@ where
     ///
     /// [`TooFewZones`] if there are more `slots` than zones. Their contents are then unspecified.
     pub fn apart<'s>(&self, slots: &'s mut [P::Node]) -> Result<&'s [P::Node], TooFewZones> {
+        // A maximum sharing of zero allows one node per zone.
         let zones = self.choose(slots, [0; LEVELS]);
         match slots.len() {
             replicas if replicas == zones => Ok(slots),
@@ -158,8 +159,9 @@ where
         }
     }
 
-    /// Fills the slots while some unused node's [`sharing`](Self::sharing) is at most
-    /// `sharing_max`, and returns the number filled.
+    /// Fills the slots with the best-spread offers, and returns the number filled. A node's
+    /// [`sharing`](Self::sharing) counts the chosen nodes in each of its failure domains. Filling
+    /// stops early if no unused node has a sharing of at most `sharing_max`.
     fn choose(&self, slots: &mut [P::Node], sharing_max: [usize; LEVELS]) -> usize {
         let mut offers = self.placement.offers(self.key);
         // The lowest sharing that any unused node has. A node's sharing only grows as nodes are
@@ -204,8 +206,8 @@ where
         slots.len()
     }
 
-    /// Of the nodes that are up and not yet used for this key, the first offer that shares the
-    /// fewest failure domains with the other replicas.
+    /// Returns the first offer that is up, is not yet used for this key, and shares the fewest
+    /// failure domains with the other replicas. It is `None` if every node is down or used.
     fn fallback(
         &self,
         preferred: &[P::Node],
@@ -260,7 +262,7 @@ impl fmt::Display for TooFewZones {
 
 impl core::error::Error for TooFewZones {}
 
-/// Leaves the closure out, which has no `Format`.
+/// Omits the closure, which does not implement `Format`.
 #[cfg(feature = "defmt")]
 impl<'a, P, F> defmt::Format for Candidates<'a, P, F>
 where

@@ -147,6 +147,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
     /// Whether `node` is on the ring.
     #[must_use]
     pub fn contains(&self, node: I) -> bool {
+        // Every node on the ring has its point number 0.
         let position = Positions::of(node.into()).at(0);
         self.table.contains(Point::new(position, node))
     }
@@ -168,7 +169,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
             .filter(|weight| *weight > 0)
     }
 
-    /// The number of points for a node of this weight.
+    /// Returns the number of points of `node`, with `points` per unit of weight. Fails if the
+    /// weight is zero or the product overflows.
     fn points_for(points: NonZeroU16, node: Weighted<I>) -> Result<u32, Refused<I>> {
         match node.weight.checked_mul(u32::from(points.get())) {
             Some(0) => Err(Refused::ZeroWeight(node.node)),
@@ -177,7 +179,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
         }
     }
 
-    /// The number of slots needed after adding `point_count` points.
+    /// Returns `slots + point_count`, the number of slots needed after adding those points. Fails
+    /// on overflow.
     fn slots_needed(slots: usize, point_count: u32) -> Result<usize, Refused<I>> {
         let point_count = usize::try_from(point_count).ok();
         let needed = point_count.and_then(|point_count| slots.checked_add(point_count));
@@ -200,7 +203,9 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
         nodes: impl IntoIterator<Item = impl Into<Weighted<I>>>,
     ) -> Result<Self, Refused<I>> {
         let slot_count = memory.as_ref().len();
-        // The table needs one slot more than it has points, so 1 means that there are no nodes.
+        // `nodes` can be iterated only once, so the slots are counted while the table consumes the
+        // points. `needed` is that count, or the first error. The table needs one slot more than it
+        // has points, so 1 means that there are no nodes.
         let mut needed = Ok(1);
         let counted = nodes.into_iter().map_while(|node| {
             let node = node.into();
@@ -280,7 +285,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Placement for Ring<I, M> {
         self.table.node(key.position())
     }
 
-    /// In the order of their first points. This scans all points.
+    /// Yields the nodes in the order of their first points. This scans all points.
     fn nodes(&self) -> impl Iterator<Item = I> {
         self.table
             .points()

@@ -187,6 +187,8 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
         entry.map_or(&mut self.first, |(_, ownership)| ownership)
     }
 
+    /// Returns the shard with this index. Its range lies between the boundaries before and after
+    /// it.
     fn shard_at(&self, index: usize) -> Shard<&K, &I> {
         let boundary = |index: usize| self.others.get(index).map(|(start, _)| start);
         let ownership = self.ownership(index);

@@ -1,4 +1,8 @@
-//! The state of an [`Anchor`], for snapshots.
+//! Saves and restores the state of an [`Anchor`], for snapshots.
+//!
+//! An `Anchor` has a fixed number of buckets, each of which is *working* (it has a node) or *free*.
+//! Lookups depend on the order in which buckets were freed, so a list of nodes is not enough. The
+//! saved state has that order too, and restoring it replays the removals.
 
 use core::fmt;
 
@@ -10,9 +14,9 @@ use crate::{Identifier, hash};
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Saved<I> {
-    /// A free bucket. These come first, in the order in which they were freed.
+    /// The index of a free bucket. These entries come first, in the order in which they were freed.
     Free(u16),
-    /// The node of a working bucket. These come in bucket order.
+    /// The node of a working bucket. These entries follow, in bucket order.
     Node(I),
 }
 
@@ -46,7 +50,8 @@ impl core::error::Error for NotRestored {}
 impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
     /// The complete state, to store in a snapshot together with [`applied`](Self::applied).
     pub fn saved(&self) -> impl Iterator<Item = Saved<I>> {
-        // `order` lists the most recently freed bucket first, so read its free part backwards.
+        // The `order` fields form an array of the working buckets and then the free ones, most
+        // recently freed first. So read its free part backwards.
         let free = (self.working..self.capacity).rev();
         free.filter_map(|position| self.bucket(position))
             .map(|entry| Saved::Free(entry.order))
@@ -131,7 +136,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
             }
         }
 
-        // Reject a node that occurs in two buckets.
+        // Reject a node that occurs in two buckets. `find` returns a node's first bucket.
         if (0..capacity)
             .zip(anchor.all_buckets())
             .any(|(number, bucket)| {

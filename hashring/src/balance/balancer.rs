@@ -1,4 +1,9 @@
 //! The balancer: the node table, the requests in flight and the policy.
+//!
+//! For each request, the [`Balancer`] shows the available nodes ([`Open`]) to its [`Policy`], which
+//! picks one. When the request ends, the balancer updates that node's [`Health`], and passes the
+//! outcome and latency to the policy as a [`Lesson`]. [`Caution`] holds the health settings, and a
+//! node's `note` is the policy's state for it.
 
 use core::time::Duration;
 
@@ -72,7 +77,7 @@ pub struct Balancer<I: Identifier, P: Policy<I>, const NODES_MAX: usize> {
     nodes: Vec<Node<I, P::Note>, NODES_MAX>,
     policy: P,
     health_config: HealthConfig,
-    /// The index after that of the last pick.
+    /// The round-robin position: the index after that of the last pick.
     next_index: usize,
     /// The next incarnation number. A request counts only against the incarnation of the node at
     /// which it began.
@@ -244,7 +249,8 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
             Outcome::Failed => node
                 .health
                 .on_failure(request.started_at, now, &self.health_config),
-            // This says nothing about the node, so neither its health nor the policy is updated.
+            // A cancelled request says nothing about the node, so neither its health nor the policy
+            // is updated.
             Outcome::Abandoned => return,
         }
 
@@ -285,6 +291,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     fn advance(&mut self, now: Duration) -> u64 {
         let now = nanos(now).min(TIME_MAX);
+        // Shifting by 10 divides by 1,024, which gives roughly microseconds.
         if let Reading::Corrected { .. } = self.clock.observe(Instant::from_micros(now >> 10)) {
             // The clock was set back, so the recorded times may lie far in the future. With zero
             // here, the maximum below is the new reading.

@@ -1,4 +1,7 @@
-//! Consistent hashing with bounded loads.
+//! The policy of consistent hashing with bounded loads, for nodes that cache.
+//!
+//! The balancer calls [`BoundedLoad`] for each request, with the nodes that are available
+//! ([`Open`]). A node's *capacity* is its weight, reduced during a slow start.
 
 use super::node::Open;
 use super::policy::Policy;
@@ -21,6 +24,7 @@ pub struct BoundedLoad<P> {
     /// The placement. It should have the balancer's nodes, but a node that only one of them knows
     /// is harmless.
     pub placement: P,
+    /// How far a node may exceed its share of the requests in flight.
     excess_percent: u16,
 }
 
@@ -43,6 +47,7 @@ impl<P: Placement> Policy<P::Node> for BoundedLoad<P> {
 
     fn choose(&mut self, available: &mut Open<'_, P::Node, ()>, key: Key) -> Option<usize> {
         let limit = LoadLimit::of(available, self.excess_percent);
+        // Try the key's candidates in order. `place` gives a node's index if it is available.
         let preferred = self
             .placement
             .offers(key)
@@ -68,6 +73,7 @@ struct LoadLimit {
 }
 
 impl LoadLimit {
+    /// Sums the requests in flight and the capacities of the available nodes.
     fn of<I: Identifier>(available: &Open<'_, I, ()>, excess_percent: u16) -> Self {
         // The count starts at 1, for the new request.
         let (in_flight, capacity) =
@@ -85,8 +91,9 @@ impl LoadLimit {
         }
     }
 
-    /// Whether the node is below its limit. The limit need not be rounded up, because that would
-    /// not change its comparison with an integer.
+    /// Whether the node with this index is below its limit, which is `requests` times its fraction
+    /// of the total capacity. The comparison is cross-multiplied. The limit need not be rounded up,
+    /// because that would not change its comparison with an integer.
     fn has_room_at<I: Identifier>(&self, available: &Open<'_, I, ()>, index: usize) -> bool {
         available.at(index).is_some_and(|node| {
             u128::from(node.in_flight()) * 100 * self.capacity

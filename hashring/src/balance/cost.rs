@@ -1,4 +1,9 @@
 //! Cost functions for load-aware policies.
+//!
+//! The policies `Least` and `TwoChoices` pick the node with the lowest [`Cost`] relative to its
+//! capacity, which is its weight, reduced during a slow start. A node's *load* is its requests in
+//! flight plus a penalty for recent failures. Its *note* is the cost function's state for it, and a
+//! [`Lesson`] is the feedback from one request.
 
 use super::health::LOAD_PER_REQUEST;
 use super::policy::Lesson;

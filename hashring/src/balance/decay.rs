@@ -1,4 +1,7 @@
 //! Exponential decay in fixed-point arithmetic.
+//!
+//! The balancer uses it to fade a node's failure penalty and its latency estimate over time. The
+//! crate has no floating-point arithmetic, so that every platform computes the same result.
 
 use core::time::Duration;
 
@@ -43,6 +46,7 @@ impl HalfLife {
         let fraction = low_64_bits(halvings) >> 48;
 
         // `2^-fraction` with 32 fractional bits, by the approximation given at `CURVATURE`.
+        // `fraction << 15` is `x/2` at that scale, and 65,536 is 1.0 with 16 fractional bits.
         let factor = ONE - (fraction << 15) - ((fraction * (65_536 - fraction) * CURVATURE) >> 16);
         // After 64 half-lives every value is 0. The other 32 bits remove the scale of `factor`.
         let shift = low_64_bits(whole.min(64)) + 32;

@@ -1,4 +1,10 @@
 //! Passive health tracking: ejection, slow start and the penalty for failures.
+//!
+//! The balancer keeps a [`Health`] for each node, and updates it with the outcome of each request.
+//! It sends no probes. A failure adds a decaying *penalty* to the node's load. Several failures in
+//! a row *eject* the node, which then gets no requests for a while. In a *slow start*, the capacity
+//! of a new or returning node ramps up. Separately, the caller can *suspend* a node for any length
+//! of time.
 
 use core::time::Duration;
 
@@ -11,7 +17,7 @@ pub(super) const LOAD_PER_REQUEST: u64 = 256;
 /// A node's full capacity per unit of weight. During a slow start it has a fraction of this.
 const FULL_CAPACITY: u64 = 256;
 
-/// The capacity at the beginning of a slow start: a tenth.
+/// The capacity at the beginning of a slow start: a tenth of `FULL_CAPACITY`.
 const INITIAL_CAPACITY: u64 = 26;
 
 /// The ejection time doubles at most this often, to 256 times its initial value.
@@ -153,6 +159,7 @@ impl Health {
         self.unavailable_until <= time
     }
 
+    /// Records the success of a request that began at `started_at`, which ends a run of failures.
     pub(super) fn on_success(&mut self, started_at: u64) {
         if self.counts_outcome(started_at) {
             self.failures = 0;
@@ -160,6 +167,8 @@ impl Health {
         }
     }
 
+    /// Records the failure of a request that began at `started_at`, and ejects the node if it has
+    /// failed too often in a row.
     pub(super) fn on_failure(&mut self, started_at: u64, now: u64, config: &HealthConfig) {
         // Every failure adds to the penalty, even one that does not count towards ejection.
         self.failure_load = self
@@ -214,10 +223,11 @@ impl Health {
     }
 }
 
-/// The capacity, in units of 1/256, with `remaining` left of a slow start that lasts `time`.
+/// Returns the capacity, in units of 1/256, when `remaining` nanoseconds are left of a slow start
+/// that lasts `time`.
 #[cold]
 fn slow_start_capacity(remaining: u64, time: u64) -> u64 {
-    // Divide the slow start into 256 steps, so that the result is below 256.
+    // Divide the slow start into 256 steps, and subtract one unit for each step that is left.
     let step = (time / FULL_CAPACITY).max(1);
     FULL_CAPACITY
         .saturating_sub(remaining / step)

@@ -1,4 +1,8 @@
 //! A cost based on latency: the peak exponentially weighted moving average (EWMA).
+//!
+//! The policies `Least` and `TwoChoices` can compare nodes by [`PeakLatency`]. The balancer keeps a
+//! [`Latency`] estimate for each node, and reports each finished request as a [`Lesson`]. A node's
+//! `load` is its requests in flight plus a failure penalty, in units of 1/256 of a request.
 
 use core::time::Duration;
 
@@ -13,8 +17,8 @@ const UNKNOWN_NANOS: u64 = 1_000_000_000;
 /// Peak EWMA: the expected latency times the requests in flight, including the new one.
 ///
 /// This approximates the new request's wait, and is the cost that Finagle, Linkerd and Tower use. A
-/// response that is slower than expected replaces the estimate at once. A faster one only moves the
-/// estimate towards it, and the longer ago the previous response was, the further. Failures never
+/// response that is slower than expected replaces the estimate at once. A faster one only pulls the
+/// estimate towards it, by more if the previous response was long ago. Failures never
 /// lower the estimate.
 ///
 /// A node with a high estimate gets no requests, so its estimate would never improve. The estimate
@@ -45,7 +49,7 @@ impl PeakLatency {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Latency {
-    /// In nanoseconds, or 0 if unknown.
+    /// The expected latency in nanoseconds, or 0 if it is unknown.
     estimate: u64,
     /// The time at which the node's last request succeeded or failed, in nanoseconds.
     updated_at: u64,

@@ -1,4 +1,8 @@
-//! The least-cost policy.
+//! The least-cost policy, which includes "least connections".
+//!
+//! The balancer calls [`Least`] for each request, with the nodes that are available ([`Open`]). The
+//! policy divides each node's [`Cost`] by its capacity, which is its weight, reduced during a slow
+//! start. A node's `note` is the cost function's state for it.
 
 use super::cost::{Cost, CostRatio, InFlight};
 use super::node::{Node, Open};
@@ -45,6 +49,7 @@ pub(super) fn cheapest<I: Identifier, C: Cost>(
     cost: &C,
     available: &Open<'_, I, C::Note>,
 ) -> Option<usize> {
+    // The accumulator is the index of the best node so far, and its ratio.
     let none_yet = (None, CostRatio::INFINITE);
     let (best, _) = available.in_turn().fold(none_yet, |best, (index, node)| {
         let cost_ratio = cost_ratio(cost, available, node);

@@ -1,5 +1,9 @@
 //! The view of the nodes that a policy gets. A node is *open* if it may be given a request, and
 //! *closed* if it is ejected or suspended. The API calls a node's index its *place*.
+//!
+//! The balancer stores a [`Node`] for each backend, and builds an [`Open`] for each request, from
+//! which the policy picks. The balancer *ejects* a node for a while after repeated failures, and
+//! the caller can *suspend* one. `T` is the policy's state for a node.
 
 use super::health::{Health, HealthConfig, LOAD_PER_REQUEST, TIME_MAX};
 use crate::Identifier;
@@ -11,7 +15,8 @@ pub struct Node<I, T> {
     pub(super) id: I,
     pub(super) weight: u32,
     pub(super) in_flight: u32,
-    /// The incarnation number, which changes if the node is removed and added again.
+    /// The incarnation number, which changes if the node is removed and added again, or its
+    /// requests are abandoned. A request of an earlier incarnation is no longer counted.
     pub(super) incarnation: u32,
     pub(super) health: Health,
     /// The policy's state for this node.
@@ -40,6 +45,7 @@ impl<I: Identifier, T> Node<I, T> {
         self.in_flight
     }
 
+    /// The node's weight in units of 1/256, reduced during a slow start.
     #[inline]
     fn capacity(&self, now: u64, config: &HealthConfig) -> u64 {
         u64::from(self.weight) * self.health.capacity_fraction(now, config)
@@ -54,8 +60,9 @@ impl<I: Identifier, T> Node<I, T> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Open<'a, I, T> {
     nodes: &'a mut [Node<I, T>],
-    /// The index after that of the last pick.
+    /// The round-robin position: the index after that of the last pick.
     next_index: usize,
+    /// The time of this pick, in nanoseconds.
     now: u64,
     /// The time at which availability is tested. It is `now`, or `TIME_MAX` if no node is available
     /// now, so that ejected nodes count as open.

@@ -1,4 +1,8 @@
 //! The interface of a load-balancing policy.
+//!
+//! The balancer calls [`Policy::choose`] for each request. The caller later reports the request's
+//! [`Outcome`], and the balancer passes it to [`Policy::learn`] as a [`Lesson`], together with the
+//! latency.
 
 use super::node::Open;
 use crate::{Identifier, Key};

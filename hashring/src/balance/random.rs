@@ -1,4 +1,6 @@
-//! A seeded pseudorandom number generator.
+//! A seeded pseudorandom number generator, with which the `TwoChoices` policy draws its two nodes.
+//!
+//! The same seed gives the same picks on every platform, so a run can be replayed.
 
 use crate::bits::{halves, uniform_below};
 use crate::hash::{SPLITMIX_INCREMENT, mix64};

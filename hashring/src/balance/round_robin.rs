@@ -1,4 +1,7 @@
 //! The round-robin policy.
+//!
+//! It has no state of its own. The balancer keeps the position, and [`Open::in_turn`] lists the
+//! available nodes from there.
 
 use super::node::Open;
 use super::policy::Policy;

@@ -1,4 +1,8 @@
 //! Smooth weighted round robin.
+//!
+//! The balancer calls [`SmoothRoundRobin`] for each request, with the nodes that are available
+//! ([`Open`]). [`Open::shares`] yields each node's index, its capacity (zero if it is unavailable)
+//! and its credit, which is this policy's state for the node.
 
 use super::node::Open;
 use super::policy::Policy;
@@ -43,6 +47,7 @@ impl<I: Identifier> Policy<I> for SmoothRoundRobin {
             self.rescale(available, total);
         }
 
+        // Every available node gains its capacity as credit, and the one with the most credit wins.
         let mut best: Option<(usize, &mut i64)> = None;
         for (index, capacity, credit) in available.shares().filter(|(_, capacity, _)| *capacity > 0)
         {
@@ -65,6 +70,7 @@ impl SmoothRoundRobin {
     fn rescale<I: Identifier>(&mut self, available: &mut Open<'_, I, i64>, total: i64) {
         let old_total = i128::from(self.total.max(1));
         let new_total = i128::from(total);
+        // The amount that must be added to the credits to make them sum to 0.
         let mut deficit = 0;
         for (_, _, credit) in available.shares() {
             *credit = i64::try_from(i128::from(*credit) * new_total / old_total).unwrap_or(0);
@@ -73,7 +79,8 @@ impl SmoothRoundRobin {
 
         // Share the deficit equally. The first nodes each take one unit of the remainder.
         let count = i64::try_from(available.places()).unwrap_or(i64::MAX).max(1);
-        let (per_node, mut remainder) = (deficit / count, deficit % count);
+        let per_node = deficit / count;
+        let mut remainder = deficit % count;
         for (_, _, credit) in available.shares() {
             *credit += per_node + remainder.signum();
             remainder -= remainder.signum();

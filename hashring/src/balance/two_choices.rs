@@ -1,4 +1,8 @@
 //! The power-of-two-choices policy.
+//!
+//! The balancer calls [`TwoChoices`] for each request, with the nodes that are available
+//! ([`Open`]). The policy compares two random nodes by their [`Cost`], and so avoids a scan of all
+//! of them.
 
 use super::cost::{Cost, InFlight};
 use super::least::{cheapest, cost_ratio};
@@ -41,6 +45,7 @@ impl<I: Identifier, C: Cost> Policy<I> for TwoChoices<C> {
 
     #[inline]
     fn choose(&mut self, available: &mut Open<'_, I, C::Note>, _: Key) -> Option<usize> {
+        // The draw includes unavailable nodes, so a pair that has one is discarded and drawn again.
         let count = u32::try_from(available.places()).unwrap_or(u32::MAX);
         let attempts = if count < 2 { 0 } else { ATTEMPTS_MAX };
         for _ in 0..attempts {

@@ -1,5 +1,10 @@
 //! The steps that are not part of a move: adopting slots that no shard serves, resuming after the
 //! loss of log entries, and forgetting a shard that is gone.
+//!
+//! Each shard, a replicated group, has a [`Handoff`] that says which hash slots it holds. Slots
+//! normally change owner by a two-phase commit, a *move*. These steps serve to bootstrap a cluster,
+//! and to repair it after data was lost. A [`Claim`] names a slot's owner, and the claim with the
+//! higher generation wins.
 
 use super::{Claim, Handoff, Slot, Slots, StepError, generation_after};
 
@@ -8,7 +13,7 @@ use super::{Claim, Handoff, Slot, Slots, StepError, generation_after};
 const ADOPTION_GAP: u32 = 256;
 
 impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
-    /// Takes ownership, without data, of those `slots` that this shard does not hold.
+    /// Takes ownership, without data, of each of the `slots` that this shard does not hold.
     ///
     /// The caller must know that no other shard serves them.
     ///

@@ -1,5 +1,9 @@
 //! The values that shards store and exchange while they move hash slots with a
 //! [`Handoff`](super::Handoff).
+//!
+//! A shard is a replicated group. A [`Move`] takes slots from a *source* shard to a *target* by a
+//! two-phase commit. The source freezes the slots and sends their data in chunks. It then commits
+//! the move (*gives* the slots) or aborts it (*thaws* them). Each of these *steps* is a log entry.
 
 use core::fmt;
 use core::ops::RangeInclusive;
@@ -51,7 +55,7 @@ impl Slots {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Claim {
-    /// Rises with every change of owner. It is 0 before the first owner.
+    /// A counter that rises with every change of owner. It is 0 before the first owner.
     pub generation: u32,
     /// The id of the shard that owns the slot.
     pub owner: u16,
@@ -145,7 +149,7 @@ pub struct Inbound {
     pub open: Option<Transfer>,
 }
 
-/// What a request does to a slot.
+/// Whether a request reads or writes a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -161,17 +165,17 @@ pub enum Access {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Route {
-    /// At this shard.
+    /// This shard serves the request.
     Here,
     /// The owner depends on a move that is not decided yet. Retry.
     Wait,
-    /// At the shard with this id, or at one to which it redirects.
+    /// Redirect the request to the shard with this id, which may redirect it again.
     Elsewhere(u16),
-    /// Nowhere: the slot has no owner yet, or its data was lost.
+    /// No shard serves the request: the slot has no owner yet, or its data was lost.
     Down,
 }
 
-/// What an accepted step did.
+/// Whether an accepted step took effect now, or had been applied before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

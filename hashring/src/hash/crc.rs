@@ -1,4 +1,8 @@
 //! CRC-32, for compatibility with programs that place keys by it.
+//!
+//! nginx's ring and librdkafka's partitioner use it. The usual implementation has a table of 1 KiB
+//! with an entry per byte value. This one looks up nibbles (four bits each), so its table is half
+//! as large.
 
 /// The Ethernet polynomial, in reflected bit order.
 const POLYNOMIAL: u32 = 0xedb8_8320;
@@ -42,11 +46,12 @@ pub(crate) const fn crc32_continue(previous: u32, bytes: &[u8]) -> u32 {
     !crc
 }
 
+/// Returns the CRC register after shifting out all 32 bits of `word`, one bit step at a time. The
+/// CRC is linear, so that is the XOR of the contributions of the word's eight nibbles.
 #[expect(
     clippy::indexing_slicing,
     reason = "a nibble is below 16, which the compiler can prove"
 )]
-/// The CRC register after 32 bit steps, starting from `word`.
 const fn process_word(word: u32) -> u32 {
     let [a, b, c, d, e, f, g, h] = &NIBBLE_TABLE;
     a[(word & 15) as usize]
@@ -59,6 +64,7 @@ const fn process_word(word: u32) -> u32 {
         ^ h[(word >> 28) as usize]
 }
 
+/// Computes `NIBBLE_TABLE` with the bitwise algorithm.
 #[expect(
     clippy::indexing_slicing,
     reason = "evaluated when the crate is compiled"
@@ -67,6 +73,7 @@ const fn nibble_table() -> [[u32; 16]; 8] {
     let mut table = [[0; 16]; 8];
     let mut entry = 0_u32;
     while entry < 128 {
+        // A word in which only nibble number `entry / 16` is set, to the value `entry % 16`.
         let mut crc = (entry & 15) << (4 * (entry / 16));
         let mut bit = 0;
         while bit < 32 {

@@ -1,4 +1,5 @@
-//! FNV-1a, for bytes.
+//! The FNV-1a hash of a byte string, for compatibility with other programs and for the smallest
+//! code.
 
 /// The 64-bit FNV-1a `[Fowler91]`, which takes one multiplication per byte.
 ///
@@ -13,6 +14,7 @@
 #[inline]
 #[must_use]
 pub const fn fnv1a64(bytes: &[u8]) -> u64 {
+    // The two constants are FNV's 64-bit offset basis and prime.
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     let mut rest = bytes;
     while let Some((byte, after)) = rest.split_first() {

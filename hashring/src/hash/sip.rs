@@ -1,4 +1,7 @@
 //! SipHash-2-4, for keys from untrusted clients.
+//!
+//! This follows the paper `[Aumasson12]`. It is implemented here so that it is a `const fn`, with
+//! the same result on every target. The caller passes the result to `Key::new`.
 
 use crate::bits::low_64_bits;
 
@@ -43,6 +46,7 @@ struct State(u64, u64, u64, u64);
 
 impl State {
     const fn new(key_low: u64, key_high: u64) -> Self {
+        // The constants are those of the paper: "somepseudorandomlygeneratedbytes" in ASCII.
         Self(
             key_low ^ 0x736f_6d65_7073_6575,
             key_high ^ 0x646f_7261_6e64_6f6d,

@@ -1,4 +1,7 @@
-//! XXH64, for bytes.
+//! XXH64, the crate's default hash for byte strings. `Key::of` uses it.
+//!
+//! The constants and rotations are those of the xxHash specification, and so are the terms: the
+//! input is consumed in *stripes* of 32 bytes, by four accumulators that are called *lanes*.
 
 // The five primes of the specification.
 const P1: u64 = 0x9e37_79b1_85eb_ca87;
@@ -50,8 +53,8 @@ pub const fn xx64(seed: u64, bytes: &[u8]) -> u64 {
     hash ^ (hash >> 32)
 }
 
-/// Hashes all complete 32-byte stripes in four independent lanes, and returns the remaining bytes
-/// too.
+/// Hashes all complete 32-byte stripes in four independent lanes, and returns the hash so far
+/// and the remaining bytes.
 const fn stripes(seed: u64, bytes: &[u8]) -> (u64, &[u8]) {
     let mut rest = bytes;
     let mut a = seed.wrapping_add(P1).wrapping_add(P2);

@@ -1,4 +1,8 @@
 //! How many nodes serve a hot key, and which of them serves a read.
+//!
+//! [`HotKeys`] counts requests to find the keys that would overload a single node. Such a key is
+//! copied to several nodes, whose number is its *width*. The caller decides that number with
+//! [`HotKeys::width`], and routes each read with [`reader`].
 
 use super::HotKeys;
 use crate::{Identifier, Key, hash};
@@ -55,6 +59,7 @@ pub fn reader<I: Identifier>(nodes: &[I], client: u64) -> Option<I> {
     // This is rendezvous hashing, with the client as the key.
     let client = hash::mix64(client);
     let score = |node: I| hash::mix64(client ^ hash::mix64(node.into()));
+    // If two scores are equal, the smaller identifier wins.
     let by_score = |one: &I, other: &I| score(*one).cmp(&score(*other)).then(other.cmp(one));
     nodes.iter().copied().max_by(by_score)
 }

@@ -1,5 +1,8 @@
 //! The tokens of Cassandra's `Murmur3Partitioner`.
 //!
+//! Cassandra hashes a row's partition key to a signed 64-bit *token*, and each node owns ranges of
+//! tokens. A client that computes the token can send its request straight to the owner.
+//!
 //! Keys are serialised as in the CQL protocol: `text` as UTF-8, `int` and `bigint` big-endian, and
 //! `uuid` as its 16 bytes.
 
@@ -61,6 +64,7 @@ pub fn owner<Node>(ring: &[(i64, Node)], token: i64) -> Option<&Node> {
 /// MurmurHash3 (x64, 128 bits, seed 0) with Cassandra's signed tail.
 #[derive(Default)]
 struct Murmur3 {
+    /// The two halves of the state, which the reference implementation calls `h1` and `h2`.
     lanes: [u64; 2],
     /// The current block, padded with zeros.
     block: [[u8; 8]; 2],
@@ -69,6 +73,7 @@ struct Murmur3 {
 }
 
 impl Murmur3 {
+    /// Appends `bytes` to the input.
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
             if let Some(slot) = self.block.as_flattened_mut().get_mut(self.len % 16) {
@@ -76,7 +81,8 @@ impl Murmur3 {
             }
             self.len = self.len.wrapping_add(1);
 
-            // Mix each complete block into the lanes, and start an empty one.
+            // Mix each complete block into the lanes, and start an empty one. The rotations and
+            // constants are those of the reference implementation.
             if self.len.is_multiple_of(16) {
                 let block = core::mem::take(&mut self.block);
                 let [low, high] = self.absorb(block.map(u64::from_le_bytes));
@@ -97,6 +103,7 @@ impl Murmur3 {
         [self.lanes[0] ^ low, self.lanes[1] ^ high]
     }
 
+    /// Mixes in the incomplete last block, and returns the first half of the hash as a token.
     fn token(&self) -> i64 {
         if self.len == 0 {
             return i64::MIN;

@@ -34,13 +34,14 @@ pub fn librdkafka_partition(key: &[u8], partitions: NonZeroU32) -> Option<u32> {
     (!key.is_empty()).then(|| crc32(key) % partitions)
 }
 
-/// The 32-bit MurmurHash2 with Kafka's seed.
+/// The 32-bit MurmurHash2 with Kafka's seed. The multiplier and shifts are the standard ones.
 fn murmur2(key: &[u8]) -> u32 {
     const SEED: u32 = 0x9747_b28c;
     let multiply = |word: u32| word.wrapping_mul(0x5bd1_e995);
     let xor_shift = |word: u32, bits: u32| word ^ (word >> bits);
 
     let (words, tail) = key.as_chunks::<4>();
+    // The length is truncated to 32 bits.
     let (_, len) = halves(key.len() as u64);
     let mut hash = words.iter().fold(SEED ^ len, |hash, word| {
         multiply(hash) ^ multiply(xor_shift(multiply(u32::from_le_bytes(*word)), 24))

@@ -1,4 +1,7 @@
 //! The hash slots of Redis Cluster.
+//!
+//! Redis Cluster hashes each key to one of 16,384 slots, and assigns slots to nodes. A client that
+//! computes the slot can send its command straight to the right node.
 
 /// The number of slots in every Redis Cluster.
 pub const SLOTS: u16 = 16_384;

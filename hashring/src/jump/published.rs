@@ -1,4 +1,9 @@
 //! Jump consistent hashing as published, for compatibility with other programs.
+//!
+//! As shards are added, a key *jumps* to the new shard now and then. [`Jump`] follows the key's
+//! jumps from shard 0 on, and the last one below the number of shards is the owner. The published
+//! code computes each jump in floating point. This crate uses no floats, so it reproduces that
+//! rounding with integers.
 
 use core::num::NonZeroU32;
 
@@ -73,18 +78,21 @@ impl Placement for Jump {
     }
 }
 
+/// The high 31 bits of the generator's state, which the published code uses as the random number.
 #[inline]
 const fn upper_31(state: u64) -> u32 {
     (state >> 33) as u32
 }
 
-/// The integer part of `from * (2^31 / divisor)`, with both operations rounded to 53 bits. `from`
-/// is at most 2^32, and `divisor` at most 2^31.
+/// Returns the shard of the next jump: the integer part of `from * (2^31 / divisor)`, with both
+/// operations rounded to 53 bits. `from` is the current shard plus one. It is at most 2^32, and
+/// `divisor` at most 2^31.
 #[inline]
 fn next_jump(from: u64, divisor: NonZeroU32) -> u64 {
     let divisor = u64::from(divisor.get());
     let product = from << 31;
-    let (next, remainder) = (product / divisor, product % divisor);
+    let next = product / divisor;
+    let remainder = product % divisor;
 
     // The two roundings have a relative error of at most 2^-52. In units of the remainder, that is
     // less than this margin. If the remainder is further than that from both 0 and `divisor`,

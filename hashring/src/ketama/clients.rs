@@ -1,7 +1,8 @@
 //! The rings of the Java client spymemcached and the Python library uhashring.
 //!
-//! They hash like libmemcached, with four points from each MD5 digest. But they keep the default
-//! port 11211 in a server's name, and compute its number of points differently.
+//! Each server has many points on a ring, and a key belongs to the server of the next point. These
+//! two clients hash like libmemcached, with four points from each MD5 digest. But they keep the
+//! default port 11211 in a server's name, and compute its number of points differently.
 
 use core::convert::identity;
 
@@ -53,6 +54,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
     ///
     /// As for [`memcached`](Self::memcached).
     pub fn uhashring(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
+        // Unlike the other clients, uhashring divides the digests among the servers with integers.
         let total = total_weight(servers);
         let digests = DIGESTS_PER_SERVER.saturating_mul(servers.len() as u64);
         // No weight exceeds the total, so after this check the product in `count` cannot overflow.

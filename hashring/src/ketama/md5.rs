@@ -1,5 +1,8 @@
 //! MD5, for compatibility with programs that place servers and keys by it. It is not used for
 //! security.
+//!
+//! The memcached rings call [`md5`] for each key and for each server's points. The constants, the
+//! rotations and the names `a` to `d` are those of RFC 1321.
 
 /// The constants `floor(2^32 * abs(sin(i)))` for `i` from 1 to 64, with one row per round.
 const SINES: [[u32; 16]; 4] = [
@@ -77,7 +80,7 @@ const SINES: [[u32; 16]; 4] = [
     ],
 ];
 
-/// The MD5 (RFC 1321) of the concatenated parts, as four words.
+/// The MD5 (RFC 1321) of the concatenated parts, as four little-endian words.
 pub(super) fn md5<const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u32; 4] {
     let length = parts
         .iter()
@@ -99,7 +102,7 @@ pub(super) fn md5<const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u32; 4] {
         }
     }
 
-    // If the length does not fit into this block, it goes into another one.
+    // The length needs the last 8 of the 64 bytes. If they are taken, it goes into another block.
     if filled > 56 {
         state = process_block(state, &block);
         block = [0; 64];
@@ -129,6 +132,7 @@ fn process_block(state: [u32; 4], block: &[u8; 64]) -> [u32; 4] {
         c ^ (b | !d)
     });
 
+    // Add the previous state to the result of the rounds.
     let [a, b, c, d] = mixed;
     let [e, f, g, h] = state;
     [

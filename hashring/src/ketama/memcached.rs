@@ -1,4 +1,9 @@
 //! The ring of libmemcached, pylibmc and twemproxy.
+//!
+//! Each server gets points on the ring in proportion to its weight, four from each MD5 digest of
+//! its name and a counter. Those programs compute the number of points with `float`s, and a
+//! different rounding would send keys to other servers. This crate uses no floats, so [`SoftF32`]
+//! emulates them. The other memcached clients share the functions here.
 
 use super::md5::md5;
 use super::{Program, Ring, Server};
@@ -104,7 +109,8 @@ pub(super) fn without_default_port(name: &[u8]) -> &[u8] {
     name.strip_suffix(b":11211").unwrap_or(name)
 }
 
-/// Four positions from each MD5 of the name, a hyphen and a number that counts from 0.
+/// Yields the positions of a server's points: the four words of the MD5 of `name-0`, then those of
+/// `name-1`, and so on.
 pub(super) fn positions(name: &[u8]) -> impl Iterator<Item = u32> {
     (0..=u32::MAX).flat_map(move |number| {
         let (digits, first) = decimal(number);
@@ -112,7 +118,8 @@ pub(super) fn positions(name: &[u8]) -> impl Iterator<Item = u32> {
     })
 }
 
-/// The decimal digits of a number, right-aligned, and the index of the first.
+/// Returns the decimal digits of a number, right-aligned in an array, and the index of the first
+/// digit.
 fn decimal(number: u32) -> ([u8; 10], usize) {
     let mut digits = [b'0'; 10];
     let mut first = digits.len();
@@ -132,7 +139,7 @@ fn decimal(number: u32) -> ([u8; 10], usize) {
 /// step.
 #[derive(Clone, Copy)]
 struct SoftF32 {
-    /// From 2^23 to 2^24 - 1, or 0.
+    /// From 2^23 to 2^24, or 0. The value is `significand * 2^exponent`.
     significand: u64,
     exponent: i32,
 }
@@ -177,7 +184,8 @@ impl SoftF32 {
         let Some(quotient) = dividend.checked_div(other.significand) else {
             return other;
         };
-        // Append a sticky bit that says whether the quotient is inexact.
+        // Append a sticky bit that says whether the quotient is inexact. With the shift by 27, that
+        // makes 28 bits to take off the exponent.
         let inexact = quotient * other.significand != dividend;
         let exponent = self.exponent - other.exponent - 28;
         Self::rounded((quotient << 1) | inexact as u64, exponent)

@@ -1,4 +1,8 @@
 //! The ring of `hash .. consistent` in nginx.
+//!
+//! Each server has 160 points on the ring per unit of weight, and a key belongs to the server of
+//! the next point. nginx computes the positions of both keys and points with CRC-32. This module
+//! reproduces them exactly, so that a program can reach the same server as nginx.
 
 use core::iter::successors;
 
@@ -64,8 +68,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Nginx> 
     }
 }
 
-/// Each position is the CRC-32 of the host, a zero byte, the port and the previous position in
-/// little-endian order.
+/// Yields the positions of a server's points. Each is the CRC-32 of the host, a zero byte, the port
+/// and the previous position in little-endian order. The first one uses 0 as the previous position.
 fn positions(name: &[u8]) -> impl Iterator<Item = u32> {
     let (host, port) = host_and_port(name);
     let prefix_crc = crc32_continue(crc32_continue(crc32(host), &[0]), port);
@@ -75,7 +79,8 @@ fn positions(name: &[u8]) -> impl Iterator<Item = u32> {
     })
 }
 
-/// Splits off the port, which is the trailing digits after a colon. Nothing is validated.
+/// Splits a name into its host and port. The port is the trailing digits after a colon, and is
+/// empty if there are none or the name is a Unix socket. Nothing is validated.
 fn host_and_port(name: &[u8]) -> (&[u8], &[u8]) {
     if let Some((scheme, path)) = name.split_first_chunk::<5>()
         && scheme.eq_ignore_ascii_case(b"unix:")

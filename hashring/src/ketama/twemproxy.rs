@@ -1,4 +1,7 @@
 //! The ring of twemproxy with its default hash.
+//!
+//! twemproxy is a proxy for memcached and Redis. It places servers on the ring exactly as
+//! libmemcached does, so this module reuses those functions. Only the hash of a key differs.
 
 use super::memcached::{positions, weighted_count, without_default_port};
 use super::{Program, Ring, Server};

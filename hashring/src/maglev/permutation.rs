@@ -1,4 +1,8 @@
-//! A node's permutation of the table's entries.
+//! A node's permutation of the entries of a Maglev table: the order in which it prefers them.
+//!
+//! While the table is populated, each node claims the next free entry in its own permutation. The
+//! permutation depends only on the node's identifier and the table's length, `entries`. So a node
+//! keeps most of its entries when other nodes join or leave.
 
 use crate::bits::{halves, uniform_below};
 use crate::partitions::ranges;
@@ -10,7 +14,8 @@ use crate::{Identifier, Key};
 pub(super) struct Permutation {
     /// The next entry, below `entries`.
     pub(super) next: u32,
-    /// At least 1, and below `entries` if that is more than 1.
+    /// The distance between consecutive entries. It is at least 1, and below `entries` if that is
+    /// more than 1.
     pub(super) step: u32,
 }
 
@@ -20,7 +25,7 @@ impl Permutation {
         let (first, step) = halves(node_hash(node));
         let step_max = entries.saturating_sub(1);
         let mut step = 1 + uniform_below(step_max, step);
-        // `entries - 1` is coprime with `entries`, so the search terminates.
+        // Take the next step that is coprime with `entries`. At the latest, that is `entries - 1`.
         while step < step_max && gcd(entries, step) > 1 {
             step += 1;
         }
@@ -44,7 +49,8 @@ impl Permutation {
     }
 }
 
-/// The first entry in the permutation of `node` that the table assigns to that node.
+/// Returns the first entry in the permutation of `node` that the table assigns to that node, or
+/// `None` if it has no entry.
 pub(super) fn first_owned_entry<I: Identifier>(node: I, table: &[I]) -> Option<usize> {
     let entries = ranges::count(table);
     let is_owned = |entry: &usize| table.get(*entry) == Some(&node);

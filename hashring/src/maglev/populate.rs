@@ -1,5 +1,9 @@
 //! Populating a Maglev table. The nodes take turns to claim the next free entry in their
 //! permutations.
+//!
+//! `Maglev::new` and `Maglev::rebuild` call [`fill`]. The crate has no allocator, so each node's
+//! progress and a bitmap of the claimed entries are kept in `scratch` memory that the caller
+//! provides.
 
 use core::mem::swap;
 
@@ -66,6 +70,7 @@ fn init_states<I: Identifier, N: Copy + Into<Weighted<I>>>(
     states: &mut [NodeState],
     entries: u32,
 ) -> Result<(), Refused<I>> {
+    // The order of turns must not depend on the order of the list, so sort by identifier.
     for (list_index, state) in (0..).zip(&mut *states) {
         *state = [list_index, 0, 0, 0];
     }
@@ -94,6 +99,7 @@ fn init_states<I: Identifier, N: Copy + Into<Weighted<I>>>(
 fn sort<K: Ord>(states: &mut [NodeState], id_of: impl Fn(&NodeState) -> K) {
     let mut gap = states.len();
     while gap > 1 {
+        // Shrink the gap by a factor of 2.2, a usual choice. The last pass has a gap of 1.
         gap = (gap.saturating_mul(5) / 11).max(1);
         for last in gap..states.len() {
             let mut upper = last;

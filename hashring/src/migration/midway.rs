@@ -1,4 +1,8 @@
 //! A stopped migration as a placement.
+//!
+//! A migration moves keys from an old placement to a new one in the order of their positions, the
+//! high 32 bits of their hashes. `Migration::stop` returns the state that it has reached as a
+//! [`Midway`], which maps each key to the node that now has its data.
 
 use crate::plan::Holders;
 use crate::{Key, Placement, Ranged, basis};
@@ -43,6 +47,7 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
         }
     }
 
+    /// Yields the nodes of the old placement, then those that only the new one has.
     fn nodes(&self) -> impl Iterator<Item = Old::Node> {
         let added = self.new.nodes();
         let added = added.filter(|node| !self.old.nodes().any(|old| old == *node));
@@ -73,6 +78,8 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
 }
 
 impl<Old: Ranged, New: Ranged<Node = Old::Node>> Ranged for Midway<Old, New> {
+    /// Returns the end of the range that contains `position`. A range of the new placement is cut
+    /// off where the migration stopped.
     fn piece_end(&self, position: u32) -> u32 {
         if self.has_moved(position) {
             // `moved > position`, so it is not 0. It is at most 2^32, so `moved - 1` fits.

@@ -1,4 +1,9 @@
 //! Where to read and write while keys move.
+//!
+//! A migration moves keys from an old placement to a new one in the order of their positions, the
+//! high 32 bits of their hashes. Its [`Progress`] is sent to every *router*: a client or proxy that
+//! sends requests to a key's owners. From the progress and the [`Plan`], a router computes the
+//! [`Route`] of any key.
 
 use core::iter;
 
@@ -94,7 +99,8 @@ impl Progress {
         )
     }
 
-    /// Chooses the old owner, the new owner or both, by the position of `key`.
+    /// Chooses the old owner, the new owner or both, by the position of `key`. The owners are
+    /// closures, so that only the needed lookups are made.
     fn choose<I: Copy>(
         self,
         key: Key,

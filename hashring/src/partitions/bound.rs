@@ -1,4 +1,9 @@
 //! The limit on a node's partitions, and assignment within that limit.
+//!
+//! `Partitions::bounded` and `Partitions::rebalance` fill a table with the owner of each partition.
+//! Each partition is looked up as a key in another placement, the `source`, and goes to the first
+//! candidate that is below its limit. [`Quotas`] tracks how much room each node has left. `N` is a
+//! node identifier, with or without a weight.
 
 use crate::{Identifier, Key, Placement, Refused, Weighted, list};
 
@@ -9,11 +14,13 @@ use crate::{Identifier, Key, Placement, Refused, Weighted, list};
 /// partition is unassigned, some node is below its bound, for any weights.
 pub(super) struct Quotas<'a, N> {
     nodes: &'a [N],
+    /// The quota of each node, in the order of `nodes`.
     remaining: &'a mut [i64],
 }
 
 impl<'a, N: Copy> Quotas<'a, N> {
-    /// Starts with no partitions assigned.
+    /// Validates the nodes, and sets each quota to the node's limit. The quotas are stored in
+    /// `scratch`.
     pub(super) fn new<I: Identifier>(
         nodes: &'a [N],
         partitions: u32,
@@ -48,7 +55,8 @@ impl<'a, N: Copy> Quotas<'a, N> {
         self.remaining.get_mut(index)
     }
 
-    /// Finds a node for `partition`: the first candidate of the placement `source` that has room.
+    /// Returns the node for `partition`, and charges its quota. It is the first candidate of the
+    /// placement `source` that has room. The result is `None` only if all nodes are full.
     pub(super) fn assign<I: Identifier, P: Placement<Node = I>>(
         &mut self,
         partition: u32,
@@ -68,8 +76,8 @@ impl<'a, N: Copy> Quotas<'a, N> {
         Some(node)
     }
 
-    /// The fallback for when the underlying placement omits some nodes, and all of its own are
-    /// full.
+    /// Returns the smallest node that has room. This is the fallback if `source` lacks some of the
+    /// nodes, and all of its own nodes are full.
     fn first_with_room<I: Identifier>(&self) -> Option<I>
     where
         N: Into<Weighted<I>>,

@@ -1,4 +1,8 @@
 //! Division of the 2^32 key positions into equal ranges, for tables with one entry per range.
+//!
+//! A key's *position* is the high 32 bits of its hash. `Partitions` and `Maglev` are such tables.
+//! With `ranges` ranges, a position belongs to range number `position * ranges / 2^32`, rounded
+//! down. The other functions invert that formula.
 
 use crate::bits::{halves, uniform_below};
 
@@ -8,7 +12,7 @@ pub(crate) const fn range_at(position: u32, ranges: u32) -> u32 {
     uniform_below(ranges, position)
 }
 
-/// The first position of a range.
+/// The first position of range number `range`: `range * 2^32 / ranges`, rounded up.
 #[inline]
 pub(crate) const fn first_position(range: u32, ranges: u32) -> u32 {
     match ranges {

@@ -1,4 +1,7 @@
-//! A range whose owners differ between two placements.
+//! A range of keys whose replicas differ between two placements.
+//!
+//! A `Plan` finds these ranges, and this module turns each into [`Move`]s by pairing the nodes that
+//! gain the range with those that lose it. [`Holders`] are the up to `K` nodes that store a range.
 
 use super::{Holders, Move, Positions};
 
@@ -6,14 +9,16 @@ use super::{Holders, Move, Positions};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Change<I, const K: usize> {
     pub(super) positions: Positions,
+    /// The nodes that store the range in the old placement.
     pub(super) before: Holders<I, K>,
+    /// The nodes that store the range in the new placement.
     pub(super) after: Holders<I, K>,
 }
 
 impl<I: Copy + PartialEq, const K: usize> Change<I, K> {
-    /// The move to the `index`-th node that gains the range. Its source is the `index`-th node that
-    /// loses the range. If there is none, because the range had fewer than `K` copies, the source
-    /// is the old owner.
+    /// Returns the move to the `index`-th node that gains the range, or `None` if there is no such
+    /// node. Its source is the `index`-th node that loses the range. If there is none, because the
+    /// range had fewer than `K` copies, the source is the old owner.
     pub(super) fn nth_move(&self, index: usize) -> Option<Move<I>> {
         let to = self.after.without(self.before).nth(index)?;
         let from = self

@@ -1,4 +1,8 @@
 //! Replicas that are placed by a custom rule.
+//!
+//! By default, a key's replicas (its *holders*) are the first distinct candidates that its
+//! placement offers, regardless of zones. [`Chosen`] wraps a placement and lets a function choose
+//! them instead, so that a plan or a migration moves data to the right nodes.
 
 use core::fmt;
 
@@ -53,6 +57,7 @@ where
         Self { placement, choose }
     }
 
+    /// Runs the function for `key`. Slots that it leaves unchanged repeat the owner.
     fn chosen(&self, key: Key) -> [P::Node; K] {
         let mut slots = [self.placement.owner(key); K];
         (self.choose)(&self.placement, key, &mut slots);
@@ -112,7 +117,7 @@ impl<P: fmt::Debug, F, const K: usize> fmt::Debug for Chosen<P, F, K> {
     }
 }
 
-/// Leaves the closure out, which has no `Format`.
+/// Omits the closure, which does not implement `Format`.
 #[cfg(feature = "defmt")]
 impl<P, F, const K: usize> defmt::Format for Chosen<P, F, K>
 where

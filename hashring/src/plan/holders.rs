@@ -1,4 +1,8 @@
 //! The set of nodes that store the replicas of a key.
+//!
+//! `Placement::holders` returns it. Plans and migrations compare a key's [`Holders`] in the old and
+//! the new placement to find the replicas that move. `I` is the node identifier, and `K` the number
+//! of copies.
 
 /// Up to `K` distinct nodes that store a key, starting with the owner.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -9,7 +13,7 @@ pub struct Holders<I, const K: usize>(
 );
 
 impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
-    /// The owner, followed by the placement's next candidates for the key.
+    /// Collects the owner and the first other distinct `candidates`, up to `K` nodes in all.
     pub(crate) fn first<O: IntoIterator<Item = I>>(
         owner: I,
         candidates: impl FnOnce() -> O,
@@ -32,7 +36,7 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
         Self(holders)
     }
 
-    /// Each node once, the owner first. Fewer than `K` if there are not as many.
+    /// Returns each node once, starting with the owner. There may be fewer than `K`.
     #[must_use]
     pub fn nodes(&self) -> &[I] {
         // The nodes end where the padding begins, at the first repetition of the owner.

@@ -1,4 +1,9 @@
 //! The logarithm of a node's hash score for a key, in integer arithmetic.
+//!
+//! Weighted rendezvous hashing gives a key to the node with the lowest `-log(score) / weight`,
+//! where the score is a 64-bit hash of the node and the key, read as a fraction of 2^64. Every
+//! machine must pick the same node, so the logarithm comes from a fixed table instead of
+//! floating-point arithmetic.
 
 /// The table divides the range between two powers of two into `2^SEGMENTS_LOG2` segments.
 const SEGMENTS_LOG2: u32 = 5;
@@ -59,7 +64,8 @@ pub(super) fn logarithm(score: u64) -> u64 {
     let distance = !((score | 1) << zeros);
     let slope = slope(distance);
 
-    // Multiply the distance by the slope in two halves, so that each product fits in 64 bits.
+    // Multiply the distance by the slope in two halves, so that each product fits in 64 bits. The
+    // sum has 62 fractional bits, and the shift by 5 leaves 57.
     let high = distance >> 32;
     let low = distance & 0xffff_ffff;
     let fraction = (high * slope + ((low * slope) >> 32)) >> 5;
@@ -71,6 +77,7 @@ pub(super) fn logarithm(score: u64) -> u64 {
 /// `-log2(1 - x) >= x / ln 2`, with 23/16 in place of `1 / ln 2`.
 #[inline]
 pub(super) const fn logarithm_min(score: u64) -> u64 {
+    // `!score` is `x` with 64 fractional bits. Shifting by 7 leaves 57, and 4 more divide by 16.
     (!score >> 11) * 23
 }
 

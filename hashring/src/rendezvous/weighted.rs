@@ -1,4 +1,8 @@
-//! Weighted rendezvous hashing.
+//! Weighted rendezvous hashing, for nodes of different capacities.
+//!
+//! As in plain rendezvous hashing, a [`Scorer`] hashes each node with the key. Here the node with
+//! the highest `weight / -log(score)` owns the key, and the module `logarithm` computes that
+//! logarithm in integers. `M` is the memory of the list of nodes, such as an array or a slice.
 
 use core::hint::select_unpredictable;
 
@@ -78,6 +82,7 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
             }
 
             let score = WeightedScore::new(entry.weight, unweighted);
+            // The comparison is unpredictable, so each field is selected without a branch.
             let beats = score.beats(highest);
             owner = select_unpredictable(beats, entry.node, owner);
             highest = WeightedScore {
@@ -121,6 +126,7 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
 #[derive(Clone, Copy)]
 struct WeightedScore {
     weight: u32,
+    /// The negative logarithm of the unweighted score, in fixed point. It is never zero.
     logarithm: u64,
     /// The unweighted score, which is unique and breaks ties.
     unweighted: u64,

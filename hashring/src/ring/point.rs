@@ -1,4 +1,8 @@
 //! Virtual nodes, and how their positions are computed.
+//!
+//! On a consistent-hashing ring, each node has many [`Point`]s, and a key belongs to the node of
+//! the next point. The positions depend only on the node's identifier, so every machine builds the
+//! same ring, and a node that returns gets its keys back.
 
 use crate::bits::halves;
 use crate::hash;
@@ -10,9 +14,9 @@ use crate::hash;
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Point<I> {
-    /// Its position, in the same space as the [positions](crate::Key::position) of keys.
+    /// The point's position, in the same space as the [positions](crate::Key::position) of keys.
     pub position: u32,
-    /// The node that owns it.
+    /// The node that owns the point.
     pub node: I,
 }
 
@@ -39,6 +43,7 @@ pub(super) struct Positions {
 }
 
 impl Positions {
+    /// Derives the permutation of the node with this identifier.
     pub(super) const fn of(node: u64) -> Self {
         let (outer, inner) = halves(hash::mix64(node));
         Self { inner, outer }
@@ -50,7 +55,8 @@ impl Positions {
     }
 }
 
-/// A bijection in which every output bit depends on every input bit.
+/// The 32-bit finaliser of MurmurHash3: a bijection in which every output bit depends on every
+/// input bit.
 const fn mix32(number: u32) -> u32 {
     let mixed = (number ^ (number >> 16)).wrapping_mul(0x85eb_ca6b);
     let mixed = (mixed ^ (mixed >> 13)).wrapping_mul(0xc2b2_ae35);

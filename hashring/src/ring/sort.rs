@@ -1,9 +1,10 @@
 //! An in-place radix sort for the points of a ring, whose positions are uniformly distributed.
 //!
-//! The standard library's sort has more code than the rest of the ring, and can panic on an
-//! inconsistent order. This one distributes the points into 32 buckets by their top five bits, and
-//! repeats that with the next bits until every bucket is small. A final insertion sort orders the
-//! points within the buckets, including those with equal positions.
+//! `Table::new` calls it once, when a ring is built. The standard library's sort has more code than
+//! the rest of the ring, and can panic on an inconsistent order. This one distributes the points
+//! into 32 buckets by their top five bits, and repeats that with the next bits until every bucket
+//! is small. A final insertion sort orders the points within the buckets, including those with
+//! equal positions.
 
 use core::mem::swap;
 
@@ -23,6 +24,8 @@ pub(super) fn sort<I: Copy + Ord>(points: &mut [Point<I>]) {
     while sorted_bits < u32::BITS {
         let unsorted_bits = u32::BITS - sorted_bits;
         let mut has_large_bucket = false;
+
+        // Split each bucket that is still large by the next digit.
         let mut rest = &mut *points;
         while let Some(&first) = rest.first() {
             // A bucket is a run of points that agree in the bits sorted so far. In the first pass
@@ -49,6 +52,8 @@ pub(super) fn sort<I: Copy + Ord>(points: &mut [Point<I>]) {
 /// Distributes the points into buckets by the digit of their positions at the bit `shift`.
 fn distribute<I: Copy>(points: &mut [Point<I>], shift: u32) {
     let digit = |point: &Point<I>| (point.position >> shift) as usize % BUCKETS;
+
+    // Count the points of each bucket.
     let mut lens = [0; BUCKETS];
     for point in points.iter() {
         if let Some(len) = lens.get_mut(digit(point)) {

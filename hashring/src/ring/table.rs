@@ -1,5 +1,5 @@
 //! An ordered hash table of a ring's points (virtual nodes), with lookups in expected constant
-//! time.
+//! time. Both `Ring` and the ketama rings store their points in it.
 //!
 //! In a sorted array, each step of a binary search waits for memory, and each change moves half of
 //! the points. Positions are uniformly distributed, so a point's slot can instead be computed from
@@ -28,8 +28,8 @@ use super::{Point, Refused};
 /// The number of slots from the home on that are compared at once, without branches.
 const WINDOW: usize = 4;
 
-/// The number of slots searched if the window was not enough. The span then grows by factors of
-/// four.
+/// The number of slots that a galloping search covers first, if the window was not enough. The span
+/// then grows by factors of four.
 const GALLOP_START: usize = 32;
 
 /// The points, stored in the slots of `M`. There is always at least one.
@@ -57,7 +57,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
             return None;
         }
 
-        // Use the largest number of homes for which no point is before its home.
+        // Use the largest number of homes for which no point is before its home. Each point gives
+        // an upper bound on that number, from its slot and its position.
         let homes = (1..).zip(points).map(|(slots_used, point)| {
             let beyond = u64::from(point.position) + 1;
             (slots_used << 32) / beyond
@@ -238,6 +239,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
 
         // Shift the following points back by one slot, until one is already at its home. A gap also
         // ends the shift, because the point that it copies has its home further on.
+        // `freed` is the slot to fill next, and `next` the point or sentinel that goes there.
         let mut freed = target;
         let mut next = sentinel;
         for index in target + 1..end {
@@ -276,7 +278,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         }
     }
 
-    /// Inserts a new point at the slot `target`, unless that would use the last slot.
+    /// Inserts a new point at the slot `target`. Returns `false` and changes nothing if that would
+    /// use the last slot.
     fn insert_at(&mut self, point: Point<I>, target: usize) -> bool {
         let end = self.end;
         // The first free slot from `target` on: a gap, or else a slot after the last point.
@@ -400,13 +403,14 @@ fn home(position: u32, homes: u32) -> usize {
     usize::try_from(home).unwrap_or(usize::MAX)
 }
 
-/// The number of homes in a new table. The last slots are reserved for overflow.
+/// The number of homes in a new table. The last eighth of the slots, at least 1 and at most 32, is
+/// reserved for points that overflow their homes.
 fn homes_max(slot_count: usize) -> u32 {
     let spare = (slot_count / 8).clamp(1, GALLOP_START);
     u32::try_from(slot_count.saturating_sub(spare)).unwrap_or(u32::MAX)
 }
 
-/// The next smaller number of homes to try.
+/// The next number of homes to try, about a quarter fewer, or `None` if there are already 0.
 fn fewer_homes(homes: u32) -> Option<u32> {
     homes.checked_sub(homes / 4 + 1)
 }

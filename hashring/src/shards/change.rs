@@ -1,5 +1,9 @@
 //! Splitting, merging and reassigning shards. Each shard has a generation that every change
-//! increases, and a change names the generation that it expects.
+//! increases, and a change names the generation that it expects. So a duplicate or late change has
+//! no effect.
+//!
+//! A *shard* is a range of ordered keys with one owner, and a *boundary* is the first key of any
+//! shard but the lowest. [`Shards`] holds up to `N` boundaries.
 
 use core::borrow::Borrow;
 use core::{fmt, mem};
@@ -18,7 +22,7 @@ pub enum RefusedChange<I> {
         /// Its current generation.
         generation: u64,
     },
-    /// There is already a boundary at this key.
+    /// A split was requested at a key that is already a boundary.
     Border,
     /// There is no room for another boundary. Merge some shards, or use a larger `N`.
     Full,

@@ -1,4 +1,8 @@
-//! Restoring the map from a list of shards.
+//! Rebuilds a [`Shards`] map from a stored or received list of shards.
+//!
+//! A *shard* is a range of ordered keys with one owner. The map has no gaps and no overlaps, so
+//! each shard of the list must start exactly where the previous one ends. [`NotWhole`] is the error
+//! if the list does not form such a map.
 
 use core::fmt;
 
