@@ -47,13 +47,8 @@ impl Deadlines {
 
     /// Frees the calls at the front that have ended.
     pub(super) fn free_ended(&mut self) {
-        let ended = self
-            .calls
-            .iter()
-            .take_while(|(_, reply)| reply.is_done())
-            .count();
-        if ended > 0 {
-            self.calls.drain(..ended);
+        while self.calls.front().is_some_and(|(_, reply)| reply.is_done()) {
+            self.calls.pop_front();
         }
     }
 

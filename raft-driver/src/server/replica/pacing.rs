@@ -54,6 +54,8 @@ pub(super) struct Pacing {
     /// Whether something other than an acknowledgement of entries has happened since the last turn.
     /// If so, no frames are held back.
     pub(super) is_urgent: bool,
+    /// At the leader: the other members, listed once a turn because the protocol lists them slowly.
+    followers: Vec<NodeId>,
     /// The members that get no frame in this turn.
     skipped: Vec<NodeId>,
     /// When a long transfer to or from each node last advanced.
@@ -113,7 +115,13 @@ impl Replica {
         // Followers that know of no lease can elect a successor early if this process ends. With
         // lease reads the call does nothing.
         raft.waive_lease();
+        let own = raft.identity().node;
+        pacing.followers.clear();
         for node in raft.members().map(|member| member.identity.node) {
+            if node == own {
+                continue;
+            }
+            pacing.followers.push(node);
             if is_congested(link, node) {
                 pacing.congestions.note(node, env.now);
                 pacing.backlogs.note(node, env.now);
@@ -156,7 +164,7 @@ impl Replica {
         pacing.held_until = pacing.held_until.filter(|until| may_hold && now < *until);
 
         // Only a member that has been sent all entries can wait for the commit index.
-        for node in raft.members().map(|member| member.identity.node) {
+        for &node in &pacing.followers {
             let has_all = || {
                 raft.progress(node)
                     .is_some_and(|progress| progress.next > last)
