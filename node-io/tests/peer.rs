@@ -3,6 +3,7 @@
 mod bulk;
 mod handshake;
 mod reactor;
+mod sessions;
 mod simulation;
 mod sockets;
 mod succession;

@@ -32,6 +32,8 @@ struct Group {
     version: u8,
     nodes: BTreeMap<u64, Running>,
     loses_histories: bool,
+    /// Whether new connections count as made with the handshake of an earlier release.
+    has_legacy_handshakes: bool,
     /// The nodes that have stopped with an error, as they were then.
     stopped: BTreeMap<u64, Box<dyn Replica>>,
 }
@@ -49,6 +51,7 @@ impl Group {
             version,
             nodes: BTreeMap::new(),
             loses_histories: false,
+            has_legacy_handshakes: false,
             stopped: BTreeMap::new(),
         };
         let addresses = |id| format!("127.0.0.1:{id} 127.0.0.2:{id}");
@@ -97,6 +100,7 @@ impl Group {
             let link = engine.links().find(NodeId::new(peer)).unwrap();
             link.reads_frames.set(raft_core::wire::VERSION_MAX);
             link.reads_messages.set(self.version);
+            link.is_incoming_legacy.set(self.has_legacy_handshakes);
             link.connect(Version::LATEST);
         };
         for (peer, (other, _)) in &mut self.nodes {
@@ -325,6 +329,16 @@ fn a_snapshot_of_an_earlier_release_needs_no_history() {
         let histories = &group.node(3).common().decided.peers;
         assert!(histories.values().all(Vec::is_empty), "none may be sent");
     }
+}
+
+#[test]
+fn a_peer_that_dials_with_the_legacy_handshake_needs_no_history() {
+    let mut group = Group::new(Protocol::Paxos, LARGE_WINDOW_BYTES, HISTORY_VERSION);
+    group.loses_histories = true;
+    group.has_legacy_handshakes = true;
+    group.restart([1, 2]);
+    group.write("last");
+    assert_eq!(value(group.node(3)), b"last");
 }
 
 #[test]
