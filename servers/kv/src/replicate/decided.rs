@@ -159,6 +159,15 @@ impl Decided {
         }
     }
 
+    /// Extends the last run to the end of `later`, if both have the same term. This suits only Raft,
+    /// where all entries between two of one term have that term too.
+    pub(super) fn continue_to(&mut self, later: Run) {
+        if let Some(last) = self.last_run().filter(|last| last.term == later.term) {
+            let first = last.last + 1;
+            self.push(Run { first, ..later });
+        }
+    }
+
     /// Records `runs` up to the entry `end`, and skips the entries that they lack.
     fn extend(&mut self, runs: impl IntoIterator<Item = Run>, end: u64) {
         for run in runs {

@@ -84,7 +84,11 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
         .enable_all()
         .build()?;
     let local = LocalSet::new();
-    let (node, mut signals) = local.block_on(&runtime, run(options))?;
+    // The main future is polled whenever any task is, so it only waits for a task of its own.
+    let options = options.clone();
+    let running = local.spawn_local(async move { run(&options).await });
+    let ended = local.block_on(&runtime, running);
+    let (node, mut signals) = ended.unwrap_or_else(|panic| resume_unwind(panic.into_panic()))?;
 
     // This drops all tasks, and with them their references to the node.
     drop(local);
@@ -148,8 +152,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     // The handlers are installed only now, so that a signal still kills a slow startup.
     let mut signals = Signals::new()?;
     let (stop_accepting, stopped_accepting) = oneshot::channel::<()>();
-    // The engine runs as a task, because other tasks can wake that without a system call, unlike
-    // the runtime's main future.
+    // The engine runs as a separate task, so that waking it does not poll the signals.
     let engine_task = spawn_local(run_engine(
         Rc::clone(&node),
         routing,

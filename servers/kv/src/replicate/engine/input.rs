@@ -94,7 +94,15 @@ impl Engine {
         let base = self.raft.base();
         decided.skip_to(base.index.value(), &self.common.storage);
         decided.push(run_of(base));
-        while decided.end() < self.raft.commit().value()
+
+        // Terms never decrease along a log, so the commits usually just continue the last run.
+        let commit = self.raft.commit();
+        if decided.end() < commit.value()
+            && let Some(entry) = self.raft.entry(commit)
+        {
+            decided.continue_to(run_of(entry.id));
+        }
+        while decided.end() < commit.value()
             && let Some(entry) = self.raft.entry(LogIndex::new(decided.end() + 1))
         {
             decided.push(run_of(entry.id));
