@@ -204,6 +204,27 @@ pub enum Stop {
 }
 
 impl Stop {
+    /// The text without its advice, for a program that has to give its own. For example, an empty
+    /// directory is no cure where the directory also holds other data.
+    ///
+    /// ```
+    /// use raft_driver::server::Stop;
+    /// assert_eq!(Stop::Removed.cause(), "it was removed from the cluster");
+    /// assert!(Stop::Panicked("a; b".into()).cause().ends_with(r#""a; b""#));
+    /// ```
+    #[must_use]
+    pub fn cause(&self) -> String {
+        // The advice follows a semicolon. The message of a panic may have its own.
+        let mut text = self.to_string();
+        let end = if matches!(self, Stop::Panicked(_) | Stop::Internal(_)) {
+            text.rfind("; ")
+        } else {
+            text.find("; ")
+        };
+        text.truncate(end.unwrap_or(text.len()));
+        text
+    }
+
     /// The reason to stop after a caught panic. A `Stop` that is the panic's payload is passed on.
     pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Self {
         if let Some(stop) = panic.downcast_ref::<Stop>() {

@@ -51,9 +51,8 @@ pub(super) async fn finish(node: &Node, own: &Profile) -> Result<()> {
 
     while node.ok_or_log("finish the restore yet", advance(&raft, &plan).await) != Some(true) {
         if let Some(stop) = raft.status().stop {
-            // The driver's advice, after the semicolon, is an empty directory.
-            let stop = stop.to_string();
-            let cause = stop.split(';').next().unwrap_or_default();
+            // The driver would advise an empty directory, which loses the chunks.
+            let cause = stop.cause();
             return Err(anyhow!(
                 "{cause}; stop all servers and restore again, or to join those that run, use \
                  `files restore --follow`"
