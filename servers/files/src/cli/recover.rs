@@ -55,7 +55,8 @@ pub(super) struct Recover {
 
 impl Recover {
     pub(super) async fn run(self) -> Result<()> {
-        let mut directory = self.succession.open(&self.dir, self.raft)?;
+        let mut directory = Directory::open(&self.dir)?;
+        self.succession.apply(&mut directory, self.raft)?;
         let (new, ..) = prepare(&directory, self.from.as_deref(), &[]).await?;
         self.succession.replace(new.path())?;
         if self.dry_run {
@@ -105,7 +106,9 @@ pub(super) struct Restore {
 
 impl Restore {
     pub(super) async fn run(self) -> Result<()> {
-        let mut directory = self.succession.open(&self.dir, self.own_raft_address()?)?;
+        let mut directory = Directory::open(&self.dir)?;
+        let raft = self.listed_address(directory.contacts.own.id)?;
+        self.succession.apply(&mut directory, raft)?;
         let new = match &self.from {
             Some(backup) => {
                 let new = self.prepare(&directory, backup).await?;
@@ -128,7 +131,7 @@ impl Restore {
     }
 
     /// Checks the list of members, if there is one, and returns this server's address in it.
-    fn own_raft_address(&self) -> Result<Option<String>> {
+    fn listed_address(&self, id: ServerId) -> Result<Option<String>> {
         if self.members.is_empty() {
             return Ok(None);
         }
@@ -138,7 +141,6 @@ impl Restore {
             count == self.members.len() && count <= VOTERS_MAX,
             "--members needs at most {VOTERS_MAX} servers, with different ids and addresses"
         );
-        let id = Directory::open(&self.dir)?.contacts.own.id;
         let unlisted = || format!("--members has to name this server, {id}, too");
         listed.remove(&id).with_context(unlisted).map(Some)
     }

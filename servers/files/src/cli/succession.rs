@@ -31,9 +31,8 @@ pub(super) struct Succession {
 }
 
 impl Succession {
-    /// Opens a directory, and gives the server its new addresses. Nothing is stored yet.
-    pub(super) fn open(&self, path: &Path, raft: Option<String>) -> Result<Directory> {
-        let mut directory = Directory::open(path)?;
+    /// Checks `--replace`, and gives the server its new addresses. Nothing is stored yet.
+    pub(super) fn apply(&self, directory: &mut Directory, raft: Option<String>) -> Result<()> {
         let cluster = directory.cluster;
         if let Some(named) = self.replace.filter(|named| *named != cluster) {
             bail!("--replace names cluster {named:016x}, and this server is of {cluster:016x}");
@@ -46,7 +45,7 @@ impl Succession {
             own.raft.as_ref() != Some(&own.peer),
             "Raft needs another port than the one for chunks"
         );
-        Ok(directory)
+        Ok(())
     }
 
     /// With `--replace`, makes the new metadata in `folder` stop its predecessor, and returns that
