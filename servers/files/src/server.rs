@@ -19,6 +19,7 @@ mod metrics;
 mod network;
 mod ok_to_stop;
 pub(crate) mod options;
+mod original;
 mod rescue;
 pub(crate) mod restore;
 mod scrub;
@@ -204,6 +205,14 @@ fn raft_builder(options: &Options, id: ServerId, address: &str) -> Builder {
     options.peering.secure(builder)
 }
 
+/// Whether the folder `names` belongs to a Raft group.
+fn has_raft_group(options: &Options) -> anyhow::Result<bool> {
+    let path = options.dir.join(METADATA_FOLDER);
+    let identity = Identity::load(&mut Folder::unlocked(&path));
+    let identity = identity.with_context(|| path.display().to_string())?;
+    Ok(identity.is_some_and(|identity| identity.cluster.is_some()))
+}
+
 /// Starts the Raft node. Returns `None` on a server that stores only chunks, and if `rescue` has to
 /// start the node later.
 fn start_raft(
@@ -238,9 +247,7 @@ fn start_raft(
 
     // No other member is known. With an empty Raft directory, bootstrapping would silently start
     // over with empty metadata.
-    let identity = Identity::load(&mut Folder::unlocked(&path));
-    let identity = identity.with_context(|| path.display().to_string())?;
-    if identity.is_some_and(|identity| identity.cluster.is_some()) {
+    if has_raft_group(options)? {
         let raft = builder.bootstrap(&[(id, address)], Metadata::default())?;
         return Ok(Some(raft));
     }
@@ -283,6 +290,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     } = Directory::open(&options.dir)?;
 
     // Addresses on the command line override the stored ones.
+    let recorded = contacts.clone();
     if let Some((id, address)) = &options.contact {
         // A server that has moved may be a copy, which must not dial production's addresses.
         if options
@@ -322,6 +330,12 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     // Large enough for the chunk list of the largest object.
     settings.frame_bytes_max = 32 << 20;
     settings.timeout = Duration::from_secs(4);
+
+    // Only a copy that dials none of the original's peers, at either port, may run beside it.
+    if contacts.shares_address(&recorded) || (!recorded.is_recovered() && has_raft_group(&options)?)
+    {
+        original::ensure_stopped(&identity, &settings, &recorded.own.peer).await?;
+    }
 
     let socket = TcpListener::bind(&address).await;
     let socket = socket.with_context(|| {

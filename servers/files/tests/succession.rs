@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result};
 use files::client::Client;
 use files::local::{Cluster, Server};
 use loopback::free_address;
+use loopback::process::{Signal, is_paused, signal};
 use node_io::{Folder, file};
 use serde_json::Value;
 
@@ -11,7 +12,7 @@ use crate::recovery::{copy, filled, run, stop_all, stored};
 use crate::split::superseded;
 use crate::support::*;
 
-/// Copies the directories of stopped servers. That of server 1 is then known here as 11.
+/// Copies the directories of stopped or suspended servers. That of server 1 is then known here as 11.
 fn copy_servers(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
     for id in ids {
         let directory = cluster.root.path().join((id + 10).to_string());
@@ -96,6 +97,65 @@ async fn a_recovered_copy_leaves_production_alone() -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Starts a copy with these flags, and checks that it exits before it serves.
+async fn expect_refusal(cluster: &mut Cluster, id: u64, flags: &str) -> Result<()> {
+    std::fs::write(cluster.servers[&id].directory.with_extension("log"), "")?;
+    cluster.serve_with(id, flags)?;
+    let has_spoken = async || {
+        let log = cluster.servers[&id].log();
+        holds(log.contains("would displace") || log.contains("answers S3")).map(|()| log)
+    };
+    let log = cluster.until(has_spoken).await?;
+    assert!(log.contains("would displace"), "{id} {flags}: {log}");
+    let server = cluster.servers.get_mut(&id).context("no such server")?;
+    let status = server.process.take().context("no process")?.wait().await?;
+    holds(!status.success())
+}
+
+#[tokio::test]
+async fn a_copied_directory_starts_only_once_the_original_server_has_stopped() -> Result<()> {
+    let mut cluster = filled(4).await?;
+    let before = cluster.status().await?.servers;
+    // The originals do not restart, so the handshake cannot tell that the copies are older.
+    for id in [1, 4] {
+        signal(pid(&cluster.servers[&id]), Signal::STOP)?;
+        let has_paused = async || holds(is_paused(pid(&cluster.servers[&id])));
+        cluster.until(has_paused).await?;
+        copy_servers(&mut cluster, &[id])?;
+        signal(pid(&cluster.servers[&id]), Signal::CONT)?;
+    }
+
+    let peer = free_address()?.to_string();
+    let moved = format!("--peer {peer}");
+    let holder = format!("{moved} --raft {}", free_address()?);
+    let production = &before[&2].profile.peer;
+    for (id, flags) in [
+        (11, holder.clone()),
+        // In a complete set of copies, the contact is another copy.
+        (11, format!("{holder} --contact 2={}", free_address()?)),
+        (14, moved.clone()),
+        (14, format!("{moved} --contact 2={production}")),
+        (14, String::new()),
+    ] {
+        expect_refusal(&mut cluster, id, &flags).await?;
+    }
+
+    // The other servers drop the connections of a suspended original, and would accept its copy.
+    signal(pid(&cluster.servers[&4]), Signal::STOP)?;
+    expect_refusal(&mut cluster, 14, &moved).await?;
+    signal(pid(&cluster.servers[&4]), Signal::CONT)?;
+    for (id, server) in cluster.settle().await?.servers {
+        assert_eq!(server.profile.peer, before[&id].profile.peer);
+        put(&cluster.servers[&id], "later", "later").await?;
+    }
+
+    cluster.kill(4).await?;
+    cluster.serve_with(14, &moved)?;
+    let has_moved = async || holds(cluster.status().await?.servers[&4].profile.peer == peer);
+    cluster.until(has_moved).await?;
+    holds(get(&cluster.servers[&14], "later").await? == "later")
 }
 
 /// The names of all fields in a JSON value, without the values.

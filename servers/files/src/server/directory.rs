@@ -66,6 +66,20 @@ impl Contacts {
         self.all.iter().map(fill).collect()
     }
 
+    /// Whether both lists have the same address to dial.
+    pub(crate) fn shares_address(&self, other: &Self) -> bool {
+        let theirs = other.to_dial();
+        let is_shared = |server: &Profile| {
+            !server.peer.is_empty() && theirs.iter().any(|known| known.peer == server.peer)
+        };
+        self.to_dial().iter().any(is_shared)
+    }
+
+    /// Whether the server has learned no address since a recovery in this directory.
+    pub(crate) fn is_recovered(&self) -> bool {
+        self.all.iter().all(|server| server.peer.is_empty())
+    }
+
     /// Turns the known addresses into former ones.
     pub(crate) fn note_recovery(&mut self) {
         self.former = self.to_dial();
