@@ -111,6 +111,8 @@ pub enum Session<'a> {
     Ignored,
     /// Reply with an empty map.
     Nothing,
+    /// Reply with a null.
+    Null,
     /// Close the connection.
     Quit,
 }

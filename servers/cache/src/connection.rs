@@ -337,6 +337,7 @@ impl Connection {
             }
             Session::Ignored => self.encode(|encoder| encoder.ok()),
             Session::Nothing => self.encode(|encoder| encoder.map(0)),
+            Session::Null => self.encode(|encoder| encoder.null()),
             Session::Id => {
                 let number = i64::try_from(self.number).unwrap_or(i64::MAX);
                 self.encode(|encoder| encoder.integer(number))

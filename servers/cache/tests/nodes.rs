@@ -62,6 +62,15 @@ async fn fill(cluster: &Cluster, id: u16, value: &str) {
     }
 }
 
+#[test]
+fn a_connection_has_no_name() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1]).await;
+        let name = cluster.ask(1, &["CLIENT", "GETNAME"]).await.unwrap();
+        assert_eq!(name, "Null");
+    });
+}
+
 #[slow]
 #[test]
 fn values_survive_who_dies_who_joins_and_who_leaves() {

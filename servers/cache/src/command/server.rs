@@ -62,7 +62,7 @@ pub(super) fn quit(_: Args<'_>) -> Parsed<'_> {
 pub(super) fn client(args: Args<'_>) -> Parsed<'_> {
     let session = match keyword(args, 1).as_slice() {
         b"SETNAME" | b"SETINFO" | b"NO-EVICT" | b"NO-TOUCH" => Session::Ignored,
-        b"GETNAME" => Session::Nothing,
+        b"GETNAME" => Session::Null,
         b"ID" => Session::Id,
         _ => return Err(CommandError::subcommand(args.at(1).unwrap_or_default())),
     };

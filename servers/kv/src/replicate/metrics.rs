@@ -228,7 +228,7 @@ fn usage_metrics(usage: &Usage, out: &mut Vec<MetricFamily>) -> prometheus::Resu
         ),
         (
             "kv_clients_blocked",
-            "Clients that wait for streams.",
+            "Clients that wait in a blocking command.",
             Some(usage.blocked_clients),
         ),
     ] {
