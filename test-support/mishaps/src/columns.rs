@@ -268,7 +268,7 @@ pub(crate) trait Recovery {
     /// Returns the path of the backup.
     fn back_up(&self, node: &Node) -> Result<PathBuf>;
 
-    /// Whether a backup has all data, so that a cluster can begin with nothing else.
+    /// Whether a backup has all data. If not, a copy also needs copies of the directories.
     fn is_backup_complete(&self) -> bool {
         true
     }

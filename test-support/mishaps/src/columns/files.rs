@@ -1,13 +1,14 @@
 //! The column of files. A write is an object, and a node holds it if it lists it and returns its bytes.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use mishaps::free_address;
 use mishaps::http::{Client, Response};
@@ -229,9 +230,7 @@ impl Program for Store {
     }
 
     fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
-        let mut command = Command::new(&self.path);
-        self.direct(command.args(["status", "--json"]), node.contact)?;
-        let status: serde_json::Value = serde_json::from_slice(&command.output()?.stdout)?;
+        let status = self.status(node)?;
         let health = status["servers"][peer.to_string()]["health"].as_str();
         let metrics = monitor(node, "/metrics")?;
         let samples = [
@@ -265,6 +264,12 @@ impl Program for Store {
 }
 
 impl Store {
+    fn status(&self, node: &Node) -> Result<serde_json::Value> {
+        let mut command = Command::new(&self.path);
+        self.direct(command.args(["status", "--json"]), node.contact)?;
+        Ok(serde_json::from_slice(&command.output()?.stdout)?)
+    }
+
     fn offline(&self, words: &[&str], node: &Node) -> Command {
         let mut command = Command::new(&self.path);
         command.args(words).arg("--dir").arg(&node.directory);
@@ -273,8 +278,9 @@ impl Store {
 }
 
 impl Recovery for Store {
-    fn cluster_id(&self, _: &Node) -> Result<String> {
-        bail!("only a row that needs a complete backup asks for the id")
+    fn cluster_id(&self, node: &Node) -> Result<String> {
+        let id = self.status(node)?["cluster"].as_str().map(String::from);
+        id.context("the status names no cluster")
     }
 
     fn back_up(&self, node: &Node) -> Result<PathBuf> {
@@ -283,6 +289,9 @@ impl Recovery for Store {
             node.directory.with_extension("backup"),
         );
         self.direct(command.arg("backup").arg(&path), node.contact)?;
+        // The clients of a copy need the key too.
+        let key = serde_json::to_vec(&self.key.get())?;
+        fs::write(path.with_extension("admin"), key)?;
         output_of(&mut command).map(|_| path)
     }
 
@@ -292,12 +301,18 @@ impl Recovery for Store {
     }
 
     fn restore(&self, node: &mut Node, restore: &Restore<'_>) -> Result<()> {
-        output_of(
-            self.offline(&["restore"], node)
-                .arg("--from")
-                .arg(restore.backup),
-        )
-        .map(drop)
+        let key = serde_json::from_slice(&fs::read(restore.backup.with_extension("admin"))?)?;
+        self.key.get_or_init(|| key);
+        let mut command = self.offline(&["restore"], node);
+        command.arg("--from").arg(restore.backup);
+        if !restore.members.is_empty() {
+            command.arg(format!("--peer={}", self.chunk_port(node)?));
+        }
+        for member in restore.members {
+            command.arg(format!("--members={}={}", member.id, member.peer));
+        }
+        command.args(restore.replaces.map(|id| format!("--replace={id}")));
+        output_of(&mut command).map(drop)
     }
 
     fn recover(&self, node: &mut Node) -> Result<()> {

@@ -27,10 +27,10 @@ fn recovery<'a>(cluster: &'a Cluster<'_>) -> Result<&'a dyn Recovery> {
         .context("the program has no recovery")
 }
 
-/// Starts the cluster if its program can be restored and recovered as `is_possible` needs.
-fn start(cell: &Cell, is_possible: fn(&dyn Recovery) -> bool) -> Result<Option<Cluster<'_>>> {
+/// Starts the cluster if its program can be restored and recovered.
+fn start(cell: &Cell) -> Result<Option<Cluster<'_>>> {
     let program = (cell.column.open)(cell.program.clone())?;
-    let is_possible = program.recovery().is_some_and(is_possible);
+    let is_possible = program.recovery().is_some();
     is_possible.then(|| Cluster::start(cell)).transpose()
 }
 
@@ -78,7 +78,7 @@ fn restore_with_list(
 }
 
 pub(super) fn restore_listed(cell: &Cell) -> Result<Outcome> {
-    let Some(mut cluster) = start(cell, |it| it.is_backup_complete())? else {
+    let Some(mut cluster) = start(cell)? else {
         return Ok(Outcome::Impossible);
     };
     let backup = recovery(&cluster)?.back_up(&cluster.nodes[0])?;
@@ -93,7 +93,7 @@ pub(super) fn restore_listed(cell: &Cell) -> Result<Outcome> {
 }
 
 pub(super) fn restore_everywhere(cell: &Cell) -> Result<Outcome> {
-    let Some(mut cluster) = start(cell, |_| true)? else {
+    let Some(mut cluster) = start(cell)? else {
         return Ok(Outcome::Impossible);
     };
     let backup = recovery(&cluster)?.back_up(&cluster.nodes[0])?;
@@ -116,7 +116,7 @@ pub(super) fn restore_everywhere(cell: &Cell) -> Result<Outcome> {
 
 /// A copy must stop nothing. A replacement stops production, until production is resumed.
 pub(super) fn restore_elsewhere(cell: &Cell) -> Result<Outcome> {
-    let Some(production) = start(cell, |it| it.is_backup_complete())? else {
+    let Some(production) = start(cell)? else {
         return Ok(Outcome::Impossible);
     };
     let recovery = recovery(&production)?;
@@ -124,6 +124,13 @@ pub(super) fn restore_elsewhere(cell: &Cell) -> Result<Outcome> {
     let backup = recovery.back_up(&production.nodes[0])?;
     let mut staging = production.plan_copy(STAGING)?;
     let mut replacement = production.plan_copy("replacement")?;
+    if !recovery.is_backup_complete() {
+        for (index, node) in production.nodes.iter().enumerate() {
+            let copy = image(cell, node)?;
+            copy.write(&staging.nodes[index].directory)?;
+            copy.write(&replacement.nodes[index].directory)?;
+        }
+    }
 
     restore_with_list(&mut staging, &backup, None)?;
     std::thread::sleep(DRILL_TIME);
@@ -173,7 +180,7 @@ pub(super) fn restore_elsewhere(cell: &Cell) -> Result<Outcome> {
 }
 
 pub(super) fn old_majority(cell: &Cell) -> Result<Outcome> {
-    let Some(mut cluster) = start(cell, |_| true)? else {
+    let Some(mut cluster) = start(cell)? else {
         return Ok(Outcome::Impossible);
     };
     cluster.nodes.iter().for_each(Node::kill);
@@ -196,7 +203,7 @@ pub(super) fn old_majority(cell: &Cell) -> Result<Outcome> {
 
 /// The survivor has the last write, but does not know that it was committed.
 pub(super) fn restarted_survivor(cell: &Cell) -> Result<Outcome> {
-    let Some(mut cluster) = start(cell, |_| true)? else {
+    let Some(mut cluster) = start(cell)? else {
         return Ok(Outcome::Impossible);
     };
     cluster.nodes[0].kill();
