@@ -161,6 +161,28 @@ async fn run(command: Command) -> Result<()> {
     }
 }
 
+/// Writes log lines to stderr. It cuts the driver's advice, which follows a semicolon, from the
+/// stops after a restore or a recovery: an empty directory would lose the chunks. The server exits
+/// with its own advice.
+struct Log;
+
+impl io::Write for Log {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        const CAUSES: [&str; 2] = ["cluster was replaced", "no backup is restored here"];
+        let text = String::from_utf8_lossy(line);
+        let cause = CAUSES.into_iter().find_map(|cause| text.find(cause));
+        match cause.and_then(|start| Some(start + text[start..].find(';')?)) {
+            Some(end) => writeln!(io::stderr(), "{}", &text[..end])?,
+            None => io::stderr().write_all(line)?,
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
 /// Runs the program. It is single-threaded, except for blocking work such as disk I/O.
 pub fn main() -> ExitCode {
     let command = Cli::parse().command;
@@ -180,7 +202,7 @@ pub fn main() -> ExitCode {
         .log_internal_errors(false);
     logger
         .with_ansi(io::stderr().is_terminal())
-        .with_writer(io::stderr)
+        .with_writer(|| Log)
         .init();
 
     let runtime = tokio::runtime::Builder::new_current_thread()

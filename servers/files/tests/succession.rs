@@ -41,6 +41,8 @@ async fn await_stops(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
         cluster.until(has_stopped).await?;
         let server = cluster.servers.get_mut(id).context("no such server")?;
         server.process.take().context("no process")?.wait().await?;
+        let log = server.log();
+        assert!(!log.contains("move the directory aside"), "{log}");
     }
     Ok(())
 }

@@ -31,8 +31,12 @@ use crate::server::options::{address, contact};
 use crate::server::restore::{BACKUP, PLAN, Plan};
 use crate::{AdminRequest, Status};
 
+const FOLLOW_OTHERS: &str =
+    "Run `files restore --follow` at every other server that holds the names, then start all.";
+const FOLLOW_UNLISTED: &str = "\
+Do the same at the other listed servers. They need no --follow or --contact.
+Run `files restore --follow` at every unlisted server that holds the names, then start all.";
 const NEXT_STEPS: &str = "\
-Run `files restore --follow` at every other server that holds the names, then start all.
 If this server has a new --peer, start the others with `--contact ID=HOST:PORT` of this one.
 Drain the servers that are lost, and only those. Then `files lost` lists the objects that are gone.
 No file is deleted until you run `files purge --after-restore`.";
@@ -81,7 +85,8 @@ impl Recover {
             ..Rights::default()
         };
         say!("{}", leave_key(&self.dir, rights)?.0.exports());
-        eprintln!("This key administers, beside the keys in the names.\n{NEXT_STEPS}");
+        eprintln!("This key administers, beside the keys in the names.");
+        eprintln!("{FOLLOW_OTHERS}\n{NEXT_STEPS}");
         Ok(())
     }
 }
@@ -124,10 +129,9 @@ impl Restore {
             say!("{note}");
         }
         if !self.members.is_empty() {
-            say!("Do the same at the other listed servers. They need no --follow or --contact.");
-        }
-        if !self.follow {
-            say!("{NEXT_STEPS}");
+            say!("{FOLLOW_UNLISTED}\n{NEXT_STEPS}");
+        } else if !self.follow {
+            say!("{FOLLOW_OTHERS}\n{NEXT_STEPS}");
         }
         Ok(())
     }

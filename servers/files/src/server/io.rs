@@ -80,7 +80,8 @@ impl Io {
         });
         member.ok_or_else(|| {
             Error::Unavailable(format!(
-                "server {} does not hold the names; ask one that does",
+                "server {} does not hold the names; ask one that does, or after a restore start \
+                 all listed servers",
                 self.id
             ))
         })
