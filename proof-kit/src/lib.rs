@@ -3,8 +3,32 @@
 //!
 //! The kit drops, duplicates and delays packets, crashes nodes in the middle of a write, cuts links
 //! and lets clocks drift. It reports the seed that violates an invariant, shrinks the run to a
-//! short counterexample, and draws it. Here it catches a node that hands out an id before the id is
-//! durable:
+//! short counterexample, and draws it.
+//!
+//! # Terms
+//!
+//! You implement [`Process`] for your node, and [`Judge`] for your invariants.
+//!
+//! | name | what it is |
+//! |---|---|
+//! | [`Process`] | One node. It handles each [`Input`], and sends and stores through [`Out`]. |
+//! | [`Process::Plan`] | The configuration of the cluster. |
+//! | [`Process::Wish`] | A client request. |
+//! | [`Process::Fact`] | An observation that a node reports to the checker, with [`Out::tell`]. |
+//! | [`Seat`] | The context in which a node starts, such as its disk and the time. |
+//! | [`Print`] | A fingerprint of a state, by which the model checker recognises equal states. |
+//! | [`Law`] | An invariant. It names a [`Fault`] that must violate it, to test the check itself. |
+//! | [`Judge`] | An invariant checker, which sees every [`Event`]. |
+//! | [`Group`] | The checker's view of the cluster. |
+//! | [`Court`] | The place where a checker asserts its invariants. |
+//! | [`Breach`] | A violation of an invariant. |
+//! | [`World`] | A simulated cluster. |
+//! | [`Decision`] | One step of that cluster, such as a delivery or a crash. |
+//! | [`Story`] | A trace of such steps, which can be replayed, shrunk and drawn. |
+//!
+//! # Example
+//!
+//! Here the kit catches a node that hands out an id before the id is durable:
 //!
 //! ```
 //! use proof_kit::*;
@@ -51,25 +75,19 @@
 //! assert!((1..100).find_map(fails).unwrap().to_string().starts_with("rising"));
 //! ```
 //!
-//! # Main types
+//! # Checks
 //!
-//! | name | what it is |
+//! | module or function | what it does |
 //! |---|---|
-//! | [`Process`] | a node, which gets [`Input`] and writes to [`Out`] |
-//! | [`Law`] | an invariant, with an injected [`Fault`] that must violate it |
-//! | [`Judge`] | an invariant checker, which records a [`Breach`] in the [`Court`] |
-//! | [`World`] | a simulated cluster, which carries out one [`Decision`] at a time |
-//! | [`Story`] | a trace that can be replayed, shrunk and drawn |
-//! | [`prove()`], [`run()`] | all checks as a command line; one check, named by a [`Word`] |
-//! | [`storm`], [`restarts`] | simulation with fault injection; with immediate restarts, pauses and partitions |
-//! | [`hazard`] | lost and hung disks, duplicate ids, clock jumps, overload: what a protocol declares |
-//! | [`determinism`] | checks that a seed gives the same run twice |
-//! | [`search`] | bounded model checking, within [`Bounds`](search::small::Bounds) |
-//! | [`linear`], [`clients`] | a linearizability checker, and a workload that uses it |
-//!
-//! In a [`Process`], `Plan` is the cluster's configuration, `Wish` is a client request, and `Fact`
-//! is an observation that a node reports to the checker. [`Seat`] is the context in which a node
-//! starts, [`Print`] is a state fingerprint, and [`Group`] is a checker's view of the cluster.
+//! | [`prove()`] | Provides a command line with all the checks. |
+//! | [`run()`] | Runs one check, which a [`Word`] (a subcommand) names. |
+//! | [`storm`] | Simulates a cluster, and injects random faults. |
+//! | [`restarts`] | Adds immediate restarts, pauses and partitions to that simulation. |
+//! | [`hazard`] | Checks how a protocol copes with lost or hung disks, reused ids and the like. |
+//! | [`determinism`] | Checks that a seed gives the same run twice. |
+//! | [`search`] | Model-checks a small cluster, within [`Bounds`](search::small::Bounds). |
+//! | [`linear`] | Checks that a history of operations is linearizable. |
+//! | [`clients`] | Generates client requests, and checks their history with `linear`. |
 //!
 //! # Limits
 //!

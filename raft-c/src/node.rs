@@ -31,8 +31,7 @@ use crate::state::SNAPSHOT_BYTES;
 use crate::types::{Config, EVENT_MAJORITY_LOST, EVENT_RANGE_TOO_SMALL, Event};
 use crate::{Command, Resources, State};
 
-/// The most rounds in one poll. The runner yields once for each message, so this bounds the time
-/// that a poll takes.
+/// The most rounds in one poll. The runner yields at each message, so this bounds a poll's time.
 const ROUNDS_MAX: usize = 64;
 /// The number of calls that can be in flight, which is as many as the runner allows.
 const CALLS: usize = 2;
@@ -103,13 +102,13 @@ pub(crate) struct Node {
     old_key: OldKey,
     seeds: [NodeId; MEMBERS],
     calls: [Room<{ future_bytes(call) }>; CALLS],
-    runner: RunnerRoom,
+    runner: RunnerMemory,
     serving: Room<{ future_bytes(serve) }>,
     reassembler: UnsafeCell<MaybeUninit<Reassembler>>,
     resources: UnsafeCell<MaybeUninit<Resources>>,
 }
 
-/// Memory for a future. Its type has no name, so the function that returns it stands for the type.
+/// Memory for a value of an unnameable type, such as a future. Its function stands for the type.
 #[repr(C, align(8))]
 struct Room<const BYTES: usize>(UnsafeCell<MaybeUninit<[u8; BYTES]>>);
 
@@ -140,31 +139,32 @@ unsafe fn poll<F: Future>(future: *mut F, context: &mut Context<'_>) -> Poll<F::
 
 /// The parts of its node that the runner's future borrows.
 type NodeRefs<R> = (&'static Cell<Stage>, &'static OldKey, &'static mut R);
-type RunnerRoom = <Rotation<HAS_ROTATION> as Serve>::Room;
+/// A [`Room`] for the runner if this build rotates keys. Otherwise `()`: the future holds it.
+type RunnerMemory = <KeyRotation<HAS_ROTATION> as Serve>::Memory;
 
-/// Picks the runner's type by whether this build rotates keys, so that the other is not linked.
-struct Rotation<const IS_ON: bool>;
+/// Selects one of the two implementations of [`Serve`] at compile time, so the other is not linked.
+struct KeyRotation<const IS_ON: bool>;
 
+/// Creates the future that runs the runner. `Memory` is what the runner needs outside that future.
 trait Serve {
-    type Room;
-
-    fn serve(runner: Runner, borrowed: NodeRefs<Self::Room>) -> impl Future<Output = Infallible>;
+    type Memory;
+    fn serve(runner: Runner, refs: NodeRefs<Self::Memory>) -> impl Future<Output = Infallible>;
 }
 
-impl Serve for Rotation<false> {
-    type Room = ();
+impl Serve for KeyRotation<false> {
+    type Memory = ();
 
     fn serve(runner: Runner, (stage, ..): NodeRefs<()>) -> impl Future<Output = Infallible> {
         run(runner, stage)
     }
 }
 
-impl Serve for Rotation<true> {
+impl Serve for KeyRotation<true> {
     /// If the future held this larger runner, the compiler would build all of it on the stack.
-    type Room = Room<{ future_bytes(with_old_key) }>;
+    type Memory = Room<{ future_bytes(with_old_key) }>;
 
-    fn serve(runner: Runner, borrowed: NodeRefs<Self::Room>) -> impl Future<Output = Infallible> {
-        let (stage, old_key, room) = borrowed;
+    fn serve(runner: Runner, refs: NodeRefs<Self::Memory>) -> impl Future<Output = Infallible> {
+        let (stage, old_key, room) = refs;
         let place = room.of(with_old_key).cast();
         // SAFETY: the room fits the runner, and is borrowed for as long as the node lives.
         let place: &mut MaybeUninit<_> = unsafe { &mut *place };
@@ -180,8 +180,8 @@ fn with_old_key(
     runner.with_old_key(old_key.first().unwrap_or(&[0; 32]))
 }
 
-fn serve(runner: Runner, borrowed: NodeRefs<RunnerRoom>) -> impl Future<Output = Infallible> {
-    Rotation::<HAS_ROTATION>::serve(runner, borrowed)
+fn serve(runner: Runner, refs: NodeRefs<RunnerMemory>) -> impl Future<Output = Infallible> {
+    KeyRotation::<HAS_ROTATION>::serve(runner, refs)
 }
 
 fn mark_of(node: *mut Node) -> usize {
@@ -307,8 +307,7 @@ impl Node {
         // SAFETY: `build` has written the future, and no poll is in progress. Dropping it calls no
         // callback, and the zeros then clear the mark, so it is not used again.
         unsafe {
-            // A Rust program on a host may turn `std` on, and then the future has buffers on the
-            // heap. Firmware is spared the code.
+            // The future owns heap buffers only with `std`, so firmware is spared this code.
             if cfg!(not(target_os = "none")) {
                 (*node).serving.of(serve).drop_in_place();
             }
@@ -374,7 +373,7 @@ impl Node {
     /// Polls the runner and each call once, and reports the calls that have finished.
     ///
     /// The runner is not polled between the end of a read and its `done`, so it cannot restart from
-    /// an older state before the program has peeked.
+    /// an older state before `done` has copied the state with `quorate_peek`.
     fn round(&self, context: &mut Context<'_>) {
         self.phase.set(Phase::Polling);
         // SAFETY: `build` has written this future, and the phase keeps callbacks from reaching it.
@@ -395,6 +394,7 @@ impl Node {
     /// Builds a command. While an update is on trial, it refuses one that the previous firmware
     /// does not know, because the bootloader may revert to that firmware.
     pub(crate) fn command(&self, bytes: &[u8]) -> Result<Command, Error> {
+        // Version 0, the default, means that the program has no versions, so there is no check.
         if const { STATE_VERSION == 0 } {
             return Command::new(bytes).ok_or(Error::TooLarge);
         }
@@ -444,7 +444,7 @@ impl Node {
         calls.find(|(slot, _)| slot.get() == token)
     }
 
-    /// The oldest event, or [`EVENT_NOT_CURRENT`](crate::types::EVENT_NOT_CURRENT).
+    /// Like `next_event`, but also returns `EVENT_NOT_CURRENT`, which the runner keeps separately.
     pub(crate) fn next_any_event(&'static self) -> Option<Event> {
         let waker = self.host.waker();
         let context = &mut Context::from_waker(&waker);

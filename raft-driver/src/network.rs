@@ -4,6 +4,14 @@
 //! `Network` joins a transport (`carrier.rs`) with the address book. It answers address lookups
 //! itself, keeps the transport informed of the cluster and its members (`roster.rs`), and stops a
 //! wiped node from creating a second cluster (`bootstrap.rs`).
+//!
+//! One cluster can stop the nodes of another. Each handshake tells a node the peer's cluster, and
+//! the node itself concludes that it must stop, which `Network::stop` reports. Two cases matter
+//! in this file; `node_io::peer` has all the rules.
+//!
+//! - A peer of another cluster has met this node's id at this address. Then this node's directory
+//!   was probably wiped or swapped, so it stops, unless it has claimed (*settled*) the address.
+//! - The peer's cluster was restored or recovered from this node's cluster, and has replaced it.
 
 mod bootstrap;
 mod carrier;
@@ -234,8 +242,9 @@ impl Network {
         Ok(())
     }
 
-    /// Sets the members of the cluster's replicated list. From the next
-    /// [`update_cluster`](Self::update_cluster) on they are dialled, at these addresses too.
+    /// Records the members' addresses from the cluster's replicated list, in addition to those that
+    /// were configured or announced. If the list has changed, the next
+    /// [`update_cluster`](Self::update_cluster) tells the transport to dial these members.
     pub(crate) fn set_addresses(&mut self, addresses: &BTreeMap<NodeId, String>) {
         if lock(&self.book).set_replicated(addresses) {
             self.next_review = Instant::ZERO;
@@ -270,7 +279,9 @@ impl Network {
         self.carrier.dial_time_max
     }
 
-    /// Whether members of earlier releases dial this node too. Over a custom transport they do not.
+    /// Whether every running member that knows this address dials it, so that a restoring node can
+    /// rely on handshakes to reveal a running cluster. That holds for TCP and UDP. Over a custom
+    /// transport, members that run an earlier release do not dial.
     pub(crate) const fn is_dialled_by_all(&self) -> bool {
         self.carrier.is_built_in()
     }
@@ -360,7 +371,9 @@ impl Network {
         for member in &members {
             book.keep(*member);
         }
-        // The roster includes this node only if it is complete. Otherwise no address is dropped.
+        // Drop other addresses only if the roster is *complete*, that is, sure to name all members:
+        // its configuration is committed and includes this node, a leader is known, and the
+        // bootstrap is over. `Roster::update` signals that by including this node.
         if members.contains(&self.id) {
             book.keep_only(&members);
         }

@@ -56,7 +56,9 @@ impl<I: Copy, T> Member<I, T> {
         match wanted {
             Wanted::Live => self.standing.is_live(),
             Wanted::Unprobed(round) => self.round != round && self.standing.is_live(),
-            Wanted::Gone => !self.standing.is_live() && (self.is_seed || !self.standing.has_left()),
+            Wanted::MayReturn => {
+                !self.standing.is_live() && (self.is_seed || !self.standing.has_left())
+            }
         }
     }
 
@@ -108,8 +110,9 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
     fn eviction_candidate(&self) -> Option<I> {
         let mut longest: Option<&Member<I, T>> = None;
         for member in &self.members {
-            let is_gone = !member.standing.is_live() && !member.is_reported_live;
-            if is_gone
+            // A gone member stays until the application was told, or that event would be lost.
+            let is_evictable = !member.standing.is_live() && !member.is_reported_live;
+            if is_evictable
                 && longest
                     .is_none_or(|best| (member.is_seed, member.since) < (best.is_seed, best.since))
             {
@@ -134,6 +137,8 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
         self.members.push(newcomer).ok()?;
         let tail = self.members.get_mut(index..);
         if let Some((last, after)) = tail.and_then(<[_]>::split_last_mut) {
+            // The first swap puts the newcomer at `index`. From then on `last` carries each
+            // displaced member to the next position, and ends up holding the greatest.
             after.iter_mut().for_each(|other| mem::swap(other, last));
         }
         Some(index)
@@ -142,6 +147,8 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
     /// Removes a member, which must be in the table.
     fn remove(&mut self, name: I) {
         // `Vec::remove` could panic too, so pop the last member and shift the others down.
+        // Going backwards, each swap puts `moved` one position lower, and picks up the member that
+        // was there. That ends when `moved` is the member to remove.
         let Some(mut moved) = self.members.pop() else {
             return;
         };
@@ -186,6 +193,7 @@ pub(super) enum Wanted {
     Live,
     /// Live, and not yet probed in the round with this parity.
     Unprobed(bool),
-    /// Failed, or a seed node that has left.
-    Gone,
+    /// Gone, but worth contacting in case it is back: failed, or a seed node that has left. Other
+    /// members that have left are gone too, but do not match.
+    MayReturn,
 }

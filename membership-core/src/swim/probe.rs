@@ -155,7 +155,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.syncs_with_gone |= is_alone;
         let start = self.random_index();
         let index = if self.syncs_with_gone {
-            self.table.next(start, Wanted::Gone, &[])
+            self.table.next(start, Wanted::MayReturn, &[])
         } else {
             None
         };

@@ -5,6 +5,12 @@
 //!
 //! The [parent module](super) explains start numbers, which detect a directory that was rolled
 //! back, and lineages, which tell a restored cluster from the one that it replaces.
+//!
+//! A cluster that was restored or recovered from another is its *successor*. If that was done
+//! twice, there is a *second successor*. The two find each other by probes, and one of them stops.
+//! A node's *succession* is its stored part in this: its lineage, and whether it was replaced.
+//! `Stop::Replaced` ends a node whose cluster has a successor. `Closed::Replaced` is unrelated: it
+//! ends one connection that is no longer needed.
 
 mod sightings;
 mod succession;
@@ -119,8 +125,10 @@ impl Peers {
         let mut prober = probes_over_tcp.then(|| shared.without_directory());
 
         // The first start number is stored here, so that the first handshake can announce it.
+        // `is_stored` says whether the latest writes succeeded. `renewed_at` is when a new start
+        // number was last stored, or `None` if this run has stored none yet.
         let mut is_stored = store(|| lock(&state), &mut directory, Some(random()?), true);
-        let mut renewed = is_stored.then(Instant::now);
+        let mut renewed_at = is_stored.then(Instant::now);
 
         let keep = move || {
             loop {
@@ -133,7 +141,7 @@ impl Peers {
                 }
 
                 // Wait for a change, for the next renewal, or for the retry of a failed write.
-                let age = renewed.map_or(RENEWAL_TIME, |at| at.elapsed());
+                let age = renewed_at.map_or(RENEWAL_TIME, |at| at.elapsed());
                 let wait = if is_stored {
                     RENEWAL_TIME.saturating_sub(age)
                 } else {
@@ -143,12 +151,15 @@ impl Peers {
                     return;
                 }
 
-                let is_due = renewed.is_none_or(|at| at.elapsed() >= RENEWAL_TIME);
-                let start = random().ok().filter(|_| is_due);
+                // Store the history in any case, and add a new start number if one is due.
+                let is_renewal_due = renewed_at.is_none_or(|at| at.elapsed() >= RENEWAL_TIME);
+                let start = random().ok().filter(|_| is_renewal_due);
                 is_stored = store(|| lock(&state), &mut directory, start, is_stored);
-                if is_stored && is_due {
-                    renewed = Some(Instant::now());
+                if is_stored && is_renewal_due {
+                    renewed_at = Some(Instant::now());
                 }
+
+                // Store the files `lineage` and `replaced`. A failure is retried in the same way.
                 if let Err(error) = succession.update(&state, &mut directory) {
                     tracing::debug!("the succession is not stored yet: {error}");
                     is_stored = false;
@@ -210,6 +221,9 @@ impl Peers {
 
     /// Declares that this node's address is its own, whatever another cluster remembers. Call it
     /// for a cluster that was restored from a backup, whose old members may still be running.
+    ///
+    /// Otherwise a member of another cluster that has met this node's id at this address stops the
+    /// node with [`Stop::Displaced`]. Meeting a member of its own cluster settles a node too.
     pub fn settle(&self) {
         self.state().settle();
     }
@@ -410,7 +424,9 @@ impl State {
 
         if peer.identity.cluster == own.cluster {
             // This must precede the ping that tells the peer that this node has accepted it.
-            self.share_lineage(peer, false);
+            // The peer's greeting alone does not show that the peer has accepted this node.
+            let has_met_this_node = false;
+            self.share_lineage(peer, has_met_this_node);
         }
         Ok(())
     }
@@ -422,6 +438,7 @@ impl State {
             return Err(Closed::Stop(stop));
         }
         if peer.is_legacy() && self.history.is_upgraded {
+            // Only the connection ends. The peer has to dial again, with the current handshake.
             return Err(Closed::Replaced);
         }
 
@@ -430,9 +447,13 @@ impl State {
             return Ok(());
         };
 
-        // The peer is in another cluster. If it has met this id at this address, this node's
-        // directory was wiped or replaced, unless this cluster has a claim to the address. A
-        // foreign node that merely has a wrong address in its list has never met a node there.
+        // The peer is in another cluster, and is at least refused. This node's directory was wiped
+        // or swapped, and the node stops, if all of these hold:
+        // 1. The peer wants to reach this node's id.
+        // 2. It has met that id at this address. A peer with a wrong address in its list has not.
+        // 3. This node has not claimed the address as its own; see `Peers::settle`.
+        // 4. The peer's cluster is not the one from whose backup this start has restored.
+        // 5. This node's lineage does not name the peer's cluster as one that it replaces.
         let remembered = peer.remembers.as_ref().map(|seen| &seen.address);
         if peer.to == Some(self.identity.node)
             && remembered.is_some_and(|address| !address.is_empty() && *address == self.announce)

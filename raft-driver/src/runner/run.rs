@@ -8,6 +8,13 @@
 //! which keeps the nonces of the encrypted (*sealed*) link unique. The *rollback mark* in the same
 //! record keeps a node stopped whose storage is an older copy. `starts.rs` explains both. A *board*
 //! is a microcontroller that runs one node.
+//!
+//! A peer *objects* to a start number if it remembers a higher one for this id. Unless the storage
+//! is an older copy or was erased, the higher number is that of another board with the same id:
+//!
+//! - This node is *outnumbered* if the peer says that the higher number is another board's.
+//! - That board is a *rival* if it is running, and has just restarted to exceed this node's number.
+//! - This node is *superseded* if that board has joined the group in its place.
 
 use core::cell::{Cell, RefCell};
 use core::convert::Infallible;
@@ -35,8 +42,7 @@ pub(super) const OVERHEAD_BYTES_MAX: usize = 128;
 /// After this many election timeouts a start counts as stable. Two running boards with one id force
 /// each other to restart sooner than that.
 const STABLE_START: u64 = 20;
-/// The most objections between two stable starts. A peer *objects* to a start number if it
-/// remembers a higher one for this id.
+/// The most objections between two stable starts.
 const OBJECTIONS_MAX: u8 = 64;
 /// How often in a row a start is repeated after an error of the flash driver. The pauses double
 /// from a quarter of an election timeout, and add up to about 32 election timeouts.
@@ -100,9 +106,9 @@ where
 
         // Whether any start of this run has found the storage empty.
         let mut was_blank = false;
-        // Whether another board has taken this node's id.
+        // Whether another board has joined the group under this node's id.
         let mut is_superseded = false;
-        // The restarts that another running board with this id has forced.
+        // The restarts that a rival has forced, since the last stable start.
         let mut restarts = 0;
         // The starts in a row that an error of the flash driver has ended.
         let mut retries = 0;
@@ -124,9 +130,13 @@ where
             // or the higher number is another board's.
             let is_older_copy = !was_blank && !self.starts.is_outnumbered;
             match error {
-                // After an erase, each peer may remember a different start number, and replayed
-                // frames can carry still others, so many objections are tolerated. Another running
-                // board with this id may force only a few restarts.
+                // A peer has objected, so start again with a number of at least `start_min`.
+                //
+                // An older copy always starts again, but only to store the rollback mark. Any other
+                // node does so within two limits, beyond which the last arm returns the error. Only
+                // a few restarts may be due to a rival, or the two would restart in turns for ever.
+                // Many objections are tolerated in all: after an erase, each peer may remember a
+                // different start number, and replayed frames can carry still others.
                 Error::Link(links::Error::StartReused { start_min })
                     if is_older_copy || restarts < MEMBERS && objections < OBJECTIONS_MAX =>
                 {
@@ -211,7 +221,8 @@ where
         let handle = self.handle;
         let buffers = &mut *self.buffers;
 
-        // Replay the journal.
+        // Replay the journal. `buffers.record` is the buffer for one journal record of any kind: it
+        // holds each replayed record now, and later the record that the node has staged to write.
         let mut replay =
             Replay::<MEMBERS>::new(&mut buffers.window, buffers.base_snapshot.get_mut())?;
         let each = &mut |record: &[u8]| replay.take(record);
@@ -240,14 +251,14 @@ where
             return Err(error.into());
         }
 
-        // Choose the number of this start.
+        // Choose the number of this start. `start_record` holds that number and the rollback mark.
         *was_blank |= is_blank;
         // An erase ends a rollback, as `forget` does.
         self.starts.is_rolled_back &= !is_blank;
         let next = self
             .starts
             .next(stored.number, self.timer.now().as_micros());
-        let (start, record) = next.ok_or(Error::Link(links::Error::StartExhausted))?;
+        let (start, start_record) = next.ok_or(Error::Link(links::Error::StartExhausted))?;
 
         // Load the state, and build the node. It is built in place, to save stack.
         let staged = Staged {
@@ -259,10 +270,12 @@ where
         let disk = Staging::new(handle.shared, &staged, &mut buffers.fresh, snapshot);
         let mut disk = disk.ok_or(Error::UnreadableState)?;
         let state = disk.load(&snapshot).ok_or(Error::UnreadableState)?;
-        let mut places = None;
-        let mut slot = None;
-        let places = Places::new_in(&mut places);
-        let node = Node::<S, FRAME, MEMBERS>::uninit_in(&mut slot, state, disk, places);
+        // The two `None`s reserve memory in this future. The client slots track calls in flight.
+        let mut slots_memory = None;
+        let mut node_memory = None;
+        let client_slots = Places::new_in(&mut slots_memory);
+        let node =
+            Node::<S, FRAME, MEMBERS>::uninit_in(&mut node_memory, state, disk, client_slots);
         node.resume_in(
             (
                 settings.raft.clone(),
@@ -271,7 +284,8 @@ where
             ),
             (settings.seeds, &founders.0),
             (recovered, is_blank),
-            self.starts.draw(record.number.into()),
+            // The node's random seed. It is salted with the start number, to differ at each start.
+            self.starts.draw(start_record.number.into()),
             self.timer.now(),
         )?;
         let mut network = Network {
@@ -303,7 +317,7 @@ where
             loop {
                 poll_fn(|_| ready_if(staged.is_due())).await;
                 is_writing.set(true);
-                let written = staged.write(&mut journal, record).await;
+                let written = staged.write(&mut journal, start_record).await;
                 is_writing.set(false);
                 handle.shared.note_wear(journal.wear());
                 if let Err(error) = written {
@@ -320,10 +334,13 @@ where
                 ready_if(!staged.is_due())
             })
             .await;
+            // The node's first write is always a rewrite, so if none was staged, its record did not
+            // fit the buffer. A rewrite that is not `Done` did not fit the flash. In both cases the
+            // start number is not stored, so the link must not be used.
             if !is_rewrite || staged.job.get() != Job::Finished(Stored::Done(())) {
                 return Err(Failure::Full.into());
             }
-            if record.is_rolled_back {
+            if start_record.is_rolled_back {
                 return Err(Error::RolledBack);
             }
 

@@ -6,6 +6,11 @@
 //! command, the *barrier*. Then it sends a `Question` to the hosts of each group. The group's
 //! leader [probes](super::probes) its members, and answers with a `Finding`. A finding holds for
 //! one *epoch*, that is, until the group's placement changes.
+//!
+//! The catalog gives each member of a group a numbered *slot* on a host. A renewal gives the member
+//! a new slot number, upon which its host deletes the replica and copies it again. A group is
+//! *settled* once its Raft configuration matches its slots. The type `Slot` is unrelated: it
+//! receives the result of a call.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,6 +86,7 @@ struct Check {
     reply: Reply,
     deadline: Instant,
     /// A pending command of the catalog. Once it has ended, this host's copy is up to date.
+    /// At first it is the empty command, and later it may be a renewal's `Command::Rejoin`.
     barrier: Option<Call<()>>,
     /// When the groups that have not answered are asked again.
     next_round: Instant,
@@ -291,21 +297,26 @@ impl Check {
             .map_err(Error::Invalid)?;
         let original = self.original.get_or_insert_with(|| group.clone());
         let slot_number = |group: &Group| group.slot_on(self.host).map(|slot| slot.number);
-        let was_new = original.slot_on(self.host).is_some_and(|slot| slot.is_new);
+        // A slot `is_new` while its replica is being copied, until the group has settled with it.
+        let was_copying = original.slot_on(self.host).is_some_and(|slot| slot.is_new);
         let has_changed = original.epoch != group.epoch;
 
         // The member has got a new slot since the call began, or was already being copied then. A
         // repeated call must not restart a running copy, so only wait for the group to settle.
-        if slot_number(original) != slot_number(group) || (was_new && !self.has_stopped) {
+        // A copy that has stopped is not running, and is renewed below.
+        if slot_number(original) != slot_number(group) || (was_copying && !self.has_stopped) {
             if group.is_settled {
                 answer(&self.reply, ());
                 return Ok(Vec::new());
             }
+            // The renewal is in the catalog, so a timeout is now reported as `Error::Incomplete`.
             self.reply.enter(Phase::Recorded);
             return Ok(vec![(id, group)]);
         }
 
-        // Nothing has been changed yet, so a failure from here on is reported as having no effect.
+        // The member still has its original slot, so this call has changed nothing. An earlier
+        // review may have entered `Recorded` above, or `Sent` for a `Rejoin` that had no effect.
+        // Go back to `Queued`, in which the caller gets the actual error of a refusal.
         self.reply.enter(Phase::Queued);
         if has_changed {
             return Err(self.refusal(group, "its members have just changed; call again"));
@@ -325,10 +336,14 @@ impl Check {
             return Ok(vec![(id, group)]);
         }
 
-        // No other call can have counted on a stopped member, so its renewal needs no epoch.
+        // `Rejoin` gives the member a new slot as `Renew` does, but in any epoch. `Renew` checks
+        // the epoch so that two concurrent calls cannot each rely on the member that the other
+        // deletes. No finding relies on a stopped member, so its renewal can do without that check.
         if let Some(slot) = slot_number(group).filter(|_| is_safe && self.has_stopped) {
             let reply = Slot::<()>::new(None);
             self.reply.enter(Phase::Sent);
+            // As the barrier, the command suspends this check until the catalog has applied it. The
+            // next review then finds the new slot, and waits for the group to settle.
             self.barrier = Some(reply.call());
             actions.push(Action::Request(
                 Command::Rejoin(id, slot),

@@ -5,9 +5,11 @@
 //! priority into its [summaries](super::peers) once it is *steady*, and a leader of lower priority
 //! transfers to it. A transfer loses no command.
 //!
-//! A member is steady when it has been ready for a while. It withdraws its priority after an outage,
-//! and when it loses the leadership against its will. The others double the wait with each further
-//! withdrawal, so a member that keeps failing causes no flapping, even if it restarts each time.
+//! A member is steady when it has been ready for a while, the *basic time*. It withdraws its
+//! priority after an outage, and when it loses the leadership against its will. After its first
+//! withdrawal it only has to become steady again. The second withdrawal doubles the wait, and so
+//! does each later one, up to a limit. The other members count the withdrawals, so a member that
+//! keeps failing causes no flapping, even if it restarts each time.
 //!
 //! The priority in a member's summaries is called its *offer*. The replica calls
 //! [`Replica::review_preference`] about once per heartbeat.
@@ -74,6 +76,7 @@ impl Offer {
     /// Whether the offer has lasted long enough to act on it. The voter has already waited the
     /// basic time before it made the offer, so only the rest is required here.
     fn is_due(&self, env: &Env) -> bool {
+        // The first withdrawal does not double the wait.
         let wait = steady_time(env, self.withdrawals.saturating_sub(1));
         let rest = wait.saturating_sub(steady_time(env, 0));
         self.since.is_some_and(|since| env.since(since) >= rest)
@@ -118,9 +121,10 @@ impl Preference {
     }
 
     /// At the leader: the best voter whose priority is above this node's, and that could lead now.
+    /// `list` is the replicated list of members, which also records where each term begins.
     fn preferred(&self, env: &Env, raft: &Machine, list: &Roster) -> Option<NodeId> {
         // The previous leader may have died just now, and still look healthy. It has no entry of
-        // the current term, so require one.
+        // the current term, so require the log up to the first such entry, `latest_start`.
         let caught_up = env.caught_up_index().max(list.terms.latest_start()?);
         let rank = |node| {
             let summary = env.summary(node)?;
@@ -157,15 +161,18 @@ impl Replica {
         if self.closing.is_some() {
             preference.disturbed = env.now;
         }
-        // An operator has asked for a transfer. Losing the leadership to it is no disturbance.
+        // An operator's request for a transfer is a log entry. Every member that delivers the entry
+        // sets `membership.transfer`, and so holds back its own transfers here. Losing the
+        // leadership to such a request is no disturbance.
         if self.membership.transfer.is_some() {
             preference.held_until = env.now.saturating_add(steady_time(env, 0));
             preference.was_leader = false;
         }
 
         let is_recent = |(term, at)| term == raft.term() && env.since(at) < steady_time(env, 0);
-        // `current_list` is `Some` only once this node has delivered all entries of earlier terms,
-        // so `held_until` reflects any operator's transfer that made this node the leader.
+        // `current_list` is `Some` only once this node has delivered all entries of earlier terms.
+        // If an operator's request made this node the leader, that request is among those entries,
+        // so the step above has already set `held_until` for it.
         if is_ready
             && preference.was_leader
             && env.now >= preference.held_until

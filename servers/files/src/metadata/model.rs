@@ -164,8 +164,11 @@ pub struct Profile {
     pub incarnation: u64,
     /// Its failure domain, such as a rack.
     pub zone: String,
-    /// Its address for chunks and other requests from servers. A disaster recovery empties it until
-    /// the server joins again. While it is empty, `raft` must not be dialled either.
+    /// The address at which other servers reach it, for chunks and all other requests but Raft's.
+    ///
+    /// A disaster recovery sets it to the empty string, until the server announces itself again.
+    /// The recovered cluster may be a copy, and the old addresses those of the running original. So
+    /// while this is empty, the address in `raft` must not be dialled either.
     pub peer: String,
     /// Its address for Raft, if it holds the metadata.
     pub raft: Option<String>,
@@ -230,9 +233,11 @@ pub struct WriteSession {
     pub server: ServerId,
     /// When it was opened, or last renewed or used.
     pub renewed: Duration,
-    /// The server no longer waits for changes with lower numbers.
+    /// The server numbers the changes that it sends in this session. This is the lowest number for
+    /// which it may still await an answer. A change with a lower number is refused as a duplicate.
     pub settled: u64,
-    /// The answers to the changes from `settled` on, by number, for retries.
+    /// The answers to the applied changes from `settled` on, by number. A retried change gets its
+    /// stored answer, and is not applied again.
     pub answers: BTreeMap<u64, Result<Answer>>,
 }
 
@@ -287,8 +292,9 @@ pub struct View {
     pub servers: Servers,
     /// The access keys, by id.
     pub keys: Map<String, AccessKey>,
-    /// The log index of the last purge. When it changes, servers begin new write sessions, so that
-    /// the purged files can be deleted soon.
+    /// The log index of the last purge of the trash. A purged file can be deleted only once the
+    /// write session that wrote it is closed. So each server watches this number, and replaces its
+    /// open session when the number changes.
     pub purged: u64,
     /// The log index at which an operator last asked all servers for an immediate scrub.
     pub scrub_ordered: u64,

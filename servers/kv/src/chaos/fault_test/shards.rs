@@ -35,7 +35,9 @@ use crate::chaos::demo::group::{Group, NODES};
 use crate::chaos::groups;
 use crate::chaos::router::Router;
 
-/// The number of hash tags. It is prime, so that each tag gets objects of every kind.
+/// The number of hash tags. Clients work on numbered *objects* (groups of keys), which cycle
+/// through both the tags and the kinds of data, such as strings or lists. The number of tags shares
+/// no factor with the number of kinds, so each tag gets objects of every kind.
 pub const TAGS: usize = 7;
 /// The pause between two requests to move slots.
 const MOVE_INTERVAL: Duration = Duration::from_millis(60);
@@ -47,8 +49,9 @@ const MOVE_TIMEOUT: Duration = Duration::from_millis(500);
 const MARKER_TIME: &str = "9000000000000-";
 /// A marker's TTL, over eleven days, so that no marker expires during a run.
 const MARKER_TTL_MILLIS: u128 = 1_000_000_000;
-/// How early a marker may expire: half the skew between two shards. A node's time drifts a little
-/// while its wall clock is wrong.
+/// By how much a marker's TTL may fall short of the expected one. Some tolerance is needed, because
+/// a node's time drifts a little while its wall clock is wrong. The test sets the shards' clocks at
+/// least 400 ms apart, so half of that still detects a move that fails to adjust an expiry.
 const DRIFT_MILLIS_MAX: u128 = 200;
 
 /// The shards under test.

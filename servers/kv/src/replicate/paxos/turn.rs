@@ -38,12 +38,15 @@ impl Engine {
         self.end_epoch()?;
 
         let now = self.now();
+        // Timeouts are ignored for a while after a change of epoch, to avoid a needless election.
         if now >= self.timeouts_from() {
+            // First tell the machine which peers are busy with long transfers, so that it does not
+            // take their silence for a failure.
             self.report_links();
             self.fail_over(now);
             self.machine.handle_timeout(now);
-            // A report on the links counts for one election round, and the timeout may have begun a
-            // new round.
+            // The machine forgets that report with each election round, and the timeout may have
+            // begun a new round, so repeat it.
             self.report_links();
         }
         self.try_take_over();
@@ -61,16 +64,20 @@ impl Engine {
         self.advance_admin_requests();
         self.confirm_reads();
 
-        // Store the new promise and votes. Meanwhile track how many slots were decided before the
-        // disk write began, which the status reports as durable.
+        // Disconnect the peers whose release cannot read the operations that the map now uses.
         self.common.links.require(self.common.store.version());
+
+        // Store the new promise and votes. While a disk write is in flight (`storing`), the status
+        // reports `decided_before_write` as durable. So that number follows the decided slots, one
+        // turn behind, only while the disk is idle, and it stands still if the disk hangs.
         if self.common.storing.is_none() {
             self.decided_before_write = self.decided_last_turn;
         }
         self.decided_last_turn = self.machine.chosen().number();
         self.persist()?;
 
-        // Send to the peers.
+        // Send the machine's frames, and tell the followers if this leader takes no read lease.
+        // Then help lagging members, with old slots from the disk or with the offer of a snapshot.
         self.transmit()?;
         self.waive_lease();
         self.start_log_reads();
@@ -241,6 +248,7 @@ impl Engine {
             let proof = match self.machine.read_state(&ticket) {
                 ReadState::Pending => return,
                 ReadState::Ready => Proof::Given,
+                // The round could not confirm the leadership, so it proves none of its reads.
                 ReadState::Lost => Proof::None,
             };
             self.read_ticket = None;
@@ -288,6 +296,8 @@ impl Engine {
         if self.common.storing.is_some() || self.common.trouble.is_pausing() {
             return Ok(());
         }
+        // A new leader may hold entries that some peers' releases cannot read, so `transmit` sends
+        // those peers nothing until the versions are checked. That happens below, for this ballot.
         self.versions_known_in = self.leadership;
 
         // A cut does not wait for the next write, because on a full disk none may come. So if the
@@ -329,7 +339,8 @@ impl Engine {
         Ok(())
     }
 
-    /// On a leader, the first slot that each connected member lacks; zero if it has not said so.
+    /// Returns, for each connected member, how many slots from the start of the log it has
+    /// acknowledged to this leader, or zero if that is unknown. It is empty on any other node.
     fn matched(&self) -> Vec<u64> {
         let nodes = self.state.members.iter().map(|member| member.node);
         let connected =
@@ -343,8 +354,11 @@ impl Engine {
     fn compact(&mut self) {
         let window = self.machine.window();
         let applied = self.applied.number();
+        // The window is limited both in bytes and in slots.
         let is_half_full = self.window_used >= self.common.log.window_bytes() / 2
             || window.end.since(window.start) >= SLOTS as u64 / 2;
+        // `Window` is shared with Raft, and wants the last entry of each range. Slots count from 0
+        // and its indexes from 1, so the exclusive end of a range of slots is that last index.
         let window = Window {
             base: window.start.number(),
             applied: EntryId::new(LogIndex::new(applied), self.term()),

@@ -183,14 +183,17 @@ impl Group {
 
     /// Delivers new entries to a consumer. If `after` is given, it instead redelivers the
     /// consumer's own pending entries with ids above `after`.
+    ///
+    /// `request` has the arguments of `XREADGROUP`. New entries advance the group's `entries-read`
+    /// counter, which is the field `self.read`.
     pub(super) fn read(
         &mut self,
         entries: &Entries,
         now: Timestamp,
-        read: &GroupRead<'_>,
+        request: &GroupRead<'_>,
         after: Option<Id>,
     ) -> Vec<Item> {
-        let name = self.mark_seen(read.consumer, now);
+        let name = self.mark_seen(request.consumer, now);
 
         if let Some(after) = after {
             // The range includes `after` itself, which the read must leave out.
@@ -198,7 +201,7 @@ impl Group {
             let own = own.filter(|(id, _)| *id != after);
             let items = batch(
                 own.map(|(id, _)| (id, entries.get(id).cloned())),
-                read.count,
+                request.count,
             );
             // A deleted entry appears in the reply without fields, and does not count as delivered.
             for (id, _) in items.iter().filter(|(_, fields)| fields.is_some()) {
@@ -208,20 +211,20 @@ impl Group {
             return items;
         }
 
-        let items = entries.batch(self.last, read.count);
+        let items = entries.batch(self.last, request.count);
         for (id, _) in &items {
             // The counter can simply be incremented only if no entry was trimmed or deleted ahead
             // of the group. Otherwise it is derived from the stream's metadata, if possible.
             let is_contiguous = self.last >= entries.first() && !entries.has_gap_from(self.last);
-            let counted = self.read.filter(|_| is_contiguous);
-            let counted = counted.map(|read| read.saturating_add(1));
+            let entries_read = self.read.filter(|_| is_contiguous);
+            let incremented = entries_read.map(|count| count.saturating_add(1));
             self.last = *id;
-            self.read = counted.or_else(|| entries.added_until(*id));
-            if read.is_tracked {
+            self.read = incremented.or_else(|| entries.added_until(*id));
+            if request.is_tracked {
                 self.assign(*id, &name, now, 1);
             }
         }
-        if read.is_tracked && !items.is_empty() {
+        if request.is_tracked && !items.is_empty() {
             self.mark_active(&name, now);
         }
         items
@@ -334,8 +337,9 @@ impl Group {
         };
 
         for _ in 0..input.take::<u64>()? {
-            // `item` may run the closure again with more input, so both the name and the time are
-            // decoded before the group changes.
+            // The two `take`s decode a consumer's name and its `seen` time, and `mark_seen` creates
+            // the consumer. If the buffered input ends early, `item` reads more and runs the
+            // closure again. That is safe, because both `take`s come before the group changes.
             let name =
                 input.item(|rest| Ok(group.mark_seen(Layout::take(rest)?, Layout::take(rest)?)))?;
             if let Some(active) = input.take()? {
