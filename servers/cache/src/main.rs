@@ -47,7 +47,7 @@ struct Serve {
     /// Where clients and other nodes reach it; port 0 picks a free port.
     #[arg(long, value_name = "HOST:PORT", value_parser = host)]
     listen: String,
-    /// Its memory limit: 64MiB, 1GiB. Nodes get keys in proportion.
+    /// Its memory limit, from 1MiB to 1024MiB. Nodes get keys in proportion.
     #[arg(long, value_name = "SIZE", value_parser = size)]
     memory: usize,
     /// The replication factor. Give all nodes the same.

@@ -221,13 +221,15 @@ fn the_check_names_every_obstacle_before_any_write_and_counts_memory_as_kv_does(
     let swapped = Import::start(root.path(), target.client, source.address, "");
     swapped.ends(1, &["is not a kv"]);
     let [nobody] = free_addresses();
-    Import::start(root.path(), nobody, target.client, "").ends(1, &["cannot reach the source"]);
+    let said =
+        Import::start(root.path(), nobody, target.client, "").ends(1, &["cannot reach the source"]);
+    assert!(!said.contains("tls-ca"), "{said}");
     play(client, &format!("REPLICAOF 127.0.0.1 {}", nobody.port()));
     start("").ends(1, &["is a replica"]);
 
     play(client, "REPLICAOF NO ONE\nFLUSHALL");
     fill_large(client);
-    let said = start("--check").ends(1, &["--max-memory"]);
+    let said = start("--check").ends(1, &["--max-memory", "behind with --skip"]);
     let estimate = said
         .split(" take about ")
         .nth(2)

@@ -320,7 +320,8 @@ impl Import<'_> {
         }
         ensure!(
             findings.obstacles.is_empty(),
-            "nothing was written; remove the obstacles above, and run the import again"
+            "nothing was written; remove the obstacles above, or leave their keys behind with \
+             --skip, and run the import again"
         );
         Ok(())
     }

@@ -37,11 +37,8 @@ fn each_end_has_its_own_authority_and_password() {
     let start = |options: &str| Import::start(root.path(), secure, target.client, options);
     for (right, wrong, reason) in [
         ("theirs/ca.pem", "ours/ca.pem", "cannot reach the source"),
-        (
-            "theirs/secret",
-            "secret",
-            "password in --from-password-file",
-        ),
+        ("theirs/secret", "secret", "or --from-password-file"),
+        ("mover", "nobody", "user or password"),
         ("--password-file secret", "", "Give --password-file"),
         ("client.key", "secret", "there is no private key"),
     ] {

@@ -110,18 +110,27 @@ impl Side {
     /// Makes the error for a failed connection. Once this end has been reached, it is [`Lost`],
     /// which is retried. Before that it is final, and has advice on the options.
     fn lost(&self, node: &Endpoint, reason: impl ToString) -> anyhow::Error {
-        let (name, prefix) = self.labels();
+        let (name, _) = self.labels();
         let reason = reason.to_string();
         let reason = reason.trim_start_matches(&format!("{node}: "));
         if self.is_reached.load(Relaxed) {
             return Lost(format!("the {name} at {node}: {reason}")).into();
         }
-        let advice = if self.server.access.tls.is_none() {
-            &format!("; check the address, and whether it needs {prefix}tls-ca")
-        } else if self.end == End::Source && reason.contains("fatal alert") {
-            "; it may want a client certificate from its CA, in --from-tls-cert"
-        } else {
-            ""
+        // A port without TLS may take the handshake for an unfinished command, and wait.
+        let may_be_plain = reason.ends_with("does not answer") || reason.ends_with("speak TLS");
+        let advice = match (self.end, self.server.access.tls.is_some()) {
+            _ if reason.contains("Connection refused") => "; check the address",
+            (End::Source, false) => {
+                "; check the address, and whether it needs TLS: rediss:// or --from-tls-ca"
+            }
+            (End::Target, false) => "; check the address, and whether it needs --tls-ca",
+            (End::Source, true) if reason.contains("fatal alert") => {
+                "; it may want a client certificate from its CA, in --from-tls-cert"
+            }
+            (End::Source, true) if may_be_plain => {
+                "; check the address. For a port without TLS, use redis:// and no --from-tls-* flag"
+            }
+            _ => "",
         };
         anyhow!("cannot reach the {name} at {node}: {reason}{advice}")
     }
@@ -220,13 +229,13 @@ impl Side {
                     break;
                 }
             }
-            let url = match self.end {
-                End::Source => " or in the URL",
-                End::Target => "",
+            let credentials = match self.end {
+                End::Source => "user or password in the URL, --from-user or --from-password-file",
+                End::Target => "password in --password-file",
             };
             ensure!(
                 is_accepted,
-                "the {name} at {node} does not accept the password in {prefix}password-file{url}"
+                "the {name} at {node} does not accept the {credentials}"
             );
         }
 

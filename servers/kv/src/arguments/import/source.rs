@@ -68,7 +68,7 @@ impl FromStr for Source {
             is_tls,
             user: decode(user)?,
             password: decode(password)?.as_deref().map(Password::new),
-            db: db.map_err(|_| URL_ADVICE)?,
+            db: db.map_err(|_| "the database in a URL is a number, as in redis://HOST:PORT/0")?,
         })
     }
 }
@@ -125,7 +125,7 @@ mod tests {
         for (line, advice) in [
             ("--from dump.rdb", "redis-server"),
             ("--from redis://sesame@host", ":PASSWORD@"),
-            ("--from=redis://:sesame=@host/x", "HOST:PORT/DB"),
+            ("--from=redis://:sesame=@host/x", "is a number"),
             ("--from redis://host?password=a@sesame", "no options"),
             ("--from :sesame@host:1", "redis://"),
             ("--member redis://:sesame@host", "HOST:PORT"),

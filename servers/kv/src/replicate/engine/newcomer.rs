@@ -54,7 +54,10 @@ impl Newcomer<'_> {
             let advice = if is_connected || answers(links, node) {
                 "and answers: run `kv join` with another id".to_owned()
             } else {
-                format!("and does not answer; if it is lost, RAFT.NODE REMOVE {node} first")
+                format!(
+                    "and does not answer; if it is lost, send RAFT.NODE REMOVE {node} first, \
+                     with `redis-cli -c`"
+                )
             };
             let incarnation = known.incarnation;
             return Some(format!(
@@ -115,7 +118,8 @@ mod tests {
             );
         }
         let lost = ask(2, 9, "c:1", "c:2", &links).unwrap();
-        assert!(lost.contains("RAFT.NODE REMOVE 2 first"), "{lost}");
+        let advice = "RAFT.NODE REMOVE 2 first, with `redis-cli -c`";
+        assert!(lost.contains(advice), "{lost}");
         links.add(NodeId::new(2)).unwrap().note_received();
         let alive = ask(2, 9, "c:1", "c:2", &links).unwrap();
         assert!(!alive.contains("REMOVE"), "{alive}");
