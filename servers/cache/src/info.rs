@@ -29,6 +29,7 @@ pub fn text(node: &Node) -> String {
         ("cache_lent_keys", node.leased_keys() as u64),
         ("cache_moved_keys", counters.moved.get()),
         ("cache_is_moving", node.is_moving().into()),
+        ("cache_release", u64::from(server_kit::RELEASE)),
     ];
     for (name, value) in fields {
         // Writing to a string cannot fail.

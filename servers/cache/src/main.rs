@@ -16,7 +16,7 @@ use tracing_subscriber::EnvFilter;
 
 /// A distributed cache that speaks the Redis protocol.
 #[derive(Debug, Parser)]
-#[command(version)]
+#[command(version = server_kit::VERSION.as_str())]
 struct Arguments {
     #[command(subcommand)]
     command: Command,

@@ -91,6 +91,8 @@ fn values_survive_who_dies_who_joins_and_who_leaves() {
         cluster.settle(4).await.unwrap();
         let facts = cluster.facts().await.unwrap();
         assert!(facts[&4].number("cache_moved_keys") > 0);
+        let release = u64::from(server_kit::RELEASE);
+        assert_eq!(facts[&4].number("cache_release"), release);
 
         assert_eq!(cluster.ask(1, &["CACHE.LEAVE"]).await.unwrap(), "OK");
         fill(&cluster, 1, "c").await;

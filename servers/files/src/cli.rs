@@ -34,7 +34,7 @@ use crate::server::{self, options::Options};
 
 /// A distributed file store after GFS, for S3 clients. Try `files demo`.
 #[derive(Parser)]
-#[command(name = "files", version)]
+#[command(name = "files", version = server_kit::VERSION.as_str())]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -199,6 +199,7 @@ async fn space_trash_and_a_bad_copy_that_a_read_has_found_are_shown() -> Result<
         let leader = &cluster.servers[&status.leader.unwrap_or(1)];
         holds(text.contains("trash: 1.00 MiB; bad copies ever found: 1\n"))?;
         holds(text.contains("disk of 1: free ") && text.contains("disk of 2: free "))?;
+        holds(text.contains(&format!("release of 2: {}\n", server_kit::RELEASE)))?;
         holds(metric(leader, "files_trash_bytes").await? == MIB)?;
         get(leader, "a").await?;
         let scrape = monitor(leader, "/metrics").await?;

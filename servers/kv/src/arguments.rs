@@ -28,7 +28,7 @@ pub(crate) use import::source::hide_urls;
 
 /// A replicated key-value server that speaks the Redis protocol.
 #[derive(Debug, Parser)]
-#[command(version)]
+#[command(version = server_kit::VERSION.as_str())]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,

@@ -51,6 +51,8 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     let led = format!("led by node {} in term ", nodes[first].id);
     assert!(lines[0].contains(&led), "{lines:?}");
     assert_eq!(lines.len(), 6, "{lines:?}");
+    let release = server_kit::RELEASE.to_string();
+    assert_eq!(row(&lines, nodes[first].id).unwrap()[14], release);
 
     nodes[other].kill();
     for number in 0..20 {

@@ -323,6 +323,7 @@ fn info(node: &Node, peers: &Peers) -> String {
         ("strays", node.store.strays()),
         ("caught_up", node.is_caught_up().into()),
         ("disk_full", node.storage.is_full().into()),
+        ("release", usize::from(server_kit::RELEASE)),
     ];
     let lines = fields.map(|(name, value)| format!("mesh_{name}:{value}\r\n"));
     let expiry = peers.certificate_expiry().map_or(String::new(), |at| {

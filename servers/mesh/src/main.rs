@@ -14,7 +14,7 @@ use tokio::task::LocalSet;
 
 /// An eventually consistent store that speaks the Redis protocol.
 #[derive(Debug, Parser)]
-#[command(version, next_line_help = true)]
+#[command(version = server_kit::VERSION.as_str(), next_line_help = true)]
 enum Command {
     /// Run a node.
     Serve(Options),

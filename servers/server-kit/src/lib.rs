@@ -24,3 +24,15 @@ pub mod password;
 #[cfg(feature = "port")]
 pub mod port;
 pub mod process;
+
+use std::sync::LazyLock;
+
+/// The number of this release. `docs/upgrading.md` maps the numbers to commits.
+pub const RELEASE: u16 = 5;
+
+/// What a status shows for a node that reports no number, as none did before release 5.
+pub const EARLIER_RELEASE: &str = "<5";
+
+/// What a server's `--version` prints after its name.
+pub static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} (release {RELEASE})", env!("CARGO_PKG_VERSION")));

@@ -88,6 +88,14 @@ pub(super) fn show(status: &Status) -> Result<()> {
         say!("names: {health}");
     }
     show_disks(status)?;
+    for id in status.servers.keys() {
+        let release = match status.reports.get(id).map(|report| report.release) {
+            Some(Some(number)) => number.to_string(),
+            Some(None) => server_kit::EARLIER_RELEASE.to_owned(),
+            None => "3, or no answer".to_owned(),
+        };
+        say!("release of {id}: {release}");
+    }
     super::recover::show_losses(status)?;
 
     let holders = status

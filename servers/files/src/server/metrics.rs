@@ -55,6 +55,8 @@ pub struct Report {
     /// has a majority, and the metadata bears this cluster's id. The module `split` compares these.
     #[serde(rename = "last_shift")]
     pub last_session: Option<SessionId>,
+    /// The number of its release. `None` for release 4, which does not report it.
+    pub release: Option<u16>,
 }
 
 impl Report {
@@ -68,6 +70,7 @@ impl Report {
             scrub_age_seconds: age.as_secs(),
             is_scrub_overdue: age > node.options.scrub_time,
             last_session: *lock(&node.last_session),
+            release: Some(server_kit::RELEASE),
         }
     }
 }

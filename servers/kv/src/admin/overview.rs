@@ -9,6 +9,7 @@ use core::fmt::Write as _;
 use std::collections::BTreeMap;
 
 use anyhow::{anyhow, bail};
+use server_kit::EARLIER_RELEASE;
 use tokio::task::JoinSet;
 
 use crate::base::endpoint::Endpoint;
@@ -102,6 +103,7 @@ fn draw(first: &Status, answers: &Answers) -> String {
         "version",
         "reads",
         "clients at",
+        "release",
     ];
     let mut rows = vec![headers.map(str::to_owned)];
     let mut notes = Vec::from_iter(reference.field("health").map(str::to_owned));
@@ -134,7 +136,7 @@ fn draw(first: &Status, answers: &Answers) -> String {
 
 /// One member's row. `member` is the leader's view of it, or the first node's if there is no
 /// leader. `own` is the member's own status, if it answered.
-fn row(member: &Member, own: Option<&Status>) -> [String; 14] {
+fn row(member: &Member, own: Option<&Status>) -> [String; 15] {
     let own_field = |name| {
         own.and_then(|own| own.field(name))
             .unwrap_or("-")
@@ -146,6 +148,7 @@ fn row(member: &Member, own: Option<&Status>) -> [String; 14] {
             .to_owned()
     };
     let leader_field = |name| member.field(name).unwrap_or("-").to_owned();
+    let release = own.map_or("-", |own| own.field("release").unwrap_or(EARLIER_RELEASE));
     let window = own.and_then(|own| {
         let used = own.number("window-used")?;
         let len = own.number("window")?;
@@ -175,6 +178,7 @@ fn row(member: &Member, own: Option<&Status>) -> [String; 14] {
         version("version"),
         version("reads"),
         leader_field("client"),
+        release.to_owned(),
     ]
 }
 
@@ -236,10 +240,10 @@ mod tests {
         .into();
         let lines = [
             "group ab, led by node 1 in term 4",
-            "id  standing  role    term  commit  applied  lag  mode     contact  window  snapshot  version  reads  clients at",
-            "1   voter     leader  4     9       8        -    -        -        25%     5         1        2      a:2",
-            "2   voter     leader  3     9       8        2    probing  12 ms    25%     5         1        2      b:2",
-            "3   learner   -       -     -       -        9    -        -        -       -         -        -      c:2",
+            "id  standing  role    term  commit  applied  lag  mode     contact  window  snapshot  version  reads  clients at  release",
+            "1   voter     leader  4     9       8        -    -        -        25%     5         1        2      a:2         <5",
+            "2   voter     leader  3     9       8        2    probing  12 ms    25%     5         1        2      b:2         <5",
+            "3   learner   -       -     -       -        9    -        -        -       -         -        -      c:2         -",
             "node 3 does not answer: c:2: refused",
             "",
         ];

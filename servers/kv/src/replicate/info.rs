@@ -82,6 +82,7 @@ impl Facts {
     fn server(&self, out: &mut String) -> fmt::Result {
         write!(out, "redis_version:{REDIS_VERSION}\r\n")?;
         write!(out, "kv_version:{}\r\n", env!("CARGO_PKG_VERSION"))?;
+        write!(out, "kv_release:{}\r\n", server_kit::RELEASE)?;
         write!(out, "redis_mode:cluster\r\n")?;
         write!(out, "arch_bits:{}\r\n", usize::BITS)?;
         write!(out, "process_id:{}\r\n", std::process::id())?;

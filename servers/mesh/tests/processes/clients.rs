@@ -131,6 +131,8 @@ async fn a_scan_returns_each_key_of_the_whole_mesh_once() {
             .await
             .unwrap();
     }
+    let info = cluster.ask(0, &["INFO"]).await.unwrap();
+    assert!(info.contains(&format!("mesh_release:{}", server_kit::RELEASE)));
     for (index, count) in [(4, 1), (3, 2), (2, 3)] {
         if count == 3 {
             assert_eq!(scan(&cluster, 0, "").await.0, all);

@@ -226,6 +226,7 @@ pub(crate) fn encode_status(
         ("window-used", facts.window_used.to_string()),
         ("snapshot", facts.snapshot.to_string()),
         ("snapshot-bytes", facts.snapshot_len.to_string()),
+        ("release", server_kit::RELEASE.to_string()),
         ("version", facts.version.to_string()),
         ("reads", Version::LATEST.to_string()),
         ("founding", common.founding.to_string()),
