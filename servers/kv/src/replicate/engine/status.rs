@@ -214,6 +214,7 @@ pub(crate) fn encode_status(
     let fields = [
         ("group", format!("{:016x}", facts.group)),
         ("protocol", facts.protocol.name().to_owned()),
+        ("release", server_kit::RELEASE.to_string()),
         ("id", facts.id.to_string()),
         ("role", facts.role.to_owned()),
         ("term", facts.term.to_string()),
@@ -226,7 +227,6 @@ pub(crate) fn encode_status(
         ("window-used", facts.window_used.to_string()),
         ("snapshot", facts.snapshot.to_string()),
         ("snapshot-bytes", facts.snapshot_len.to_string()),
-        ("release", server_kit::RELEASE.to_string()),
         ("version", facts.version.to_string()),
         ("reads", Version::LATEST.to_string()),
         ("founding", common.founding.to_string()),
