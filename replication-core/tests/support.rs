@@ -21,7 +21,7 @@ fn scaled(count: u64) -> u64 {
     count * std::env::var("STORMS").map_or(1, |times| times.parse().expect("a number"))
 }
 
-/// Runs the restart schedule and every hazard, and compares the result with docs/faults.md.
+/// Runs the restart schedule and every hazard, and compares the result with the fault table.
 pub(crate) fn hazards<P: Process, J: Judge<P>>(machine: &str, count: u64) {
     harness::fault_table::verify::<P, J>(&format!("`replication-core`: {machine}"), scaled(count));
 }

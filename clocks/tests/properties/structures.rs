@@ -1,4 +1,4 @@
-//! Every public struct has its size in `docs/sizes.md` and implements `defmt::Format`.
+//! Every public struct has its size in `docs/data/clock-sizes.txt` and implements `defmt::Format`.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -131,12 +131,12 @@ fn sizes_are_those_of_the_page() {
     for (structure, bytes) in STRUCTURES.iter().chain(&STORAGES) {
         writeln!(page, "| `{structure}` | {bytes} |").unwrap();
     }
-    let path = root().join("../docs/sizes.md");
+    let path = root().join("../docs/data/clock-sizes.txt");
     if env::var_os("UPDATE").is_some() {
         fs::write(&path, &page).unwrap();
     }
     let found = fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == page, "docs/sizes.md is out of date:\n{page}");
+    assert!(found == page, "clock-sizes.txt is out of date:\n{page}");
 }
 
 /// Collects both possible public paths of each `pub struct` under `path`, recursively.
