@@ -1,4 +1,4 @@
-//! Boundary cases. Each test kills a mutant that once survived (docs/mutants.md).
+//! Boundary cases. Each test kills a mutant that once survived (docs/data/mutants.txt).
 
 use clocks::Instant;
 use quorum::NodeId;

@@ -1,4 +1,5 @@
-//! Checks that `docs/histories.md` and `docs/features.md` agree with the tests that they name.
+//! Checks that `docs/data/histories.csv` and `docs/features.md` agree with the tests that they
+//! name, as `file::test`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,6 +14,11 @@ fn page(name: &str) -> String {
     let page = fs::read_to_string(root().join("docs").join(name)).expect("the page");
     let rows = page.lines().filter(|line| line.starts_with("| "));
     rows.map(|row| row.to_owned() + "\n").collect()
+}
+
+/// The known bugs of other implementations, one in each line.
+fn catalogue() -> String {
+    fs::read_to_string(root().join("docs/data/histories.csv")).expect("the catalogue")
 }
 
 /// The test names in backticks.
@@ -36,7 +42,7 @@ fn file(name: &str) -> PathBuf {
 
 #[test]
 fn every_test_that_the_pages_name_exists() {
-    let page = page("histories.md") + &page("features.md");
+    let page = catalogue() + &page("features.md");
     let mut count = 0;
     for (file_name, test) in named(&page) {
         let path = file(file_name);
@@ -71,7 +77,7 @@ fn numbers(comment: &str) -> Vec<&str> {
 
 #[test]
 fn every_test_with_a_number_stands_in_its_row() {
-    let page = page("histories.md");
+    let page = catalogue();
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(root().join("raft-core/tests")).expect("the tests") {
         let path = entry.expect("readable").path();
@@ -93,7 +99,7 @@ fn every_test_with_a_number_stands_in_its_row() {
                 for number in wanted.drain(..) {
                     let row = page
                         .lines()
-                        .find(|row| row.starts_with(&format!("| {number} ")));
+                        .find(|row| row.starts_with(&format!("{number},")));
                     let row = row.unwrap_or_else(|| panic!("no row {number}"));
                     let is_there = named(row).any(|name| name == (&stem, test));
                     assert!(is_there, "{number}: {stem}::{test} is missing");

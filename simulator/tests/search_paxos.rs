@@ -57,9 +57,9 @@ fn each_invariant_finds_its_fault_alone() {
 #[test]
 fn the_document_has_the_table_of_invariants() {
     let table = proof_kit::law::table(&laws());
-    let page = include_str!("../../docs/model-checking.md");
+    let page = include_str!("../../docs/data/invariants.txt");
     assert!(
         page.contains(&table),
-        "docs/model-checking.md lacks\n{table}"
+        "docs/data/invariants.txt lacks\n{table}"
     );
 }

@@ -84,7 +84,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "ledger",
-        what: "flash, RAM and instructions on a microcontroller, compared with docs/flash-and-ram.md: [--write]",
+        what: "flash, RAM and instructions on a microcontroller, compared with docs/data/flash-and-ram.txt: [--write]",
         run: size_report::main,
     },
     Command {
@@ -366,5 +366,23 @@ mod tests {
         assert_eq!(words(&["long"]), Some(steps::LONG.to_vec()));
         assert_eq!(words(&["fmt", "nonsense"]), None);
         assert_eq!(words(&[]), None);
+    }
+
+    #[test]
+    fn manual_says_which_steps_run_at_each_change() {
+        let page = include_str!("../../docs/testing.md");
+        let (_, table) = page.split_once("| Only by hand |\n").unwrap();
+        let (table, _) = table.split_once("\n\n").unwrap();
+        for (column, is_long) in [(2, false), (3, true)] {
+            let cells = table.lines().filter_map(|row| row.split('|').nth(column));
+            let names = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+            let words = STEPS.iter().map(|step| step.word);
+            let words = words.filter(|word| steps::LONG.contains(word) == is_long);
+            let mut listed: Vec<&str> = names.collect();
+            let mut expected: Vec<&str> = words.map(shown_name).collect();
+            listed.sort_unstable();
+            expected.sort_unstable();
+            assert_eq!(listed, expected);
+        }
     }
 }

@@ -7,7 +7,7 @@
 //! compile are identified from the compiler's errors and dropped, as cargo-mutants does.
 //!
 //! Results are cached between runs, and a shard is every N-th mutant. A survivor fails the run
-//! unless docs/mutants.md explains it.
+//! unless docs/data/mutants.txt explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -18,7 +18,7 @@ use crate::mutation::{Arms, Copy, Edit, Findings, Kind, Mutant, TESTS, Trial, ha
 use crate::tools::{self, Context};
 
 const USAGE: &str = "cargo xtask mutants [--shard I/N] [--only TEXT]... [--list]";
-pub(crate) const PAGE: &str = "docs/mutants.md";
+pub(crate) const PAGE: &str = "docs/data/mutants.txt";
 
 /// The modules with the protocol's logic.
 const FILES: [&str; 18] = [

@@ -1,8 +1,8 @@
 //! Mutation testing of a crate with its own tests: `cargo xtask mutate`. It is no CI step.
 //!
 //! cargo-mutants builds and tests every N-th of its mutants, so a sample is unbiased and the same
-//! code gives the same sample. A survivor fails the command unless docs/mutants.md names it. All
-//! work is done in a copy of the workspace, so an interrupted run leaves no mutant behind.
+//! code gives the same sample. A survivor fails the command unless docs/data/mutants.txt names it.
+//! All work is done in a copy of the workspace, so an interrupted run leaves no mutant behind.
 
 use std::fs;
 use std::path::Path;

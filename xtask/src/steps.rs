@@ -192,7 +192,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "bare-metal",
-        what: "the core crates compile without alloc, cannot panic, and take on a Cortex-M0 what docs/flash-and-ram.md says",
+        what: "the core crates compile without alloc, cannot panic, and take on a Cortex-M0 what docs/data/flash-and-ram.txt says",
         run: bare_metal,
     },
     Step {
@@ -207,7 +207,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "boards",
-        what: "the core crates run on six CPUs in QEMU, with the sizes and instruction counts of docs/flash-and-ram.md",
+        what: "the core crates run on six CPUs in QEMU, with the sizes and instruction counts of docs/data/flash-and-ram.txt",
         run: boards::step,
     },
     Step {
@@ -272,7 +272,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
 ];
 
-/// The steps that do not fit into the time of `.ci/run`. The workflows and the soak test run them.
+/// The steps that do not fit into the time of `.ci/run`. docs/testing.md lists them.
 pub(crate) const LONG: &[&str] = &[
     "portability",
     "slow-tests",

@@ -117,10 +117,10 @@ fn document(table: &str, examples: &str) -> String {
 const HEAD: &str = "# Raft under partial partitions
 
 `raft-core` is run on every directed link graph of three, four and five nodes, with links that break and
-stay broken. This command writes the page:
+stay broken. This command writes this file:
 
 ```console
-$ cargo run --release -p simulator -- topologies --write docs/topologies.md
+$ cargo run --release -p simulator -- topologies --write docs/data/topologies.txt
 ```
 
 One graph of each isomorphism class is run; the number of graphs in those classes is in parentheses.
