@@ -10,7 +10,6 @@ use draw::{Bar, Chart, Owner, Panel};
 use page::Section;
 
 const BENCHMARKS: &str = "README.md";
-const KV: &str = "../servers/kv/docs/performance.md";
 
 /// Draws every chart again.
 pub(crate) fn write() -> io::Result<()> {
@@ -112,7 +111,7 @@ fn cores() -> io::Result<Chart> {
 }
 
 fn kv_and_etcd() -> io::Result<Chart> {
-    let section = Section::read(&path(KV), "Writes, and a large map")?;
+    let section = Section::read(&path(BENCHMARKS), "Writes, and a large map")?;
     let panel = |title, row, [kv, etcd]: [usize; 2]| {
         let bars = vec![
             Bar(Owner::Ours, "kv", section.figure(row, "result", kv)?),
@@ -131,7 +130,7 @@ fn kv_and_etcd() -> io::Result<Chart> {
 }
 
 fn kv_and_redis() -> io::Result<Chart> {
-    let section = Section::read(&path(KV), "Lists and sorted sets")?;
+    let section = Section::read(&path(BENCHMARKS), "Lists and sorted sets")?;
     let panel = |title, column| {
         let mut bars = Vec::new();
         for (row, kv, redis) in [

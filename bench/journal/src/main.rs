@@ -1,4 +1,6 @@
-//! node-io's journal beside the bare file operations, in one run. bench/README.md explains the tables.
+//! node-io's journal beside the bare file operations, in one run.
+//!
+//! `docs/data/bench-libraries.txt` explains the tables.
 
 mod append;
 mod recovery;

@@ -1,7 +1,6 @@
 //! kv with its default settings: beside etcd, beside bare system calls, and with a large map.
 //!
-//! `servers/kv/docs/performance.md` and the headlines in `bench/README.md` say how each figure is
-//! measured. It needs Linux.
+//! `bench/README.md` says how each figure is measured. It needs Linux.
 
 mod client;
 mod cluster;
