@@ -1,4 +1,4 @@
-//! The README's table of all systems is what the crate computes.
+//! The manual's table of all systems is what the crate computes.
 //!
 //! `UPDATE=1 cargo test -p quorum --test properties table` regenerates it.
 
@@ -11,7 +11,7 @@ use quorum::systems::{
 };
 use quorum::{Joint, Majority, Member, MemberSet, System};
 
-const README: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/README.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/data/quorums.txt");
 const BEGIN: &str = "| system |";
 const PPB: u32 = 1_000_000_000;
 
@@ -103,15 +103,15 @@ fn table() -> String {
 }
 
 #[test]
-fn readme_has_the_table_that_is_computed() {
+fn page_has_the_table_that_is_computed() {
     let table = table();
-    let readme = std::fs::read_to_string(README).expect("the README");
-    let start = readme.find(BEGIN).expect("the README has the table");
-    let len = readme[start..].find("\n\n").expect("text after the table") + 1;
+    let page = std::fs::read_to_string(PAGE).expect("the page");
+    let start = page.find(BEGIN).expect("the page has the table");
+    let len = page[start..].find("\n\n").expect("text after the table") + 1;
     if std::env::var_os("UPDATE").is_some() {
-        let updated = [&readme[..start], &table, &readme[start + len..]].concat();
-        std::fs::write(README, updated).expect("the README can be written");
+        let updated = [&page[..start], &table, &page[start + len..]].concat();
+        std::fs::write(PAGE, updated).expect("the page can be written");
     } else {
-        assert_eq!(readme[start..start + len], table);
+        assert_eq!(page[start..start + len], table);
     }
 }

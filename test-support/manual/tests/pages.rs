@@ -94,8 +94,8 @@ mod operations {
 }
 
 #[allow(deprecated, reason = "the page shows how to move from `Member`")]
-mod state_and_node {
-    include!(concat!(env!("OUT_DIR"), "/state-and-node.rs"));
+mod contract {
+    include!(concat!(env!("OUT_DIR"), "/contract.rs"));
 
     /// It needs certificates and hosts, so it is only compiled.
     const _: fn() -> std::io::Result<Member<Counter>> = start_with_tls;
@@ -163,10 +163,6 @@ mod many_groups {
         let host = hosts.host(4);
         assert_eq!(hosts.block_on(count(&host, "visits", "b")).unwrap(), 2);
     }
-}
-
-mod debugging {
-    include!(concat!(env!("OUT_DIR"), "/debugging.rs"));
 }
 
 mod transport {

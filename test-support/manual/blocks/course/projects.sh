@@ -19,6 +19,7 @@ cd ../board
 @run --features egalitarian
 @page raft-driver/README.md
 @run --features runner
+@page docs/hardware.md
 @run critical-section
 
 mkdir .cargo
