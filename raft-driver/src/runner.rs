@@ -39,7 +39,7 @@
 //! `Send` nor `Sync`. So they stay on one executor, and share nothing with an interrupt or another
 //! thread.
 //!
-//! The README has a whole program, the sizes, and the limits.
+//! The README has a whole program, and the repository's `docs/hardware.md` is the manual.
 
 mod calls;
 #[cfg(feature = "std")]
