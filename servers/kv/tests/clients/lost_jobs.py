@@ -1,4 +1,4 @@
-"""Counts the acknowledged jobs that queue libraries lose while leaders are killed. docs/queues.md has the method."""
+"""Counts the acknowledged jobs that queue libraries lose while leaders are killed. docs/data/lost-jobs.txt has the method."""
 
 import argparse
 import os
