@@ -34,6 +34,7 @@ pub fn text(node: &Node) -> String {
         // Values fetched after a change of the ring, and whether such a transfer is in progress.
         ("cache_moved_keys", counters.moved.get()),
         ("cache_is_moving", node.is_moving().into()),
+        ("cache_release", u64::from(server_kit::RELEASE)),
     ];
     for (name, value) in fields {
         // Writing to a string cannot fail.

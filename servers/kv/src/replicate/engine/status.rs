@@ -223,6 +223,7 @@ pub(crate) fn encode_status(
     let fields = [
         ("group", format!("{:016x}", facts.group)),
         ("protocol", facts.protocol.name().to_owned()),
+        ("release", server_kit::RELEASE.to_string()),
         ("id", facts.id.to_string()),
         ("role", facts.role.to_owned()),
         ("term", facts.term.to_string()),
