@@ -36,14 +36,6 @@ fn identity(path: &Path) -> Identity {
     stored.unwrap().unwrap()
 }
 
-pub(crate) fn copy(from: &Path, to: &Path) {
-    for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        // A running node may rename a temporary file meanwhile.
-        let copied = fs::copy(file.path(), to.join(file.file_name()));
-        assert!(copied.is_ok() || !file.path().exists(), "{copied:?}");
-    }
-}
-
 #[test]
 fn a_directory_of_another_node_program_or_cluster_is_refused_with_both_names() {
     let (directory, other) = (used(), used());
@@ -72,7 +64,7 @@ fn a_directory_of_another_node_program_or_cluster_is_refused_with_both_names() {
 #[test]
 fn a_released_directory_of_another_node_does_not_get_the_wrong_identity() {
     let directory = tempdir().unwrap();
-    copy(&fixtures().join("files/1"), directory.path());
+    loopback::copy_directory(&fixtures().join("files/1"), directory.path()).unwrap();
     let error = refusal(2, directory.path());
     assert!(error.contains("belongs to another node"), "{error}");
     drop(start(1, directory.path()).unwrap());
@@ -142,7 +134,7 @@ fn a_member_that_has_lost_entries_stops_until_its_directory_is_emptied() {
         // The image is from the node's latest start, so only its log can reveal the rollback.
         let is_stored = |raft: &mut raft_driver::Machine, _| raft.durable() == raft.last().index;
         wait_for(|| third.operate(is_stored).filter(|it| *it));
-        copy(directories[2].path(), image.path());
+        loopback::copy_directory(directories[2].path(), image.path()).unwrap();
         write(&third);
         let is_matched = |raft: &mut raft_driver::Machine, _| {
             (raft.matched(NodeId::new(3))).is_none_or(|index| index == raft.last().index)

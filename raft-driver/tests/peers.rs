@@ -10,7 +10,6 @@ use tempfile::{TempDir, tempdir};
 
 use crate::common::addresses;
 use crate::common::wait_for;
-use crate::directories::copy;
 use crate::log::wait_for_line;
 use crate::world::List;
 
@@ -248,7 +247,7 @@ fn an_older_copy_of_a_directory_stops(transport: Transport) {
     let site = Site::new(transport, 3);
     let [first, _second, _] = site.start_all();
     let backup = tempdir().unwrap();
-    copy(&site.path(3), backup.path());
+    loopback::copy_directory(&site.path(3), backup.path()).unwrap();
     write(&site.start(3), 1);
     site.wipe(3);
     fs::rename(backup.path(), site.path(3)).unwrap();

@@ -65,12 +65,8 @@ pub(crate) fn fixtures() -> PathBuf {
 
 fn copy_directories(kind: &str, to: &Path) {
     for id in MEMBERS {
-        let to = to.join(id.to_string());
-        fs::create_dir(&to).unwrap();
-        for file in fs::read_dir(fixtures().join(format!("{kind}/{id}"))).unwrap() {
-            let file = file.unwrap();
-            fs::copy(file.path(), to.join(file.file_name())).unwrap();
-        }
+        let from = fixtures().join(format!("{kind}/{id}"));
+        loopback::copy_directory(&from, &to.join(id.to_string())).unwrap();
     }
 }
 

@@ -9,16 +9,15 @@ mod node_io;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::Write as _;
 use std::marker::PhantomData;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::{Duration, Instant};
-use std::{env, iter, thread};
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::Duration;
+use std::{env, iter};
 
-use loopback::Process;
+use loopback::{Process, Wait};
 use tempfile::TempDir;
 
 use self::dialect::{Dialect, Untyped};
@@ -34,11 +33,7 @@ fn variable(name: &str) -> String {
 
 #[track_caller]
 fn repeat_until(what: &str, mut is_done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !is_done() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        thread::sleep(Duration::from_millis(1));
-    }
+    Wait::new(TIMEOUT, Duration::from_millis(1)).expect(what, || is_done().then_some(()));
 }
 
 /// The programs listen on fixed ports. The lock keeps other tests away.
@@ -58,27 +53,22 @@ fn others(index: usize) -> [usize; 2] {
 }
 
 /// A process that reads commands from standard input, one on each line.
-struct Node {
-    process: Process,
-    output: Receiver<String>,
-}
+struct Node(Process);
 
 impl Node {
     fn start(program: &str, root: &Path, index: usize) -> Self {
         let mut command = Command::new(program);
         command.arg((index + 1).to_string()).current_dir(root);
-        let (process, output) = Process::spawn_piped(&mut command).expect("the program starts");
-        Self { process, output }
+        Self(Process::spawn_piped(&mut command).expect("the program starts"))
     }
 
     fn submit(&mut self, command: &str) {
-        let input = self.process.stdin.as_mut().expect("piped");
-        writeln!(input, "{command}").expect("the node runs");
+        self.0.tell(command).expect("the node runs");
     }
 
     /// The next line of output, if one arrives in time.
     fn line_within(&self, timeout: Duration) -> Option<String> {
-        match self.output.recv_timeout(timeout) {
+        match self.0.line(timeout) {
             Ok(line) => Some(line),
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => panic!("a node has exited"),
@@ -92,8 +82,8 @@ impl Node {
     /// Kills the process once it has printed another line. Returns all output not read before.
     fn kill_while_busy(&mut self) -> Vec<String> {
         let first = self.line();
-        self.process.crash();
-        iter::once(first).chain(&self.output).collect()
+        self.0.crash();
+        iter::once(first).chain(&self.0.output).collect()
     }
 }
 
@@ -160,7 +150,7 @@ impl Group {
         };
         let before = contents(self);
         self.restart(index, program);
-        let process = &mut self.nodes[index].process;
+        let process = &mut self.nodes[index].0;
         repeat_until("a refusal", || !matches!(process.try_wait(), Ok(None)));
         assert_eq!(process.wait().expect("it has exited").code(), Some(1));
         assert!(contents(self) == before, "the directory was changed");
@@ -242,7 +232,7 @@ fn upgrade<S: Service>(released: &str, today: &str, [first, second, last]: [usiz
     service.group().wipe(last);
     service.group().restart(last, released);
     service.check_left_out(last);
-    service.group().nodes[last].process.crash();
+    service.group().nodes[last].0.crash();
     service.restart(last, today);
 }
 

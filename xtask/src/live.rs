@@ -74,10 +74,10 @@ fn through_a_loss_of_power(program: &Path) -> Result<()> {
     let mut sum = 0;
     for _ in 0..2 {
         let mut board = board(scratch.path(), program, 1, "")?;
-        let (_board, lines) = Process::spawn_piped(&mut board)?;
+        let board = Process::spawn_piped(&mut board)?;
         let before = sum;
         while sum < before + 2 {
-            let line = lines.recv_timeout(HANG).context("it counts no more")?;
+            let line = board.line(HANG).context("it counts no more")?;
             let Some(count) = line.strip_prefix("Done(") else {
                 continue;
             };
@@ -97,8 +97,8 @@ fn with_server(server: &Path, firmware: &Path) -> Result<()> {
     server.args([
         "--flash", "server", "--line", "line-2", "--line", "line-3", "--until", GOAL,
     ]);
-    let (mut server, lines) = Process::spawn_piped(server.current_dir(scratch.path()))?;
-    let group = group(&lines)?;
+    let mut server = Process::spawn_piped(server.current_dir(scratch.path()))?;
+    let group = group(&server.output)?;
 
     let board = |name, address: u8| {
         let words = format!("group={group}");
@@ -110,7 +110,7 @@ fn with_server(server: &Path, firmware: &Path) -> Result<()> {
     };
     let (mut first, second) = (Some(board("meter", 2)?), board("tasks", 3)?);
     let mut was_restarted = false;
-    follow(&lines, |line| {
+    follow(&server.output, |line| {
         let counted = line
             .strip_prefix(FIRST)
             .and_then(|count| count.parse().ok());
@@ -162,14 +162,14 @@ fn over_udp(firmware: &Path) -> Result<()> {
         anyhow::Ok(board)
     };
     let mut founder = board(1, &format!("until={GOAL}"))?;
-    let (mut founder, lines) = Process::spawn_piped(&mut founder)?;
-    let group = group(&lines)?;
+    let mut founder = Process::spawn_piped(&mut founder)?;
+    let group = group(&founder.output)?;
     let words = format!("group={group}");
     let _others = [
         Process::spawn(&mut board(2, &words)?)?,
         Process::spawn(&mut board(3, &words)?)?,
     ];
-    follow(&lines, |_| Ok(()))?;
+    follow(&founder.output, |_| Ok(()))?;
     let status = founder.wait()?;
     ensure!(status.success(), "the founder did not end well: {status}");
     Ok(())

@@ -1,8 +1,7 @@
 //! This program as a child process, which answers each line of its input with one line. A child
 //! ends when its input does, so none outlives the benchmark.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{ChildStdin, ChildStdout, Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use loopback::Process;
@@ -11,37 +10,25 @@ use loopback::Process;
 pub(crate) const FLAG: &str = "--child";
 
 /// It is killed when this is dropped.
-pub(crate) struct Child {
-    process: Process,
-    input: ChildStdin,
-    output: BufReader<ChildStdout>,
-}
+pub(crate) struct Child(Process);
 
 impl Child {
     pub(crate) fn spawn(arguments: &[&str]) -> Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg(FLAG).args(arguments);
-        let mut process = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
-        Ok(Child {
-            input: process.stdin.take().context("no pipe")?,
-            output: BufReader::new(process.stdout.take().context("no pipe")?),
-            process,
-        })
+        Ok(Child(Process::spawn_piped(&mut command)?))
     }
 
     pub(crate) fn id(&self) -> u32 {
-        self.process.id()
+        self.0.id()
     }
 
     pub(crate) fn tell(&mut self, line: &str) -> Result<()> {
-        let written = self.input.write_all(format!("{line}\n").as_bytes());
-        written.context("a child process has failed")
+        self.0.tell(line).context("a child process has failed")
     }
 
     pub(crate) fn line(&mut self) -> Result<String> {
-        let mut line = String::new();
-        let len = self.output.read_line(&mut line)?;
-        ensure!(len > 0, "a child process has failed");
+        let line = self.0.output.recv().context("a child process has failed")?;
         Ok(line.trim().to_owned())
     }
 

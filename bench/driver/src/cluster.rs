@@ -1,12 +1,12 @@
 //! Three [node](crate::node) processes over TCP, each with a directory on the same disk.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use loopback::{Wait, free_address};
 use tempfile::TempDir;
 
 use crate::child::Child;
@@ -58,22 +58,17 @@ pub(crate) struct Cluster {
     retired: u64,
 }
 
-/// Addresses that were free a moment ago.
 pub(crate) fn free_addresses(count: usize) -> Result<Vec<String>> {
-    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
-    let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
-    let address = |it: &TcpListener| Ok(it.local_addr()?.to_string());
-    listeners.iter().map(address).collect()
+    (0..count)
+        .map(|_| Ok(free_address()?.to_string()))
+        .collect()
 }
 
 /// Asks every 10 ms until the answer is yes.
 pub(crate) fn wait_until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
-    let began = Instant::now();
-    while !is_done()? {
-        ensure!(began.elapsed().as_secs() < 1800, "after 30 minutes: {what}");
-        thread::sleep(Duration::from_millis(10));
-    }
-    Ok(())
+    let wait = Wait::new(Duration::from_secs(1800), Duration::from_millis(10));
+    let done = wait.poll(|| is_done().map(|is_done| is_done.then_some(())))?;
+    done.with_context(|| format!("after 30 minutes: {what}"))
 }
 
 impl Cluster {

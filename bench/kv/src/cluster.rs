@@ -1,14 +1,14 @@
 //! The processes that are measured, on loopback. Dropping a cluster kills them and deletes their data.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use loopback::Process;
+use loopback::process::output_of;
+use loopback::{Process, Wait, free_address};
 use tempfile::TempDir;
 
 use crate::Options;
@@ -70,16 +70,17 @@ impl Node {
     }
 
     fn wait_until(&mut self, is_met: impl Fn(&Self) -> bool) -> Result<()> {
-        let end = Instant::now() + TIMEOUT;
-        while !is_met(self) {
-            let is_running = self.process.try_wait()?.is_none();
-            ensure!(
-                is_running && Instant::now() < end,
-                "{:?} has ended, or does not get ready",
-                self.command
-            );
-            sleep(Duration::from_millis(50));
-        }
+        let look = || {
+            let is_ready = is_met(self);
+            let has_ended = self.process.try_wait()?.is_some();
+            anyhow::Ok((is_ready || has_ended).then_some(is_ready))
+        };
+        let is_ready = Wait::new(TIMEOUT, Duration::from_millis(50)).poll(look)?;
+        ensure!(
+            is_ready == Some(true),
+            "{:?} has ended, or does not get ready",
+            self.command
+        );
         Ok(())
     }
 
@@ -130,11 +131,8 @@ fn number_after(text: &str, name: &str) -> Result<f64> {
 }
 
 fn free_addresses(count: usize) -> Result<Vec<String>> {
-    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
-    let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
-    listeners
-        .iter()
-        .map(|it| Ok(it.local_addr()?.to_string()))
+    (0..count)
+        .map(|_| Ok(free_address()?.to_string()))
         .collect()
 }
 
@@ -209,14 +207,8 @@ impl Cluster {
                 &at[1],
                 "--dir",
             ]);
-            let created = create.arg(&directory).output();
-            let created =
-                created.context("cannot run kv: `cargo build --release -p kv`, or give --kv")?;
-            ensure!(
-                created.status.success(),
-                "{}",
-                String::from_utf8_lossy(&created.stderr)
-            );
+            output_of(create.arg(&directory))
+                .context("cannot run kv: `cargo build --release -p kv`, or give --kv")?;
             let mut serve = Command::new(&options.kv);
             serve.args(["serve", "--exit-with-stdin", "--metrics", &at[2], "--dir"]);
             serve
@@ -233,16 +225,9 @@ impl Cluster {
     }
 
     pub(crate) fn etcd(options: &Options) -> Result<Self> {
-        let version = Command::new(&options.etcd).arg("--version").output();
-        let version =
-            version.context("cannot run etcd: install it (conda-forge has it), or give --etcd")?;
-        println!(
-            "{}",
-            String::from_utf8_lossy(&version.stdout)
-                .lines()
-                .next()
-                .unwrap_or_default()
-        );
+        let version = output_of(Command::new(&options.etcd).arg("--version"))
+            .context("cannot run etcd: install it (conda-forge has it), or give --etcd")?;
+        println!("{}", version.lines().next().unwrap_or_default());
         let (mut cluster, at) = (Self::new(System::Etcd, options)?, free_addresses(6)?);
         let members = [0, 1, 2]
             .map(|id| format!("n{id}=http://{}", at[3 + id]))
@@ -304,13 +289,16 @@ impl Cluster {
             Node::start(command, "", "")
         };
         let mut leader = start(None)?;
-        let mut lines = BufReader::new(leader.process.stdout.take().context("no pipe")?).lines();
-        leader.client = format!(
-            "127.0.0.1:{}",
-            lines.next().context("the baseline has failed")??
-        );
+        let line = || {
+            leader
+                .process
+                .output
+                .recv()
+                .context("the baseline has failed")
+        };
+        leader.client = format!("127.0.0.1:{}", line()?);
         let (second, third) = (start(Some(&leader.client))?, start(Some(&leader.client))?);
-        lines.next().context("the baseline has failed")??;
+        line()?;
         cluster.nodes = vec![leader, second, third];
         Ok(cluster)
     }

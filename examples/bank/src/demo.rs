@@ -145,9 +145,9 @@ impl Stage {
         self.kill(way, 1).await?;
         self.kill(way, 2).await?;
         sleep(self.calm).await;
-        self.cast.cut(Some(1)).await?;
+        self.cast.cut(Some(1))?;
         sleep(AWAY).await;
-        self.cast.cut(None).await?;
+        self.cast.cut(None)?;
         writeln!(
             out,
             "  {} was cut off from the others, and is back",

@@ -1,7 +1,6 @@
 //! The three processes on real servers, with lost or rolled-back state and unknown senders.
 
 use core::time::Duration;
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, UdpSocket};
 use std::process::{Command, Stdio};
 
@@ -29,36 +28,23 @@ impl Process {
         command.args(["take-part", "--member", &member.to_string()]);
         command.args(["--cluster", &cluster.to_string()]);
         command.args(group.addresses().iter().map(|it| format!("--node={it}")));
-        let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = loopback::Process::spawn(command.stderr(Stdio::piped())).unwrap();
-        let line = BufReader::new(child.stdout.take().unwrap()).lines().next();
-        let address = line.map(|line| line.unwrap().parse().unwrap());
+        let child = loopback::Process::spawn_piped(command.stderr(Stdio::piped())).unwrap();
+        let address = child.output.recv().ok().map(|line| line.parse().unwrap());
         Self { child, address }
     }
 
     fn introduce(&self, others: &[Process]) {
         for (member, other) in others.iter().enumerate() {
             let address = other.address.map_or("-".into(), |it| it.to_string());
-            if let Some(mut input) = self.child.stdin.as_ref() {
-                // It may have stopped already.
-                let _ = writeln!(input, "{member} {address}");
-            }
+            // It may have stopped already.
+            let _ = self.child.tell(&format!("{member} {address}"));
         }
-    }
-
-    /// Waits until the process logs a line with this text.
-    #[track_caller]
-    fn await_log(&mut self, text: &str) {
-        let mut lines = BufReader::new(self.child.stderr.as_mut().unwrap()).lines();
-        assert!(lines.any(|line| line.unwrap().contains(text)), "{text}");
     }
 
     #[track_caller]
     fn assert_stops(&mut self, text: &str) {
-        let _input = self.child.stdin.take();
-        let said = std::io::read_to_string(self.child.stderr.take().unwrap()).unwrap();
+        let said = self.child.expect_failure();
         assert!(said.contains(text), "{said}");
-        assert_eq!(self.child.wait().unwrap().code(), Some(1));
     }
 }
 
@@ -159,13 +145,14 @@ async fn a_lost_older_or_foreign_value_is_not_taken_for_a_fresh_start() {
 
 #[tokio::test]
 async fn strangers_other_runs_and_second_processes_move_no_money() {
-    let (group, mut processes, mut link) = start().await;
+    let (group, processes, mut link) = start().await;
     let stranger = UdpSocket::bind("127.0.0.1:0").unwrap();
     let coordinator = processes[0].address.unwrap();
     stranger.send_to(&write(&order(100)), coordinator).unwrap();
     let other_run = client(CLUSTER + 1, 4, &processes[0]);
     other_run.send(0, &Frame::Packet(0, order(101)));
-    processes[0].await_log("cluster");
+    let logged = processes[0].child.await_log(&["cluster"], Duration::MAX);
+    logged.unwrap();
     let mut second = Process::start(&group, 2, CLUSTER);
     second.introduce(&processes);
     second.assert_stops("another process");

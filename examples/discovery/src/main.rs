@@ -35,7 +35,7 @@ async fn main() -> Result<()> {
         _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
         () = tokio::time::sleep(STUCK_AFTER) => Err(anyhow!("the router never saw the last step")),
     };
-    group.clean_up().await?;
+    group.clean_up()?;
     result
 }
 

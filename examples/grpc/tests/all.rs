@@ -2,14 +2,14 @@
 
 #![cfg(unix)]
 
-use std::fs::{self, File};
+use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use loopback::process::{Signal, is_paused, signal};
-use loopback::{Process, free_address};
+use loopback::process::Signal;
+use loopback::{Wait, copy_directory, free_address};
 use tempfile::TempDir;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_grpc");
@@ -17,31 +17,26 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_grpc");
 const HANG: Duration = Duration::from_secs(120);
 
 #[track_caller]
-fn until<T>(mut poll: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(value) = poll() {
-            return value;
-        }
-        assert!(start.elapsed() < HANG, "the wait does not end");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+fn until<T>(look: impl FnMut() -> Option<T>) -> T {
+    Wait::new(HANG, Duration::from_millis(5)).expect("a condition", look)
 }
 
 struct Node {
     id: usize,
     members: Vec<SocketAddr>,
-    process: Option<Process>,
+    process: loopback::Node,
     scratch: TempDir,
 }
 
 impl Node {
     fn new(id: usize, members: &[SocketAddr]) -> Self {
+        let scratch = tempfile::tempdir().unwrap();
+        let name = format!("node {id} of {members:?}");
         Node {
             id,
             members: members.to_vec(),
-            process: None,
-            scratch: tempfile::tempdir().unwrap(),
+            process: loopback::Node::new(name, Some(scratch.path().join("log"))),
+            scratch,
         }
     }
 
@@ -49,39 +44,32 @@ impl Node {
         self.scratch.path().join("data")
     }
 
-    fn log(&self) -> String {
-        fs::read_to_string(self.scratch.path().join("log")).unwrap_or_default()
-    }
-
     fn start(&mut self, flags: &[&str]) {
-        self.kill();
-        let log = File::create(self.scratch.path().join("log")).unwrap();
         let mut command = Command::new(PROGRAM);
         command.args(["serve", &self.id.to_string()]);
         command.arg(self.directory()).args(flags);
         command.args(self.members.iter().map(SocketAddr::to_string));
         command.env_remove("RUST_LOG");
-        command.stdout(log.try_clone().unwrap()).stderr(log);
-        self.process = Some(Process::spawn(&mut command).unwrap());
+        command.stdout(self.process.open_log().unwrap());
+        self.process.start(&mut command).unwrap();
     }
 
     fn kill(&mut self) {
-        self.process = None;
+        self.process.kill();
     }
 
     /// A node with the same id and a copy of the directory, at a new address.
     fn copy(&self) -> Node {
         let mut copy = Node::new(self.id, &self.members);
         copy.members[self.id - 1] = free_address().unwrap();
-        let running = self.process.as_ref().map(|process| process.id());
-        if let Some(id) = running {
-            signal(id, Signal::STOP).unwrap();
-            until(|| is_paused(id).then_some(()));
+        let is_running = self.process.is_started();
+        if is_running {
+            self.process.pause();
         }
-        let mut cp = Command::new("cp");
-        cp.arg("-R").args([self.directory(), copy.directory()]);
-        assert!(cp.status().unwrap().success());
-        running.inspect(|id| signal(*id, Signal::CONT).unwrap());
+        copy_directory(&self.directory(), &copy.directory()).unwrap();
+        if is_running {
+            self.process.signal(Signal::CONT).unwrap();
+        }
         copy
     }
 
@@ -112,7 +100,7 @@ impl Node {
     }
 
     fn has_stopped(&mut self) -> bool {
-        let status = self.process.as_mut().unwrap().try_wait().unwrap();
+        let status = self.process.exit_status();
         status
             .inspect(|status| assert_eq!(status.code(), Some(1)))
             .is_some()
@@ -133,30 +121,22 @@ impl Node {
 
     #[track_caller]
     fn await_log(&self, text: &str) {
-        until(|| self.log().contains(text).then_some(()));
+        until(|| self.process.log().contains(text).then_some(()));
     }
 
     #[track_caller]
     fn await_stop(&mut self, cause: &str) {
         until(|| self.has_stopped().then_some(()));
-        let log = self.log();
+        let log = self.process.log();
         let (_, error) = log.rsplit_once("Error: ").unwrap();
         assert!(error.contains(cause), "node {}: {error}", self.id);
     }
 
     /// The last leader that the node has logged.
     fn leader(&self) -> Option<usize> {
-        let log = self.log();
+        let log = self.process.log();
         let (before, _) = log.rsplit_once(" leads in term")?;
         before.rsplit(' ').next()?.parse().ok()
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            println!("node {} of {:?}:\n{}", self.id, self.members, self.log());
-        }
     }
 }
 

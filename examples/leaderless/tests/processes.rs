@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::mpsc::Receiver;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -39,34 +38,24 @@ impl Cluster {
     }
 
     fn start(&self, index: usize) -> Process {
-        let log = self.root.path().join(format!("{index}.log"));
         let mut command = Command::new(PROGRAM);
         command.args(["run", "--members", &self.members]);
         command.arg(self.directory(index));
-        command.stderr(fs::File::create(&log).unwrap());
-        let (child, answers) = loopback::Process::spawn_piped(&mut command).unwrap();
-        Process {
-            child,
-            answers,
-            log,
-        }
+        Process(loopback::Process::spawn_piped(command.stderr(Stdio::piped())).unwrap())
     }
 }
 
-struct Process {
-    child: loopback::Process,
-    answers: Receiver<String>,
-    log: PathBuf,
-}
+struct Process(loopback::Process);
 
 impl Process {
     fn answer(&self) -> String {
-        let answer = self.answers.recv_timeout(HANG);
-        answer.unwrap_or_else(|error| panic!("{error}: {:?}", fs::read_to_string(&self.log)))
+        let answer = self.0.line(HANG);
+        answer
+            .unwrap_or_else(|error| panic!("{error}: {:?}", Vec::from_iter(self.0.log.try_iter())))
     }
 
     fn ask(&mut self, line: &str) -> String {
-        writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
+        self.0.tell(line).unwrap();
         self.answer()
     }
 
@@ -80,10 +69,9 @@ impl Process {
 
     /// Waits until it fails without an answer, and returns its log.
     fn failure(mut self) -> String {
-        let ended = self.answers.recv_timeout(HANG);
+        let ended = self.0.line(HANG);
         assert_eq!(ended, Err(std::sync::mpsc::RecvTimeoutError::Disconnected));
-        assert_eq!(self.child.wait().unwrap().code(), Some(1));
-        fs::read_to_string(&self.log).unwrap()
+        self.0.expect_failure()
     }
 }
 
@@ -125,8 +113,8 @@ impl History {
     }
 
     fn kill(&mut self, index: usize, process: &mut Process) {
-        process.child.crash();
-        for answer in &process.answers {
+        process.0.crash();
+        for answer in &process.0.output {
             self.note(index, &answer);
         }
         self.doubtful[index] += 1;
@@ -154,7 +142,7 @@ fn no_acknowledged_command_is_lost_when_any_member_or_all_are_killed() {
     // All commands conflict, and they keep coming until the process is killed.
     let start_busy = |index: usize| {
         let mut process = cluster.start(index);
-        let mut input = process.child.stdin.take().unwrap();
+        let mut input = process.0.stdin.take().unwrap();
         let line = format!("add a {}\n", 1_u64 << (21 * index));
         std::thread::spawn(move || while input.write_all(line.as_bytes()).is_ok() {});
         process
@@ -166,7 +154,7 @@ fn no_acknowledged_command_is_lost_when_any_member_or_all_are_killed() {
         }
         history.kill(victim, &mut processes[victim]);
         for index in (0..3).filter(|index| *index != victim) {
-            for answer in processes[index].answers.try_iter() {
+            for answer in processes[index].0.output.try_iter() {
                 history.note(index, &answer);
             }
             // More than a window, so that the victim needs a snapshot.
@@ -174,7 +162,7 @@ fn no_acknowledged_command_is_lost_when_any_member_or_all_are_killed() {
         }
         processes[victim] = start_busy(victim);
         history.await_acknowledgements(victim, &processes[victim], 10);
-        processes.iter_mut().for_each(|it| it.child.kill().unwrap());
+        processes.iter_mut().for_each(|it| it.0.kill().unwrap());
         for (index, process) in processes.iter_mut().enumerate() {
             history.kill(index, process);
         }
@@ -189,18 +177,11 @@ fn no_acknowledged_command_is_lost_when_any_member_or_all_are_killed() {
     }
 }
 
-fn copy_files(from: &Path, to: &Path) {
-    fs::create_dir(to).unwrap();
-    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
-    }
-}
-
 #[test]
 fn a_member_that_has_lost_data_stops_and_the_others_go_on() {
     let cluster = Cluster::new();
     let (directory, copy) = (cluster.directory(2), cluster.root.path().join("copy"));
-    copy_files(&directory, &copy);
+    loopback::copy_directory(&directory, &copy).unwrap();
     let [mut first, mut third] = [0, 2].map(|index| cluster.start(index));
     assert_eq!(third.ask("add b 7"), "7");
     drop(third);

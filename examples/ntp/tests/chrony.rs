@@ -4,7 +4,6 @@
 //! true offset is known exactly, and every line that the client prints can be checked.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
 use loopback::Process;
@@ -59,14 +58,13 @@ fn finds(ahead: f64, drift_ppm: f64, servers: &[&Server]) {
     client.args(["--interval", "0.25"]);
     client.args(["--inject-offset", &ahead.to_string()]);
     client.args(["--inject-drift-ppm", &drift_ppm.to_string()]);
-    let mut client = Process::spawn(client.stdout(Stdio::piped())).unwrap();
-    let lines = BufReader::new(client.stdout.take().unwrap()).lines();
+    let client = Process::spawn(client.stdout(Stdio::piped())).unwrap();
+    let lines = client.output.iter();
 
     let mut shown_before = String::new();
     let mut exact = None;
     // The first two lines are about the others.
     for (number, line) in lines.skip(2).take(LINES_MAX).enumerate() {
-        let line = line.unwrap();
         let words: Vec<_> = line.split_whitespace().collect();
         let column = |index: usize| words[index].parse::<f64>().unwrap();
         let (local, offset, error) = (column(0), column(1), column(2));

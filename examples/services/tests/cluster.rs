@@ -1,15 +1,14 @@
 //! Processes of a service on loopback, and requests to them.
 
-use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Command, ExitStatus, Stdio};
-use std::thread;
+use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-use loopback::process::{Process, Signal, signal};
+use harness::http::{Client, Response};
+use loopback::Wait;
+use loopback::process::{Signal, output_of};
 use mishaps::free_address;
-use mishaps::http::{Client, Response};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -17,15 +16,8 @@ use tempfile::TempDir;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[track_caller]
-pub(crate) fn until<T>(mut look: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(value) = look() {
-            return value;
-        }
-        assert!(start.elapsed() < TIMEOUT, "timed out");
-        thread::sleep(Duration::from_millis(20));
-    }
+pub(crate) fn until<T>(look: impl FnMut() -> Option<T>) -> T {
+    Wait::TEST.expect("a condition", look)
 }
 
 /// The value of `--protocol`.
@@ -36,13 +28,14 @@ pub(crate) struct Node {
     pub(crate) peer: SocketAddr,
     pub(crate) http: SocketAddr,
     pub(crate) admin: SocketAddr,
+    /// Declared before the directory, so that it ends before that is removed.
+    process: loopback::Node,
     /// Has the data directory, the log and the backups.
     pub(crate) home: TempDir,
     /// What each start has beside the flags that it is given.
     pub(crate) flags: Vec<String>,
     pub(crate) protocol: Protocol,
     pub(crate) program: &'static str,
-    process: Option<Process>,
 }
 
 pub(crate) fn nodes<const N: usize>(
@@ -50,16 +43,20 @@ pub(crate) fn nodes<const N: usize>(
     protocol: Protocol,
     flags: &[&str],
 ) -> [Node; N] {
-    std::array::from_fn(|index| Node {
-        id: index as u64 + 1,
-        peer: free_address().unwrap(),
-        http: free_address().unwrap(),
-        admin: free_address().unwrap(),
-        home: tempfile::tempdir().unwrap(),
-        flags: flags.iter().map(|it| it.to_string()).collect(),
-        protocol,
-        program,
-        process: None,
+    std::array::from_fn(|index| {
+        let home = tempfile::tempdir().unwrap();
+        let log = home.path().join("log");
+        Node {
+            id: index as u64 + 1,
+            peer: free_address().unwrap(),
+            http: free_address().unwrap(),
+            admin: free_address().unwrap(),
+            process: loopback::Node::new(format!("node {}", index + 1), Some(log)),
+            home,
+            flags: flags.iter().map(|it| it.to_string()).collect(),
+            protocol,
+            program,
+        }
     })
 }
 
@@ -94,7 +91,6 @@ impl Node {
     }
 
     pub(crate) fn start(&mut self, how: &str, value: &str) {
-        self.kill();
         let mut command = self.command();
         command
             .args([how, value, "--exit-with-stdin"])
@@ -111,31 +107,28 @@ impl Node {
         if !self.program.ends_with("service-counters") {
             command.arg("--backup-dir").arg(self.home.path());
         }
-        let log = File::create(self.home.path().join("log")).unwrap();
-        self.process = Some(Process::spawn(command.stdin(Stdio::piped()).stderr(log)).unwrap());
+        self.process.start(&mut command).unwrap();
     }
 
     pub(crate) fn inspect(&self) -> String {
-        let output = self.command().arg("--inspect").output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).unwrap()
+        output_of(self.command().arg("--inspect")).unwrap()
     }
 
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
+        self.process.log()
     }
 
     pub(crate) fn kill(&mut self) {
-        self.process = None;
+        self.process.kill();
     }
 
     pub(crate) fn terminate(&mut self) {
-        signal(self.process.as_ref().unwrap().id(), Signal::TERM).unwrap();
+        self.process.signal(Signal::TERM).unwrap();
         assert!(self.await_exit().success());
     }
 
     pub(crate) fn await_exit(&mut self) -> ExitStatus {
-        until(|| self.process.as_mut().unwrap().try_wait().unwrap())
+        self.process.expect_exit()
     }
 
     pub(crate) fn await_voters(&self, count: usize) {
@@ -188,13 +181,4 @@ impl Node {
 
 fn is_final(response: &Response) -> bool {
     !matches!(response.status, 503 | 504)
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
-        if thread::panicking() {
-            eprintln!("node {}:\n{}", self.id, self.log());
-        }
-    }
 }

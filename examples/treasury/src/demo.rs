@@ -4,7 +4,6 @@ use std::io::Write as _;
 use std::net::UdpSocket;
 use std::path::Path;
 use std::process::Command;
-use std::sync::mpsc::Receiver;
 use std::{env, thread, time};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -34,7 +33,6 @@ pub(crate) struct Arguments {
 /// The process of a member. It is killed when this is dropped.
 struct Member {
     child: Process,
-    lines: Receiver<String>,
     report: Report,
 }
 
@@ -119,15 +117,7 @@ fn run(arguments: &Arguments, interruption: &Interruption) -> Result<()> {
 
 fn introduce(members: &mut [Member], roster: &Roster) -> Result<()> {
     for member in members {
-        writeln!(
-            member
-                .child
-                .stdin
-                .as_ref()
-                .context("a member has no input")?,
-            "{}",
-            Card::write(roster)
-        )?;
+        member.child.tell(&Card::write(roster))?;
     }
     Ok(())
 }
@@ -214,25 +204,16 @@ impl Member {
             .args(["member", &me.to_string()])
             .arg(directory.join(format!("member-{me}")));
         command.args(lie.map(Lie::name));
-        let (child, lines) =
-            Process::spawn_piped(&mut command).context("a member cannot be started")?;
-        let member = Member {
-            child,
-            lines,
-            report: Report::default(),
-        };
-        let [card] = Card::read(
-            &member
-                .lines
-                .recv()
-                .with_context(|| format!("member {me} has not started"))?,
-        )?;
-        Ok((member, card))
+        let child = Process::spawn_piped(&mut command).context("a member cannot be started")?;
+        let line = child.output.recv();
+        let [card] = Card::read(&line.with_context(|| format!("member {me} has not started"))?)?;
+        let report = Report::default();
+        Ok((Member { child, report }, card))
     }
 
     /// Takes its latest report.
     fn listen(&mut self) -> Result<()> {
-        if let Some(line) = self.lines.try_iter().last() {
+        if let Some(line) = self.child.output.try_iter().last() {
             self.report = Report::read(&line)?;
         }
         match self.child.try_wait()? {

@@ -171,7 +171,7 @@ fn a_second_process_another_group_and_noise_are_refused_and_reported_once() {
     treasury.pay(2, (0, 1, "released"));
     treasury.assert_ledgers(2, [2, 0, 0, 0]);
     treasury.members[0].shut_down();
-    let log = Vec::from_iter(&treasury.members[0].log);
+    let log = Vec::from_iter(&treasury.members[0].process.log);
     let count = |text| log.iter().filter(|line| line.contains(text)).count();
     assert_eq!(
         (count("another group"), count("not for this member")),

@@ -1,14 +1,12 @@
 //! Four real members, and the test as their clerk.
 
 use std::fs;
-use std::io::Write as _;
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::mpsc::Receiver;
 use std::time::{self, Duration};
 
-use loopback::process::{Process, lines};
+use loopback::Process;
 use pbft_core::{Client, Instant, Outcome};
 use treasury::keys::{Keyring, place};
 use treasury::line::{Card, Roster};
@@ -22,17 +20,11 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Replaces a directory with a copy of another.
 pub(crate) fn copy(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
-    fs::create_dir(to).unwrap();
-    for file in fs::read_dir(from).unwrap() {
-        let file = file.unwrap();
-        fs::copy(file.path(), to.join(file.file_name())).unwrap();
-    }
+    loopback::copy_directory(from, to).unwrap();
 }
 
 pub(crate) struct Member {
-    process: Process,
-    lines: Receiver<String>,
-    pub(crate) log: Receiver<String>,
+    pub(crate) process: Process,
     /// `None` if it has ended before it printed one.
     pub(crate) card: Option<Card>,
 }
@@ -41,23 +33,15 @@ impl Member {
     pub(crate) fn start(me: u8, directory: &Path) -> Self {
         let mut command = Command::new(PROGRAM);
         command.args(["member", &me.to_string()]).arg(directory);
-        let (mut process, output) = Process::spawn_piped(command.stderr(Stdio::piped())).unwrap();
-        let log = lines(process.stderr.take().unwrap());
-        let card = output.recv_timeout(TIMEOUT).ok();
+        let process = Process::spawn_piped(command.stderr(Stdio::piped())).unwrap();
+        let card = process.line(TIMEOUT).ok();
         let card = card.map(|line| Card::read::<1>(&line).unwrap()[0]);
-        Member {
-            process,
-            lines: output,
-            log,
-            card,
-        }
+        Member { process, card }
     }
 
     pub(crate) fn introduce(&self, roster: &Roster) {
-        if let Some(mut input) = self.process.stdin.as_ref() {
-            // It may have ended already.
-            let _ = writeln!(input, "{}", Card::write(roster));
-        }
+        // It may have ended already.
+        let _ = self.process.tell(&Card::write(roster));
     }
 
     /// Closes its input, and waits for its end.
@@ -68,14 +52,7 @@ impl Member {
     /// Waits for the next line of its log with all of these texts.
     #[track_caller]
     pub(crate) fn await_log(&self, texts: &[&str]) {
-        let mut log = String::new();
-        while let Ok(line) = self.log.recv_timeout(TIMEOUT) {
-            if texts.iter().all(|text| line.contains(text)) {
-                return;
-            }
-            log += &line;
-        }
-        panic!("no line has {texts:?}: {log}");
+        self.process.await_log(texts, TIMEOUT).unwrap();
     }
 
     /// Checks that it ends with this error, and that its node has never run.
@@ -83,12 +60,15 @@ impl Member {
     pub(crate) fn assert_refuses(&mut self, texts: &[&str]) {
         self.await_log(texts);
         assert_eq!(self.process.wait().unwrap().code(), Some(1));
-        assert_eq!(self.lines.recv().ok(), None);
+        assert_eq!(self.process.output.recv().ok(), None);
     }
 
     fn next_numbers(&self) -> Vec<u32> {
-        let Ok(line) = self.lines.recv_timeout(TIMEOUT) else {
-            panic!("no report: {:?}", Vec::from_iter(self.log.try_iter()));
+        let Ok(line) = self.process.line(TIMEOUT) else {
+            panic!(
+                "no report: {:?}",
+                Vec::from_iter(self.process.log.try_iter())
+            );
         };
         line.split_whitespace()
             .map(|it| it.parse().unwrap())

@@ -139,10 +139,7 @@ fn an_older_copy_of_a_directory_stops_its_host_and_no_node_takes_it() {
         .wait()
         .unwrap();
     drop(second);
-    fs::create_dir(&copy).unwrap();
-    for file in fs::read_dir(&own).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), copy.join(file.file_name())).unwrap();
-    }
+    loopback::copy_directory(&own, &copy).unwrap();
     let second = start(2).unwrap();
     second
         .create::<Ledger>("b", Placement::any(2))

@@ -100,10 +100,7 @@ pub(super) fn files(directory: &Path, prefix: &str) -> Vec<PathBuf> {
 }
 
 pub(super) fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for file in files(from, "") {
-        fs::copy(&file, to.join(file.file_name().unwrap())).unwrap();
-    }
+    loopback::copy_directory(from, to).unwrap();
 }
 
 /// Inverts one byte of a file, in place.

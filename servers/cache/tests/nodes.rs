@@ -11,12 +11,12 @@ use core::time::Duration;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use cache::demo::client::Client;
 use cache::demo::cluster::Cluster;
 use cache::demo::load::Load;
-use loopback::process::{Signal, signal};
+use loopback::process::{Process, Signal, signal};
 use tokio::runtime::Builder;
 use tokio::task::LocalSet;
 use tokio::time::sleep;
@@ -233,40 +233,26 @@ fn answers_come_in_the_order_of_the_requests() {
     });
 }
 
-/// Starts a node by hand. It ends when the child is dropped.
-fn serve(id: &str, listen: &str, more: &[&str]) -> Child {
+/// Starts a node by hand. It ends when `wait` closes its input.
+fn serve(id: &str, listen: &str, more: &[&str]) -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cache"));
     command.args(["serve", "--exit-with-stdin", "--memory", "4MiB"]);
     command.args(["--id", id, "--listen", listen]).args(more);
-    let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    command.stderr(Stdio::piped()).spawn().unwrap()
+    Process::spawn_piped(command.stderr(Stdio::piped())).unwrap()
 }
 
 #[test]
 fn sighup_ends_no_node() {
     let mut node = serve("1", "127.0.0.1:0", &[]);
-    let mut line = String::new();
-    let mut output = BufReader::new(node.stdout.take().unwrap());
-    output.read_line(&mut line).unwrap();
+    let line = node.output.recv().unwrap();
     // A fatal signal would have been delivered before the end of the input is.
     signal(node.id(), Signal::HUP).unwrap();
     assert!(node.wait().unwrap().success(), "{line}");
 }
 
-/// What a node says that ends by itself with a failure.
-fn failure(mut node: Child) -> String {
-    let _stdin = node.stdin.take();
-    let output = node.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    String::from_utf8(output.stderr).unwrap()
-}
-
 /// Where a node serves.
-fn address_of(node: &mut Child) -> SocketAddr {
-    let mut line = String::new();
-    BufReader::new(node.stdout.as_mut().unwrap())
-        .read_line(&mut line)
-        .unwrap();
+fn address_of(node: &Process) -> SocketAddr {
+    let line = node.output.recv().unwrap();
     line.split_whitespace().last().unwrap().parse().unwrap()
 }
 
@@ -276,7 +262,7 @@ fn a_node_with_the_number_of_a_running_one_does_not_join() {
         start(&mut cluster, &[1, 2]).await;
         let addresses = cluster.addresses(None);
         let seed = format!("localhost:{}", addresses[0].port());
-        let said = failure(serve("2", "localhost:0", &["--join", &seed]));
+        let said = serve("2", "localhost:0", &["--join", &seed]).expect_failure();
         let expected = format!(
             "node 2 runs at {} already: give the one at 127.0.0.1:",
             addresses[1]
@@ -292,12 +278,12 @@ fn of_two_nodes_with_one_number_one_ends_and_names_both_addresses() {
         start(&mut cluster, &[1]).await;
         let known = format!("1=localhost:{}", cluster.addresses(None)[0].port());
         let mut twins = [(); 2].map(|()| serve("2", "127.0.0.1:0", &["--node", &known]));
-        let [one, other] = twins.each_mut().map(address_of);
+        let [one, other] = twins.each_ref().map(address_of);
         if one > other {
             twins.reverse();
         }
-        let [mut staying, ending] = twins;
-        let said = failure(ending);
+        let [mut staying, mut ending] = twins;
+        let said = ending.expect_failure();
         let (stays, ends) = (one.min(other), one.max(other));
         let expected = format!("node 2 runs at {stays} already: give the one at {ends} another");
         assert!(said.contains(&expected), "{said}");

@@ -5,19 +5,19 @@ use std::fs;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use loopback::free_address;
+use loopback::{Node, Wait, free_address};
 use tempfile::TempDir;
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 
 use crate::chunk::ServerId;
 use crate::client::{Client, Key};
 use crate::{AdminRequest, Status};
 
 /// How long `Cluster::until` retries. Only a wait that would never end takes this long.
-const WAIT_MAX: Duration = Duration::from_secs(180);
+const WAIT: Wait = Wait::new(Duration::from_secs(180), Duration::from_millis(200));
 
 /// One server of a local cluster.
 pub struct Server {
@@ -25,8 +25,7 @@ pub struct Server {
     pub listen: SocketAddr,
     pub metrics: SocketAddr,
     pub client: Client,
-    /// `None` before the server is started, and after it is killed.
-    pub process: Option<Child>,
+    pub process: Node,
 }
 
 impl Server {
@@ -44,7 +43,7 @@ impl Server {
 
     /// The server's standard error from all its runs.
     pub fn log(&self) -> String {
-        fs::read_to_string(self.directory.with_extension("log")).unwrap_or_default()
+        self.process.whole_log()
     }
 }
 
@@ -88,7 +87,7 @@ impl Cluster {
     pub fn running(&self) -> impl Iterator<Item = &Server> {
         self.servers
             .values()
-            .filter(|server| server.process.is_some())
+            .filter(|server| server.process.is_started())
     }
 
     /// Runs a command in the cluster's folder, at the first running server, and returns its output.
@@ -141,20 +140,23 @@ impl Cluster {
                 .await?;
         }
 
+        self.register(id)?;
+        self.serve(id)
+    }
+
+    /// Chooses the addresses of a server whose directory is prepared, and named after `id`.
+    pub fn register(&mut self, id: ServerId) -> Result<()> {
         let directory = self.root.path().join(id.to_string());
         let listen = free_address()?;
-        let client = Client::new(&format!("http://{listen}"), self.key.clone(), None)?;
-        self.servers.insert(
-            id,
-            Server {
-                directory,
-                listen,
-                metrics: free_address()?,
-                client,
-                process: None,
-            },
-        );
-        self.serve(id)
+        let server = Server {
+            process: Node::beside(&directory),
+            directory,
+            listen,
+            metrics: free_address()?,
+            client: Client::new(&format!("http://{listen}"), self.key.clone(), None)?,
+        };
+        self.servers.insert(id, server);
+        Ok(())
     }
 
     pub fn serve(&mut self, id: ServerId) -> Result<()> {
@@ -163,49 +165,29 @@ impl Cluster {
 
     /// Starts the process of a prepared server with extra flags. It does not wait for the server.
     pub fn serve_with(&mut self, id: ServerId, flags: &str) -> Result<()> {
-        let server = self.servers.get_mut(&id).context("no such server")?;
-        let log = fs::File::options()
-            .create(true)
-            .append(true)
-            .open(server.directory.with_extension("log"))?;
+        let server = self.servers.get(&id).context("no such server")?;
         let line = format!(
             "serve --exit-with-stdin --dir {id} --listen {} --metrics {} {} {flags}",
             server.listen, server.metrics, self.flags
         );
-        let mut command = Command::new(&self.program);
+        let mut command = std::process::Command::new(&self.program);
         command
             .args(line.split_whitespace())
-            .current_dir(&self.root)
-            .stderr(log);
-        server.process = Some(server_kit::process::spawn(&mut command)?);
-        Ok(())
+            .current_dir(&self.root);
+        Ok(server.process.start_detached(&mut command)?)
     }
 
     pub async fn kill(&mut self, id: ServerId) -> Result<()> {
-        let process = self
-            .servers
-            .get_mut(&id)
-            .and_then(|server| server.process.take());
-        Ok(process.context("the server does not run")?.kill().await?)
+        let server = self.servers.get(&id).context("no such server")?;
+        Ok(server.process.kill_async().await?)
     }
 
-    /// Repeats an attempt until it succeeds. After `WAIT_MAX`, returns its error with all servers'
+    /// Repeats an attempt until it succeeds. After a timeout, returns its error with all servers'
     /// logs.
-    pub async fn until<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-        let began = Instant::now();
-        loop {
-            match attempt().await {
-                Ok(done) => return Ok(done),
-                Err(error) if began.elapsed() > WAIT_MAX => {
-                    let logs = self
-                        .servers
-                        .iter()
-                        .map(|(id, server)| format!("server {id}:\n{}", server.log()));
-                    return Err(error.context(logs.collect::<String>()));
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
-            }
-        }
+    pub async fn until<T>(&self, attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+        let log = |(id, server): (_, &Server)| format!("server {id}:\n{}", server.log());
+        let logs = || String::from_iter(self.servers.iter().map(log));
+        WAIT.retry(attempt).await.with_context(logs)
     }
 
     pub async fn status(&self) -> Result<Status> {
@@ -223,7 +205,7 @@ impl Cluster {
                 let runs = self
                     .servers
                     .get(id)
-                    .is_some_and(|local| local.process.is_some());
+                    .is_some_and(|local| local.process.is_started());
                 let has_role = server.profile.raft.is_some() == status.voters.contains(id);
                 ensure!(
                     server.answers() == runs && has_role && !server.is_draining,

@@ -6,24 +6,16 @@ use anyhow::{Context as _, Result};
 use files::client::{Client, Key};
 use files::local::{Cluster, Role, damage};
 use files::metadata::{AccessKey, Rights};
+use harness::certificates::{Authority, key_der, new_year};
 use harness::secrets::assert_hidden;
-use loopback::process::{Signal, signal};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use loopback::process::{Signal, output_of};
 
 use crate::support::*;
 
 #[test]
 fn the_demo_gets_every_byte_back() -> Result<()> {
-    let output = std::process::Command::new(PROGRAM)
-        .args(["demo", "src"])
-        .output()?;
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(
-        String::from_utf8(output.stdout)?
-            .matches("byte for byte")
-            .count(),
-        2
-    );
+    let output = output_of(std::process::Command::new(PROGRAM).args(["demo", "src"]))?;
+    assert_eq!(output.matches("byte for byte").count(), 2);
     Ok(())
 }
 
@@ -50,19 +42,10 @@ async fn the_trash_gives_back_what_was_deleted_or_replaced_until_a_purge() -> Re
 
 async fn drain(cluster: &mut Cluster, id: u64) -> Result<()> {
     cluster.run(&format!("drain {id}")).await?;
-    let mut process = cluster
-        .servers
-        .get_mut(&id)
-        .unwrap()
-        .process
-        .take()
-        .unwrap();
-    assert!(
-        cluster
-            .until(async || process.try_wait()?.ok_or(anyhow::anyhow!("it runs")))
-            .await?
-            .success()
-    );
+    let process = &cluster.servers[&id].process;
+    let exit = async || process.exit_status().context("it runs");
+    assert!(cluster.until(exit).await?.success());
+    process.kill();
     cluster.settle().await.map(drop)
 }
 
@@ -208,39 +191,26 @@ async fn the_scrub_does_not_take_a_copy_that_was_deleted_since_its_page_for_dama
 #[tokio::test]
 async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
     let mut cluster = start(2, "").await?;
-    let (root, mut processes) = (cluster.root.path().to_owned(), Vec::new());
-    let mut authority = CertificateParams::default();
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-    fs::write(
-        root.join("ca"),
-        format!("\u{feff}{}", authority.pem().replace('\n', "\r\n")),
-    )?;
+    let root = cluster.root.path().to_owned();
+    let authority = Authority::new(&root, "tls");
+    let pem = fs::read_to_string(authority.certificate())?.replace('\n', "\r\n");
+    fs::write(root.join("ca"), format!("\u{feff}{pem}"))?;
     for id in [1, 2] {
         cluster.kill(id).await?;
-        let (key, names) = (
-            KeyPair::generate()?,
-            [format!("node-{id}.cluster-files"), "127.0.0.1".into()],
-        );
-        fs::write(
-            root.join(format!("{id}.pem")),
-            CertificateParams::new(names)?
-                .signed_by(&key, &authority)?
-                .pem(),
-        )?;
-        fs::write(root.join(format!("{id}.key")), key.serialize_pem())?;
+        authority.sign(&format!("node-{id}.cluster-files"));
+        let stem = format!("tls/node-{id}.cluster-files");
         let listen = cluster.servers[&id].listen;
         let line = format!(
-            "serve --exit-with-stdin --dir {id} --listen {listen} --metrics {} --tls-cert {id}.pem --tls-key {id}.key --tls-ca ca",
+            "serve --exit-with-stdin --dir {id} --listen {listen} --metrics {} --tls-cert {stem}.pem --tls-key {stem}.key --tls-ca ca",
             cluster.servers[&id].metrics
         );
-        let mut command = tokio::process::Command::new(PROGRAM);
+        let mut command = std::process::Command::new(PROGRAM);
         command
             .args(line.split(' '))
             .current_dir(&root)
-            .env("RUST_LOG", "trace")
-            .stderr(fs::File::create(root.join(format!("{id}.log")))?);
-        processes.push(server_kit::process::spawn(&mut command)?);
+            .env("RUST_LOG", "trace");
+        fs::write(root.join(format!("{id}.log")), "")?;
+        cluster.servers[&id].process.start_detached(&mut command)?;
     }
     let client = |id| {
         Client::new(
@@ -257,23 +227,21 @@ async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
         "no answer",
     );
 
-    signal(processes[0].id().unwrap(), Signal::HUP)?;
+    cluster.servers[&1].process.signal(Signal::HUP)?;
     let logged = async |line: &str| {
         let is_logged = || cluster.servers[&1].log().contains(line);
         let look = async || is_logged().then_some(()).context(line.to_owned());
         cluster.until(look).await
     };
     logged("read the certificates again").await?;
-    let key = KeyPair::generate()?;
-    let mut renewed = CertificateParams::new(["node-1.cluster-files".into(), "127.0.0.1".into()])?;
-    renewed.not_after = rcgen::date_time_ymd(3000, 1, 1);
-    fs::write(root.join("1.key"), key.serialize_pem().replace('\n', " "))?;
+    let names = ["node-1.cluster-files", "127.0.0.1"];
+    let renewed = authority.issue("renewed", &names, new_year(3000));
+    let key = fs::read_to_string(renewed.key)?;
+    let used = |extension| authority.path(&format!("node-1.cluster-files.{extension}"));
+    fs::write(used("key"), key.replace('\n', " "))?;
     logged("its line breaks are missing").await?;
-    fs::write(
-        root.join("1.pem"),
-        renewed.signed_by(&key, &authority)?.pem(),
-    )?;
-    fs::write(root.join("1.key"), key.serialize_pem())?;
+    fs::copy(renewed.certificate, used("pem"))?;
+    fs::write(used("key"), &key)?;
     let address = format!("https://{}", cluster.servers[&1].metrics);
     let monitor = Client::new(&address, cluster.key.clone(), Some(&root.join("ca")))?;
     let is_renewed = async || {
@@ -287,11 +255,11 @@ async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
     cluster.until(is_renewed).await?;
     let log = cluster.servers[&1].log();
     // In PKCS #8, the secret number of a P-256 key is here. The rest is public.
-    assert_hidden(&log, &key.serialized_der()[36..68]);
+    assert_hidden(&log, &key_der(&key)[36..68]);
     assert_hidden(&log, cluster.key.secret.as_bytes());
 
     // A restore has no certificate, and still notices the other server.
-    processes[1].kill().await?;
+    cluster.servers[&2].process.kill();
     let restored = cluster.run("restore --dir 2 --from saved").await;
     refused(restored, "server 1 seems to be running");
     Ok(())

@@ -88,10 +88,8 @@ pub(crate) async fn run(cluster: &Cluster, line: &str) -> Result<String> {
 }
 
 pub(crate) async fn stop_all(cluster: &mut Cluster) -> Result<()> {
-    for server in cluster.servers.values_mut() {
-        if let Some(mut process) = server.process.take() {
-            process.kill().await?;
-        }
+    for server in cluster.running() {
+        server.process.kill_async().await?;
     }
     Ok(())
 }

@@ -18,11 +18,7 @@ pub(crate) async fn superseded(cluster: &mut Cluster) -> Result<u64> {
         Ok(*found.context("no server has stopped")?.0)
     };
     let id = cluster.until(find).await?;
-    let process = cluster
-        .servers
-        .get_mut(&id)
-        .and_then(|it| it.process.take());
-    assert!(!process.context("no process")?.wait().await?.success());
+    assert!(!cluster.servers[&id].process.shut_down()?.success());
     Ok(id)
 }
 

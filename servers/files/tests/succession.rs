@@ -1,8 +1,7 @@
 //! Restores with a list of members, copies for drills, and replacements at new addresses.
 
 use anyhow::{Context as _, Result};
-use files::client::Client;
-use files::local::{Cluster, Server};
+use files::local::Cluster;
 use loopback::free_address;
 use node_io::{Folder, file};
 use serde_json::Value;
@@ -16,15 +15,7 @@ fn copy_servers(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
     for id in ids {
         let directory = cluster.root.path().join((id + 10).to_string());
         copy(&cluster.servers[id].directory, &directory)?;
-        let listen = free_address()?;
-        let server = Server {
-            directory,
-            listen,
-            metrics: free_address()?,
-            client: Client::new(&format!("http://{listen}"), cluster.key.clone(), None)?,
-            process: None,
-        };
-        cluster.servers.insert(id + 10, server);
+        cluster.register(id + 10)?;
     }
     Ok(())
 }
@@ -38,8 +29,7 @@ async fn await_stops(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
     for id in ids {
         let has_stopped = async || holds(cluster.servers[id].log().contains("has other names"));
         cluster.until(has_stopped).await?;
-        let server = cluster.servers.get_mut(id).context("no such server")?;
-        server.process.take().context("no process")?.wait().await?;
+        cluster.servers[id].process.shut_down()?;
     }
     Ok(())
 }

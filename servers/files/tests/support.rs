@@ -153,7 +153,7 @@ pub(crate) async fn await_files(cluster: &Cluster, wanted: usize) -> Result<()> 
 }
 
 pub(crate) fn pid(server: &Server) -> u32 {
-    server.process.as_ref().unwrap().id().unwrap()
+    server.process.pid().unwrap()
 }
 
 /// Sets a resource limit of a running server.

@@ -1,8 +1,7 @@
 //! Client libraries do their everyday work with a group, by the scripts beside this file.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::forward::transfer;
 use crate::support::{Node, for_both, form_group, leader, run, stable_trio, wait_for};
@@ -53,22 +52,15 @@ fn clients_without_cluster_support_outlive_two_killed_leaders(protocol: &str) {
         script
             .args(words)
             .args(nodes.iter().rev().map(|node| node.client.to_string()));
-        script
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap()
+        loopback::Process::spawn_piped(&mut script).unwrap()
     };
-    let mut scripts: Vec<_> = commands.lines().map(start).collect();
-    let mut play = |round: usize| {
-        for script in &mut scripts {
-            writeln!(script.stdin.as_mut().unwrap(), "{round}").unwrap();
+    let scripts: Vec<_> = commands.lines().map(start).collect();
+    let play = |round: usize| {
+        for script in &scripts {
+            script.tell(&round.to_string()).unwrap();
         }
-        for (script, command) in scripts.iter_mut().zip(commands.lines()) {
-            let echo = BufReader::new(script.stdout.as_mut().unwrap())
-                .lines()
-                .next();
-            assert_eq!(echo.expect(command).unwrap(), round.to_string());
+        for (script, command) in scripts.iter().zip(commands.lines()) {
+            assert_eq!(script.output.recv().expect(command), round.to_string());
         }
     };
     play(0);

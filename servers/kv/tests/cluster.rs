@@ -179,10 +179,8 @@ fn a_plan_outlives_its_command_and_ends_with_stop() {
         )
     };
     let start = || {
-        let child = command(&a, "move --slots 0-999 --to 2")
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let mut command = command(&a, "move --slots 0-999 --to 2");
+        let child = loopback::Process::spawn(command.stderr(Stdio::piped())).unwrap();
         wait_for("the plan", || {
             (field(&a, "planned") == "0-999").then_some(())
         });
@@ -191,12 +189,10 @@ fn a_plan_outlives_its_command_and_ends_with_stop() {
     pause("600000");
     let stopped = start();
     cluster(&b, "stop");
-    let said = String::from_utf8(stopped.wait_with_output().unwrap().stderr).unwrap();
+    let said = String::from_iter(&stopped.log);
     assert!(said.contains("1000 of 1000 slots did not arrive"), "{said}");
 
-    let mut killed = start();
-    killed.kill().unwrap();
-    killed.wait().unwrap();
+    start().crash();
     pause("0");
     audit([&a, &b]);
     assert_eq!(

@@ -22,7 +22,7 @@ const BLOCK_BYTES: u64 = 4096;
 /// The bytes that the storage thread has given to the system to write.
 #[cfg(target_os = "linux")]
 fn bytes_written(node: &Node) -> u64 {
-    let process = node.process.as_ref().unwrap().id();
+    let process = node.process.pid().unwrap();
     let tasks = fs::read_dir(format!("/proc/{process}/task")).unwrap();
     let storage = tasks
         .map(|task| task.unwrap().path())
@@ -169,7 +169,7 @@ fn a_write_in_place_that_finds_the_disk_full_is_repeated(protocol: &str) {
     node.found(protocol);
     node.start_as(limited(), &[]);
     wait_for("a leader", || node.leads().then_some(()));
-    let process = node.process.as_ref().unwrap().id().to_string();
+    let process = node.process.pid().unwrap().to_string();
     let mut client = node.connect();
     // With the first limit no file can be written, and with the second none beyond its first block.
     for (count, limit) in [(1, "--fsize=0:"), (3, "--fsize=4096:")] {

@@ -49,7 +49,7 @@ fn a_read_that_is_old_is_found(protocol: &str) {
     assert!(is_read.contains(&true), "{shown}");
 }
 
-/// The proxies between the nodes run there, so a long check would partition the group.
+/// The clients and the faults run there, so a long check would stall them.
 #[test]
 fn histories_are_checked_outside_the_workers_of_the_runtime() {
     let mut builder = tokio::runtime::Builder::new_current_thread();
@@ -86,7 +86,7 @@ async fn the_run_survives_a_join_that_an_election_leaves_uncertain() {
     group.bootstrap("paxos").await.unwrap();
     std::fs::write(&marker, "").unwrap();
 
-    let (network, _) = Network::between(&[]).await.unwrap();
+    let (network, _) = Network::between(&[]).unwrap();
     let clients = Arc::new(Clients::new(group.addresses(), false));
     let (screen, mut chance) = (Screen::new(3), Random::new(1, Stream::Faults));
     let mut faults = Faults::new(&mut group, network, clients, &screen);
@@ -94,7 +94,7 @@ async fn the_run_survives_a_join_that_an_election_leaves_uncertain() {
     faults.inject(&mut chance).await.unwrap();
     faults.heal().await.unwrap();
     assert!(!marker.exists());
-    group.clean_up().await.unwrap();
+    group.clean_up().unwrap();
 }
 
 /// Runs until the planted bug is found, and returns all output.

@@ -237,7 +237,7 @@ pub(crate) fn limited() -> Command {
 
 /// Lifts the limit of a [`limited`] program, and waits until it has noticed.
 pub(crate) fn make_room(node: &Node) {
-    let process = node.process.as_ref().unwrap().id().to_string();
+    let process = node.process.pid().unwrap().to_string();
     let raised = Command::new("prlimit")
         .args(["--pid", &process, "--fsize=unlimited:"])
         .status();

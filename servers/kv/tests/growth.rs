@@ -149,7 +149,7 @@ fn writes_restarts_and_a_catch_up_need_no_snapshot(protocol: &str) {
     fill(&nodes, 0..40);
     if protocol == "paxos" {
         // Each failed save cuts the window, and a candidate behind another's cut would need a snapshot.
-        for node in nodes.iter().filter(|node| node.process.is_some()) {
+        for node in nodes.iter().filter(|node| node.process.is_started()) {
             check(node, 39..40);
             // The second attempt begins when the cut of the first is durable.
             let attempts = || node.log().matches("saving the map").count();
@@ -260,7 +260,7 @@ fn a_member_gets_a_snapshot_if_the_log_cannot_be_read(protocol: &str) {
     nodes.iter().for_each(|node| block(node, "saving.tmp"));
     let away = kill_follower(&mut nodes);
     fill(&nodes, 0..24);
-    for node in nodes.iter().filter(|node| node.process.is_some()) {
+    for node in nodes.iter().filter(|node| node.process.is_started()) {
         check(node, 23..24);
         let mut segments = files(node, "segment-");
         segments.sort();
@@ -279,7 +279,7 @@ fn a_member_gets_a_snapshot_if_the_log_cannot_be_read(protocol: &str) {
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn a_catch_up_and_a_restart_never_hold_two_maps(protocol: &str) {
     let peak = |node: &Node| {
-        let status = format!("/proc/{}/status", node.process.as_ref().unwrap().id());
+        let status = format!("/proc/{}/status", node.process.pid().unwrap());
         let status = fs::read_to_string(status).unwrap();
         let words = status.split_once("VmHWM:").unwrap().1;
         1024 * words

@@ -1,13 +1,11 @@
 //! Processes that claim the id or the address of a member, rightly or not.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, copy_directory, for_both, free_addresses, refusal, run,
-    signal, trio, wait_for,
+    Client, Node, Signal, ask_leader, for_both, free_addresses, refusal, run, signal, trio,
+    wait_for,
 };
 
 for_both! {
@@ -56,7 +54,7 @@ fn a_copy_of_a_running_member_stops_and_the_original_stays(protocol: &str) {
 
     fs::create_dir_all(root.path().join("second")).unwrap();
     signal(&nodes[2], Signal::STOP);
-    copy_directory(&nodes[2].directory, &second.directory);
+    loopback::copy_directory(&nodes[2].directory, &second.directory).unwrap();
     signal(&nodes[2], Signal::CONT);
     insist_on_addresses(&mut second);
     second.start();
@@ -116,7 +114,7 @@ fn wipe_and_repeat(command: &[String], nodes: &mut [Node]) -> String {
             if let Some(mut client) = Client::connect(nodes[0].client) {
                 assert_ne!(client.call(&["SET", "lost", "1"]), "+OK");
             }
-            nodes[0].process.as_mut()?.try_wait().unwrap()
+            nodes[0].process.exit_status()
         });
         said = nodes[0].last_words();
         assert!(said.contains("was wiped or replaced"), "{said}");
@@ -164,10 +162,7 @@ fn a_new_group_waits_only_at_its_first_start(protocol: &str) {
 
 /// The value of `kv_peer_refusals_total`.
 fn refusals(metrics: std::net::SocketAddr) -> Option<u64> {
-    let (mut stream, mut text) = (TcpStream::connect(metrics).ok()?, String::new());
-    let request = b"GET /metrics HTTP/1.1\r\nHost: kv\r\n\r\n";
-    stream.write_all(request).ok()?;
-    stream.read_to_string(&mut text).ok()?;
+    let text = harness::http::get(metrics, None, "/metrics").ok()?.body;
     let mut lines = text.lines();
     let value = lines.find_map(|line| line.strip_prefix("kv_peer_refusals_total "));
     Some(value.expect("the counter").parse().unwrap())
@@ -190,8 +185,7 @@ fn outlive_old_members(nodes: &mut [Node]) {
     node.options = vec![format!("--metrics={metrics}")];
     node.start();
     wait_for("refusals", || {
-        let ended = node.process.as_mut()?.try_wait().unwrap();
-        assert_eq!(ended, None, "{}", node.log());
+        node.process.check().unwrap();
         refusals(metrics).filter(|count| *count >= 2)
     });
     assert!(node.log().contains("belongs to another cluster"));

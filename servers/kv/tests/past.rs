@@ -6,8 +6,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, copy_directory, expect, for_both, leader, refusal, run,
-    signal, trio, wait_for,
+    Client, Node, Signal, ask_leader, expect, for_both, leader, refusal, run, signal, trio,
+    wait_for,
 };
 
 for_both! {
@@ -35,7 +35,7 @@ fn put_back(protocol: &str, root: &Path) -> Vec<Node> {
     let [other, witness, old] = [0, 1, 2];
     nodes[old].end();
     let copy = root.join("copy");
-    copy_directory(&nodes[old].directory, &copy);
+    loopback::copy_directory(&nodes[old].directory, &copy).unwrap();
     nodes[old].start();
     wait_until_met(&nodes[witness], &nodes[old]);
     nodes[witness].end();
@@ -94,7 +94,7 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         let index = (leading + 1) % 3;
         write(&nodes, index);
         signal(&nodes[index], Signal::STOP);
-        copy_directory(&nodes[index].directory, &image);
+        loopback::copy_directory(&nodes[index].directory, &image).unwrap();
         signal(&nodes[index], Signal::CONT);
         (0..5).for_each(|_| write(&nodes, index));
         nodes[index].kill();
@@ -111,12 +111,12 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         wait_for("its end, or a new leader", || {
             // With Paxos the node accepts these, so its log has a gap instead of an early end.
             nodes[leading].connect().call(&["SET", "later", "write"]);
-            let status = nodes[index].process.as_mut()?.try_wait().unwrap();
+            let status = nodes[index].process.exit_status();
             (status.is_some() || has_caught_up(&nodes[index])).then(|| Some((index, status?)))
         })
     });
     assert_eq!(status.code(), Some(1));
-    nodes[index].process = None;
+    nodes[index].process.kill();
     let log = nodes[index].log();
     let last = log.lines().find(|line| line.starts_with("kv: ")).unwrap();
     assert!(last.starts_with("kv: this node has lost entries "), "{log}");

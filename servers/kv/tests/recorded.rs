@@ -49,14 +49,14 @@ fn redis_answers_as_recorded() {
 
 /// A running redis-server as a node, which ends its process when it is dropped.
 pub(crate) fn redis_server(root: &Path) -> Node {
-    let (mut node, mut server) = (Node::new(root, 9), Command::new("redis-server"));
+    let (node, mut server) = (Node::new(root, 9), Command::new("redis-server"));
     let (host, port) = (node.client.ip().to_string(), node.client.port().to_string());
     // It checks timeouts only a limited number of times per second.
     server.args([
         "--bind", &host, "--port", &port, "--hz", "500", "--save", "",
     ]);
     server.current_dir(root).stdout(Stdio::null());
-    node.process = Some(loopback::Process::spawn(&mut server).unwrap());
+    node.process.start(&mut server).unwrap();
     wait_for("redis-server", || Client::connect(node.client));
     node
 }

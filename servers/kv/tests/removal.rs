@@ -18,11 +18,8 @@ for_both! {
 /// Waits until the process of a removed node has ended by itself.
 #[track_caller]
 fn wait_for_end(node: &mut Node) {
-    let status = wait_for("the end of a removed node", || {
-        node.process.as_mut()?.try_wait().unwrap()
-    });
+    let status = node.process.expect_exit();
     assert!(status.success(), "{status}");
-    node.process = None;
     let log = node.log();
     assert!(
         log.contains("this node was removed from its group"),

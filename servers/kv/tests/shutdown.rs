@@ -12,14 +12,6 @@ for_both! {
     #[slow] who_cannot_be_answered_is_told_so_in_time;
 }
 
-/// Waits for the end of the process, and returns its exit code.
-fn end(node: &mut Node) -> Option<i32> {
-    // `wait` would close its standard input, which tells the node to end too.
-    let status = wait_for("its end", || node.process.as_mut()?.try_wait().unwrap());
-    node.process = None;
-    status.code()
-}
-
 fn what_was_taken_is_answered_and_kept(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut node = Node::new(root.path(), 1);
@@ -44,7 +36,7 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
             }
         }
         assert_eq!(idle.answer(), "");
-        assert_eq!(end(&mut node), Some(0), "{}", node.log());
+        assert_eq!(node.process.expect_exit().code(), Some(0), "{}", node.log());
         assert!(node.log().contains("all clients are answered"));
         node.start();
         wait_for("a leader", || node.leads().then_some(()));
@@ -60,12 +52,17 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
 
 fn a_leader_that_ends_hands_over_and_nobody_waits_for_an_election(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = stable_trio(protocol, root.path(), &[]);
+    let nodes = stable_trio(protocol, root.path(), &[]);
     let (first, _client) = set_at_leader(&nodes, "a", "1");
     let timeouts = |node: &Node| node.log().matches("now PreCandidate").count();
     let before = Vec::from_iter(nodes.iter().map(timeouts));
     signal(&nodes[first], Signal::TERM);
-    assert_eq!(end(&mut nodes[first]), Some(0), "{}", nodes[first].log());
+    assert_eq!(
+        nodes[first].process.expect_exit().code(),
+        Some(0),
+        "{}",
+        nodes[first].log()
+    );
     let log = nodes[first].log();
     // It knew the next leader before it ended.
     let rest = [(first + 1) % 3, (first + 2) % 3];
@@ -115,7 +112,7 @@ fn who_cannot_be_answered_is_told_so_in_time(protocol: &str) {
     let answer = client.answer();
     assert!(answer.starts_with("-UNCERTAIN "), "{answer}");
     assert_eq!(client.answer(), "");
-    let code = end(&mut nodes[first]);
+    let code = nodes[first].process.expect_exit().code();
     assert_eq!(code, Some(0), "{}", nodes[first].log());
     drop(deaf);
 }
@@ -131,7 +128,7 @@ fn a_second_signal_ends_at_once() {
         nodes[first].log().contains("SIGTERM: ending").then_some(())
     });
     signal(&nodes[first], Signal::TERM);
-    let code = end(&mut nodes[first]);
+    let code = nodes[first].process.expect_exit().code();
     assert_eq!(code, Some(1));
     assert!(nodes[first].log().contains("SIGTERM again"));
     // At the end of the drain it would have been told `UNCERTAIN`.

@@ -1,7 +1,5 @@
 //! Which clients and peers a node with certificates accepts, and the errors that the others get.
 
-#[path = "support/certificates.rs"]
-mod certificates;
 mod cluster;
 mod files;
 mod import;
@@ -16,13 +14,13 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use certificates::{Authority, options};
+use harness::certificates::{Authority, Files};
 use kv::access::Access;
 use kv::protection::{Password, Protection};
 use kv::stream::Stream;
-use kv::tls::{Files, address_name, client};
+use kv::tls::{address_name, client};
 use kv::transport::handshake::{Hello, Welcome};
 use node_io::ClusterId;
 use node_io::peer::tokio::{Listener, dial};
@@ -42,7 +40,7 @@ fn node(root: &Path, id: u64, files: &Files) -> Node {
     let secret = root.join("secret");
     fs::write(&secret, PASSWORD).unwrap();
     let mut node = Node::new(root, id);
-    node.options = options(files);
+    node.options = files.flags();
     let more = ["--password-file", secret.to_str().unwrap()];
     node.options.extend(more.map(str::to_owned));
     node
@@ -98,16 +96,8 @@ fn call(address: SocketAddr, authority: &Authority, words: &[&str]) -> Result<St
 
 #[track_caller]
 fn wait_for_line(node: &Node, expected: &str) {
-    let mut log = String::new();
-    let end = Instant::now() + Duration::from_secs(60);
-    while Instant::now() < end {
-        log = node.log();
-        if log.contains(expected) {
-            return;
-        }
-        sleep(Duration::from_millis(50));
-    }
-    panic!("no {expected:?} in {log}");
+    let wait = loopback::Wait::new(Duration::from_secs(60), Duration::from_millis(50));
+    wait.expect(expected, || node.log().contains(expected).then_some(()));
 }
 
 #[slow]
@@ -286,7 +276,7 @@ fn certificates_that_are_of_no_use_are_refused_at_the_start() {
     let here = plain.directory.to_str().unwrap();
     let told = refusal(&["serve", "--dir", here, "--metrics", "192.0.2.1:9"]);
     assert!(told.contains("--metrics 192.0.2.1:9 is not"), "{told}");
-    let words = options(&right);
+    let words = right.flags();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let told = refusal(&[&["serve", "--dir", directory], &words[..]].concat());
     assert!(told.contains("give --password-file"), "{told}");
@@ -295,7 +285,11 @@ fn certificates_that_are_of_no_use_are_refused_at_the_start() {
 /// A stand-in that has the certificate of node `owner`, and claims to be node `id`.
 fn stand_in(files: &Files, owner: u64, id: u64, group: Option<ClusterId>) -> Peers {
     let protection = Protection {
-        files: Some(files.clone()),
+        files: Some(kv::tls::Files {
+            certificate: files.certificate.clone(),
+            key: files.key.clone(),
+            authority: files.authority.clone(),
+        }),
         ..Protection::default()
     };
     let mut settings = Settings::new("127.0.0.1:1");

@@ -475,9 +475,7 @@ fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protoc
     sleep(Duration::from_secs(1));
     nodes[0].start();
     wait_for("the reason", || {
-        let older = nodes[2].process.as_mut().unwrap();
-        let ended = older.try_wait().unwrap();
-        assert!(ended.is_none(), "{}", nodes[2].log());
+        nodes[2].process.check().unwrap();
         nodes[0].log().contains(&reason).then_some(())
     });
     nodes[1].start();

@@ -10,11 +10,12 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use loopback::process::{Signal, signal};
+use loopback::Node;
+use loopback::process::Signal;
 use mesh::demo::cluster::Cluster;
 use server_kit::client::Connection;
-use server_kit::process::spawn_and_read_line;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_mesh");
 
@@ -40,7 +41,7 @@ fn run(root: &Path, words: &str) -> Result<String, String> {
 /// A node that its peers reach directly.
 #[derive(Debug)]
 struct Process {
-    child: tokio::process::Child,
+    node: Node,
     clients: SocketAddr,
     peers: SocketAddr,
 }
@@ -55,30 +56,31 @@ impl Process {
     async fn serve_at(root: &Path, peers: &str, options: &str) -> Result<Self, String> {
         let words =
             format!("serve --exit-with-stdin --listen 127.0.0.1:0 --peer-listen {peers} {options}");
-        let (mut command, log) = (
-            tokio::process::Command::new(PROGRAM),
-            tempfile::NamedTempFile::new().unwrap(),
-        );
-        command
-            .args(words.split_whitespace())
-            .current_dir(root)
-            .stderr(log.reopen().unwrap());
-        let (child, line) = spawn_and_read_line(&mut command).await.unwrap();
-        let line = line.ok_or_else(|| fs::read_to_string(log.path()).unwrap())?;
+        let mut command = Command::new(PROGRAM);
+        command.args(words.split_whitespace()).current_dir(root);
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let node = Node::new(options, Some(log.path().into()));
+        let line = node.start_and_read_line(&mut command, Duration::MAX).await;
+        let line = line.unwrap().ok_or_else(|| node.log())?;
         let mut addresses = line.split(' ').filter_map(|it| it.parse().ok());
         let (clients, peers) = addresses.next().zip(addresses.next()).unwrap();
         Ok(Self {
-            child,
+            node,
             clients,
             peers,
         })
     }
 
-    async fn terminate(mut self) {
-        // Waiting would close its standard input, which ends it too.
-        let _input = self.child.stdin.take();
-        signal(self.child.id().unwrap(), Signal::TERM).unwrap();
-        assert!(self.child.wait().await.unwrap().success());
+    fn terminate(self) {
+        self.node.signal(Signal::TERM).unwrap();
+        assert!(self.node.expect_exit().success());
+    }
+
+    async fn ask(&self, words: &[&str]) -> String {
+        let mut connection = Connection::open(self.clients).await.unwrap();
+        let words = Vec::from_iter(words.iter().map(|word| word.as_bytes()));
+        let reply = connection.call(&words, |reply| reply.to_string());
+        reply.await.unwrap()
     }
 }
 

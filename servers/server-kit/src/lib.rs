@@ -1,6 +1,6 @@
 //! Internal helpers that the programs kv, mesh, cache and bank share.
 //!
-//! [`client`] is a pipelining RESP client, and [`process`] starts child processes. With the feature
+//! [`client`] is a pipelining RESP client, and [`process`] handles signals. With the feature
 //! `kv`, the module of that name runs a local kv cluster and injects faults into it. [`glob`]
 //! matches the patterns of `SCAN`, and [`parse`] reads sizes, times and addresses. The feature
 //! `port` adds a bounded port, a password for it, and a guard against HTTP requests. The feature

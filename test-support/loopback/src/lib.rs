@@ -1,4 +1,8 @@
-//! Ports on loopback, and [child processes](process), for the nodes of demos and tests.
+//! Ports on loopback, [child processes](process) and a [proxy], for the nodes of demos and tests.
+//!
+//! A [`Process`] is one run of a program, which is driven by lines. A [`Node`] is restarted and has
+//! a log file, and a [`Cluster`] has nodes in a scratch directory. [`Wait`] polls for a condition.
+//! The feature `tokio` adds the methods for asynchronous callers.
 //!
 //! A node's port is unbound before the node starts and while it is down, so a probe does not show
 //! that it is taken. Each process therefore reserves whole blocks of ports, by keeping the first
@@ -6,14 +10,20 @@
 
 #![forbid(unsafe_code)]
 
+mod node;
 pub mod process;
+pub mod proxy;
+mod wait;
 
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
+use std::{fs, io};
 
+pub use node::{Cluster, Node};
 pub use process::Process;
+pub use wait::Wait;
 
 /// The blocks lie below the range that port 0 and outgoing connections draw from.
 const FIRST_PORT: u16 = 10_000;
@@ -30,6 +40,24 @@ pub fn free_address() -> io::Result<SocketAddr> {
     static BLOCKS_HELD: Mutex<Blocks> = Mutex::new(Blocks::NONE);
     let mut blocks = BLOCKS_HELD.lock().unwrap_or_else(PoisonError::into_inner);
     blocks.free_address()
+}
+
+/// Copies the files and folders in `from` into `to`, which is created if it is missing. It skips a
+/// file that a running node removes meanwhile.
+pub fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        let (source, copy) = (from.join(&name), to.join(&name));
+        if source.is_dir() {
+            copy_directory(&source, &copy)?;
+        } else if let Err(error) = fs::copy(&source, copy)
+            && source.exists()
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 struct Blocks {

@@ -1,9 +1,10 @@
 //! Child processes that do not outlive their test or demo.
 
-use std::io::{self, BufRead as _, BufReader, Read};
+use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::ops::{Deref, DerefMut};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::time::Duration;
 use std::{env, fs, thread};
 
 #[cfg(unix)]
@@ -11,32 +12,73 @@ pub use rustix::process::Signal;
 
 /// A child process that gets `SIGKILL` when it is dropped.
 #[derive(Debug)]
-pub struct Process(Child);
+pub struct Process {
+    child: Child,
+    /// The lines of its standard output, if that is piped.
+    pub output: Receiver<String>,
+    /// The lines of its standard error, if that is piped.
+    pub log: Receiver<String>,
+}
 
 impl Process {
     /// Starts a program with the command's standard streams.
-    ///
-    /// # Errors
-    ///
-    /// The program cannot be run.
     pub fn spawn(command: &mut Command) -> io::Result<Self> {
-        command.spawn().map(Self)
+        let mut child = command.spawn()?;
+        let output = lines(child.stdout.take());
+        let log = lines(child.stderr.take());
+        Ok(Self { child, output, log })
     }
 
-    /// Starts a program with a pipe as its input, and returns the [`lines`] of its output.
-    ///
-    /// # Errors
-    ///
-    /// The program cannot be run.
-    pub fn spawn_piped(command: &mut Command) -> io::Result<(Self, Receiver<String>)> {
-        let mut process = Self::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
-        let output = process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
-        Ok((process, lines(output)))
+    /// Starts a program with pipes as its input and its output.
+    pub fn spawn_piped(command: &mut Command) -> io::Result<Self> {
+        Self::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))
+    }
+
+    /// Writes a line to its input. Fails if that is closed.
+    pub fn tell(&self, line: &str) -> io::Result<()> {
+        let mut input = self.stdin.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
+        input.write_all(format!("{line}\n").as_bytes())
+    }
+
+    /// Waits for the next line of its output.
+    pub fn line(&self, timeout: Duration) -> Result<String, RecvTimeoutError> {
+        self.output.recv_timeout(timeout)
+    }
+
+    /// Skips to the next line of its log that has all of these texts. If the log ends, or is silent
+    /// for `timeout`, the error has the skipped lines.
+    pub fn await_log(&self, texts: &[&str], timeout: Duration) -> io::Result<String> {
+        let mut skipped = Vec::new();
+        while let Ok(line) = self.log.recv_timeout(timeout) {
+            if texts.iter().all(|text| line.contains(text)) {
+                return Ok(line);
+            }
+            skipped.push(line);
+        }
+        let text = format!("no line has {texts:?}: {skipped:?}");
+        Err(io::Error::other(text))
+    }
+
+    /// Waits until it ends by itself. Unlike `wait` this keeps its input open, because closing that
+    /// ends a server too.
+    pub fn await_exit(&mut self) -> io::Result<ExitStatus> {
+        let _input = self.stdin.take();
+        self.wait()
+    }
+
+    /// Waits until it ends by itself, and returns the rest of its log. Panics unless the exit code
+    /// is 1.
+    #[track_caller]
+    pub fn expect_failure(&mut self) -> String {
+        let status = self.await_exit().expect("it is a child");
+        let log = Vec::from_iter(&self.log).join("\n");
+        assert_eq!(status.code(), Some(1), "{log}");
+        log
     }
 
     /// Kills the process unless it has ended, and waits for its end.
     pub fn crash(&mut self) {
-        let _ = (self.0.kill(), self.0.wait());
+        let _ = (self.kill(), self.wait());
     }
 }
 
@@ -44,13 +86,13 @@ impl Deref for Process {
     type Target = Child;
 
     fn deref(&self) -> &Child {
-        &self.0
+        &self.child
     }
 }
 
 impl DerefMut for Process {
     fn deref_mut(&mut self) -> &mut Child {
-        &mut self.0
+        &mut self.child
     }
 }
 
@@ -68,11 +110,23 @@ pub fn package_variables() -> impl Iterator<Item = String> {
 }
 
 /// Reads a pipe on another thread, so that its writer never blocks and its reader can time out.
-pub fn lines(pipe: impl Read + Send + 'static) -> Receiver<String> {
+fn lines(pipe: Option<impl Read + Send + 'static>) -> Receiver<String> {
     let (sender, receiver) = channel();
-    let mut lines = BufReader::new(pipe).lines().map_while(Result::ok);
-    thread::spawn(move || lines.try_for_each(|line| sender.send(line)));
+    if let Some(pipe) = pipe {
+        let mut lines = BufReader::new(pipe).lines().map_while(Result::ok);
+        thread::spawn(move || lines.try_for_each(|line| sender.send(line)));
+    }
     receiver
+}
+
+/// Runs a command to its end, and returns its output. If it fails, the error has its log.
+pub fn output_of(command: &mut Command) -> io::Result<String> {
+    let output = command.output()?;
+    if !output.status.success() {
+        let log = String::from_utf8_lossy(&output.stderr);
+        return Err(io::Error::other(format!("{command:?}: {log}")));
+    }
+    String::from_utf8(output.stdout).map_err(io::Error::other)
 }
 
 /// Sends a signal to the process with this id.
@@ -116,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_process_that_has_ended_does_not_count_as_paused() {
-        let (mut process, _) = Process::spawn_piped(&mut Command::new("cat")).unwrap();
+        let mut process = Process::spawn_piped(&mut Command::new("cat")).unwrap();
         let (id, stat) = (process.id(), format!("/proc/{}/stat", process.id()));
         for (sent, state) in [(Signal::STOP, ") T "), (Signal::KILL, ") Z ")] {
             signal(id, sent).unwrap();

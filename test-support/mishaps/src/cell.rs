@@ -3,10 +3,10 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow};
+use loopback::Wait;
 
 use crate::columns::Column;
 
@@ -84,17 +84,16 @@ impl Cell {
         what: &str,
         mut look: impl FnMut() -> Result<Poll<T>>,
     ) -> Result<T> {
-        let (start, mut pause) = (Instant::now(), POLL_INTERVAL_MAX / 16);
-        loop {
+        let wait = Wait::new(self.timeout, POLL_INTERVAL_MAX);
+        let mut why = String::new();
+        let found = wait.backing_off_from(POLL_INTERVAL_MAX / 16).poll(|| {
             match look()? {
-                Poll::Ready(value) => return Ok(value),
-                Poll::Pending(why) if start.elapsed() > self.timeout => {
-                    bail!("timed out waiting until {what}: {why:#}")
-                }
-                Poll::Pending(_) => thread::sleep(pause),
+                Poll::Ready(value) => return anyhow::Ok(Some(value)),
+                Poll::Pending(error) => why = format!("{error:#}"),
             }
-            pause = POLL_INTERVAL_MAX.min(2 * pause);
-        }
+            Ok(None)
+        })?;
+        found.ok_or_else(|| anyhow!("timed out waiting until {what}: {why}"))
     }
 
     pub(crate) fn until_true(

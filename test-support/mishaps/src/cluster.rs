@@ -260,7 +260,7 @@ impl<'a> Cluster<'a> {
         }
         let scrape = result.is_err().then(|| self.scrape(node).ok()).flatten();
         let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Err(claim) = claims.note(&node.name(), began, scrape.as_deref()) {
+        if let Err(claim) = claims.note(node.name(), began, scrape.as_deref()) {
             self.cell
                 .false_health
                 .get_or_init(|| format!("{claim}: {result:?}"));

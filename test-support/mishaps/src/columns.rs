@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
-use mishaps::http::Client;
+use anyhow::{Result, bail};
+use mishaps::tls;
 
 use crate::cell::Cell;
 use crate::node::{Contact, Node};
@@ -40,7 +40,7 @@ fn request_timeout(bytes: usize) -> Duration {
 fn monitor(node: &Node, path: &str) -> Result<String> {
     // A refusal of `/ok-to-stop` takes some seconds.
     let timeout = REQUEST_TIMEOUT * if path == "/ok-to-stop" { 5 } else { 1 };
-    let mut client = Client::connect(node.contact.metrics, timeout)?;
+    let mut client = tls::connect(node.contact.metrics, timeout)?;
     client.send(&format!("GET {path}"), &[], "")?.text()
 }
 
@@ -295,8 +295,5 @@ pub(crate) trait Recovery {
 
 /// Runs a command to its end, and returns what it has printed.
 fn output_of(command: &mut Command) -> Result<String> {
-    let output = command.output()?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?}: {error}");
-    Ok(String::from_utf8(output.stdout)?)
+    Ok(loopback::process::output_of(command)?)
 }

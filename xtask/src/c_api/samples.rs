@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use loopback::Process;
 
 use super::cargo_folder;
 use crate::tools::{self, Context, Scratch};
@@ -64,17 +65,10 @@ fn build(context: &Context, sample: &str) -> Result<PathBuf> {
 
 /// A running program. Dropping it cuts its power.
 struct Board {
-    process: Child,
+    process: Process,
     log: PathBuf,
     /// The highest count that any board had shown before this one started.
     count_min: u32,
-}
-
-impl Drop for Board {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 struct Site<'a> {
@@ -96,7 +90,7 @@ impl Site<'_> {
         command.current_dir(self.folder.path());
         command.env("BOARD_ID", id.to_string());
         let board = Board {
-            process: command.stdout(File::create(&log)?).spawn()?,
+            process: Process::spawn(command.stdout(File::create(&log)?))?,
             log,
             count_min: self.count(),
         };

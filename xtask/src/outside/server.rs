@@ -1,9 +1,7 @@
 //! Runs three servers made only of a driver's README example, and kills one and then all of them.
 
-use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
-use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -13,24 +11,19 @@ const SERVERS: usize = 3;
 /// A command is tried for ten seconds: this only guards against a hang.
 const HANG: Duration = Duration::from_secs(60);
 
-struct Server {
-    process: Process,
-    answers: Receiver<String>,
-}
+struct Server(Process);
 
 impl Server {
     fn start(program: &Path, directory: &Path, id: usize) -> Result<Self> {
         let mut command = Command::new(program);
         command.arg(id.to_string()).current_dir(directory);
-        let (process, answers) = Process::spawn_piped(&mut command)?;
-        Ok(Server { process, answers })
+        Ok(Server(Process::spawn_piped(&mut command)?))
     }
 
     /// Sends it a line, and returns its reply.
     fn ask(&mut self, line: &str) -> Result<String> {
-        let input = self.process.stdin.as_mut().context("it has no input")?;
-        writeln!(input, "{line}")?;
-        let answer = self.answers.recv_timeout(HANG);
+        self.0.tell(line)?;
+        let answer = self.0.line(HANG);
         answer.with_context(|| format!("no answer to {line}"))
     }
 

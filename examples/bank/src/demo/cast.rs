@@ -2,23 +2,16 @@
 //! each other's addresses.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 use std::path::PathBuf;
+use std::process::Command;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
+use loopback::Node;
 use node_io::ClusterId;
-use server_kit::process::spawn_and_read_line;
-use tokio::io::AsyncWriteExt;
-use tokio::process::{Child, ChildStdin, Command};
 
 use crate::link::Addresses;
 use crate::process::MEMBERS;
-
-struct Actor {
-    child: Child,
-    /// It ends when this closes.
-    stdin: ChildStdin,
-    address: SocketAddr,
-}
 
 /// The three processes, as far as they run.
 pub(super) struct Cast {
@@ -26,7 +19,9 @@ pub(super) struct Cast {
     pub(super) cluster: ClusterId,
     /// The servers that each of them stores in.
     stores: [Vec<SocketAddr>; MEMBERS],
-    actors: [Option<Actor>; MEMBERS],
+    nodes: [Node; MEMBERS],
+    /// Where the running ones listen.
+    addresses: [Option<SocketAddr>; MEMBERS],
     /// Nothing passes between this one and the others.
     cut: Option<usize>,
     coordinator: Addresses,
@@ -42,7 +37,8 @@ impl Cast {
             program,
             cluster,
             stores,
-            actors: [None, None, None],
+            nodes: [0, 1, 2].map(|member| Node::new(format!("process {member}"), None)),
+            addresses: [None; MEMBERS],
             cut: None,
             coordinator: Addresses::default(),
         }
@@ -61,55 +57,43 @@ impl Cast {
         for node in &self.stores[member] {
             command.args(["--node", &node.to_string()]);
         }
-        let (mut child, line) = spawn_and_read_line(&mut command).await?;
-        let stdin = child.stdin.take().context("a process without input")?;
-        let address = line.context("a process has ended before it was ready")?;
-        self.actors[member] = Some(Actor {
-            child,
-            stdin,
-            address: address.parse()?,
-        });
-        self.introduce().await
+        let line = self.nodes[member].start_and_read_line(&mut command, Duration::MAX);
+        let address = line
+            .await?
+            .context("a process has ended before it was ready")?;
+        self.addresses[member] = Some(address.parse()?);
+        self.introduce()
     }
 
-    async fn introduce(&mut self) -> anyhow::Result<()> {
-        let addresses = [0, 1, 2].map(|member: usize| Some(self.actors[member].as_ref()?.address));
-        for (me, actor) in self.actors.iter_mut().enumerate() {
-            let Some(actor) = actor else { continue };
-            let mut lines = String::new();
-            for (member, address) in addresses.iter().enumerate() {
+    fn introduce(&self) -> anyhow::Result<()> {
+        for me in (0..MEMBERS).filter(|me| self.nodes[*me].is_started()) {
+            let lines = [0, 1, 2].map(|member| {
                 let is_cut = self.cut.is_some_and(|cut| (cut == me) != (cut == member));
-                match address.filter(|_| !is_cut) {
-                    Some(address) => lines += &format!("{member} {address}\n"),
-                    None => lines += &format!("{member} -\n"),
+                match self.addresses[member].filter(|_| !is_cut) {
+                    Some(address) => format!("{member} {address}"),
+                    None => format!("{member} -"),
                 }
-            }
-            actor.stdin.write_all(lines.as_bytes()).await?;
+            });
+            self.nodes[me].with(|process| process.tell(&lines.join("\n")))?;
         }
-        let coordinator = self.actors[0].as_ref().map(|actor| actor.address);
-        self.coordinator.set(0, coordinator);
+        self.coordinator.set(0, self.addresses[0]);
         Ok(())
     }
 
     /// Cuts one off from the others, or nobody any more.
-    pub(super) async fn cut(&mut self, member: Option<usize>) -> anyhow::Result<()> {
+    pub(super) fn cut(&mut self, member: Option<usize>) -> anyhow::Result<()> {
         self.cut = member;
-        self.introduce().await
+        self.introduce()
     }
 
     pub(super) async fn kill(&mut self, member: usize) -> anyhow::Result<()> {
         self.check()?;
-        let mut actor = self.actors[member].take().context("it does not run")?;
-        actor.child.kill().await.context("cannot kill a process")
+        self.addresses[member] = None;
+        Ok(self.nodes[member].kill_async().await?)
     }
 
     /// Makes sure that no process has ended by itself.
-    pub(super) fn check(&mut self) -> anyhow::Result<()> {
-        for actor in self.actors.iter_mut().flatten() {
-            if let Some(status) = actor.child.try_wait()? {
-                bail!("a process has ended by itself: {status}");
-            }
-        }
-        Ok(())
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        Ok(self.nodes.iter().try_for_each(Node::check)?)
     }
 }

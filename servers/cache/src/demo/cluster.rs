@@ -4,11 +4,11 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::process::Command;
 
-use anyhow::{Context, bail};
-use server_kit::process::spawn_and_read_line;
-use tokio::process::{Child, ChildStdin, Command};
-use tokio::time::{sleep, timeout};
+use anyhow::Context;
+use loopback::{Node, Wait};
+use tokio::time::timeout;
 
 use super::client::Client;
 
@@ -16,22 +16,12 @@ use super::client::Client;
 const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A running node.
-#[derive(Debug)]
-pub struct Process {
-    /// Where it listens.
-    pub address: SocketAddr,
-    child: Child,
-    /// The node exits when this pipe closes, so it does not outlive the demo.
-    _stdin: Option<ChildStdin>,
-}
-
-/// All running nodes, by id.
+/// All running nodes, by id, with the addresses at which they listen.
 #[derive(Debug)]
 pub struct Cluster {
     program: PathBuf,
     memory: String,
-    nodes: BTreeMap<u16, Process>,
+    nodes: BTreeMap<u16, (Node, SocketAddr)>,
 }
 
 /// A node's statistics: the numbers in `INFO`.
@@ -58,7 +48,7 @@ impl Cluster {
     /// The addresses of all nodes except `without`.
     pub fn addresses(&self, without: Option<u16>) -> Vec<SocketAddr> {
         let nodes = self.nodes.iter().filter(|(id, _)| without != Some(**id));
-        nodes.map(|(_, node)| node.address).collect()
+        nodes.map(|(_, (_, address))| *address).collect()
     }
 
     /// The ids of the running nodes.
@@ -75,23 +65,19 @@ impl Cluster {
         command
             .args(["serve", "--exit-with-stdin", "--listen", "127.0.0.1:0"])
             .args(["--id", &id.to_string(), "--memory", &self.memory]);
-        if let Some(node) = self.nodes.values().next() {
-            command.args(["--join", &node.address.to_string()]);
+        if let Some((_, seed)) = self.nodes.values().next() {
+            command.args(["--join", &seed.to_string()]);
         }
 
-        let started = timeout(WAIT_TIME_MAX, spawn_and_read_line(&mut command)).await;
-        let (mut child, line) = started.context("a node does not start")??;
+        let node = Node::new(format!("node {id}"), None);
+        let line = node
+            .start_and_read_line(&mut command, WAIT_TIME_MAX)
+            .await?;
+        let line = line.with_context(|| format!("node {id} ended before it served a client"))?;
         // The node's first line of output ends with the address that it has bound.
-        let address = line.as_deref().and_then(|line| line.rsplit(' ').next());
-        let Some(address) = address else {
-            bail!("node {id} ended before it served a client");
-        };
-        let node = Process {
-            address: address.parse().context("a node reports no address")?,
-            _stdin: child.stdin.take(),
-            child,
-        };
-        self.nodes.insert(id, node);
+        let address = line.rsplit(' ').next().and_then(|word| word.parse().ok());
+        let address = address.context("a node reports no address")?;
+        self.nodes.insert(id, (node, address));
         Ok(())
     }
 
@@ -100,8 +86,8 @@ impl Cluster {
     /// # Errors
     /// There is no such node, or it cannot be killed.
     pub async fn kill(&mut self, id: u16) -> anyhow::Result<()> {
-        let mut node = self.nodes.remove(&id).context("no such node")?;
-        node.child.kill().await.context("cannot kill a node")
+        let (node, _) = self.nodes.remove(&id).context("no such node")?;
+        node.kill_async().await.context("cannot kill a node")
     }
 
     /// Sends a command to a node.
@@ -109,8 +95,8 @@ impl Cluster {
     /// # Errors
     /// It does not answer, or refuses.
     pub async fn ask(&self, id: u16, words: &[&str]) -> anyhow::Result<String> {
-        let node = self.nodes.get(&id).context("no such node")?;
-        let mut client = Client::open(node.address).await?;
+        let (_, address) = self.nodes.get(&id).context("no such node")?;
+        let mut client = Client::open(*address).await?;
         Ok(client.ask(words).await?)
     }
 
@@ -136,16 +122,11 @@ impl Cluster {
     /// # Errors
     /// They do not settle within a minute, or a node does not answer.
     pub async fn settle(&self, up: usize) -> anyhow::Result<()> {
-        let settling = async {
-            loop {
-                if self.is_settled(up).await? {
-                    return anyhow::Ok(());
-                }
-                sleep(CHECK_INTERVAL).await;
-            }
-        };
-        let settled = timeout(WAIT_TIME_MAX, settling).await;
-        settled.with_context(|| format!("the nodes do not agree that {up} are up"))?
+        let look = async || anyhow::Ok(self.is_settled(up).await?.then_some(()));
+        let settling = Wait::new(WAIT_TIME_MAX, CHECK_INTERVAL).poll_async(look);
+        // This timeout also ends a request that hangs.
+        let settled = timeout(WAIT_TIME_MAX, settling).await.unwrap_or(Ok(None))?;
+        settled.with_context(|| format!("the nodes do not agree that {up} are up"))
     }
 
     async fn is_settled(&self, up: usize) -> anyhow::Result<bool> {

@@ -32,24 +32,23 @@ fn ask(address: SocketAddr, command: &str) -> String {
 }
 
 /// Waits until a node logs a line with this text.
-fn await_log(node: &mut Child, text: &str) {
-    let mut lines = BufReader::new(node.stderr.as_mut().unwrap()).lines();
-    assert!(lines.any(|line| line.unwrap().contains(text)), "{text}");
+fn await_log(node: &Process, text: &str) {
+    node.await_log(&[text], Duration::MAX).unwrap();
 }
 
 #[test]
 fn a_cluster_that_had_a_member_at_our_address_is_refused_and_reported() {
-    let mut first = serve("1", "127.0.0.1:0", &[]);
-    let ours = address_of(&mut first);
-    let mut second = serve("2", "127.0.0.1:0", &["--join", &ours.to_string()]);
-    address_of(&mut second);
+    let first = serve("1", "127.0.0.1:0", &[]);
+    let ours = address_of(&first);
+    let second = serve("2", "127.0.0.1:0", &["--join", &ours.to_string()]);
+    address_of(&second);
     assert_eq!(ask(ours, "SET key ours"), "+OK");
     // Node 1 of the other cluster was where ours is now.
     let theirs = format!("\"0 0\\n1 1 in {ours} 4\\n2 9 in 127.0.0.1:1 4\\n\"");
     let refusal = ask(ours, &format!("CACHE.MEET \"\" {theirs}"));
     assert!(refusal.starts_with("-WRONGCLUSTER"), "{refusal}");
     assert_eq!(ask(ours, &format!("CACHE.BEAT 2 1 {theirs}")), "");
-    await_log(&mut first, "another cluster");
+    await_log(&first, "another cluster");
     assert_eq!(ask(ours, "EXISTS key"), ":1");
     for mut node in [first, second] {
         assert!(node.wait().unwrap().success());
@@ -58,14 +57,14 @@ fn a_cluster_that_had_a_member_at_our_address_is_refused_and_reported() {
 
 #[test]
 fn a_member_with_the_same_cluster_name_is_admitted_after_its_absence() {
-    let mut first = serve("1", "127.0.0.1:0", &["--cluster", "a"]);
-    let ours = address_of(&mut first);
-    let mut second = serve(
+    let first = serve("1", "127.0.0.1:0", &["--cluster", "a"]);
+    let ours = address_of(&first);
+    let second = serve(
         "3",
         "127.0.0.1:0",
         &["--cluster", "a", "--join", &ours.to_string()],
     );
-    address_of(&mut second);
+    address_of(&second);
     // Node 2 was away while node 1 restarted and met node 3.
     let absent = format!("\"0 0\\n1 1 in {ours} 4\\n2 9 in 127.0.0.1:1 4\\n\"");
     let reply = ask(ours, &format!("CACHE.MEET a {absent}"));
@@ -78,10 +77,10 @@ fn a_member_with_the_same_cluster_name_is_admitted_after_its_absence() {
 #[test]
 fn the_second_of_two_nodes_is_no_other_cluster_when_it_comes_back_at_another_address() {
     let mut first = serve("1", "127.0.0.1:0", &[]);
-    let seed = address_of(&mut first).to_string();
+    let seed = address_of(&first).to_string();
     for _ in 0..3 {
         let mut second = serve("2", "127.0.0.1:0", &["--join", &seed]);
-        let address = address_of(&mut second).to_string();
+        let address = address_of(&second).to_string();
         let knows = || {
             let mut stream = TcpStream::connect(&seed).unwrap();
             stream.write_all(b"CACHE.NODES\r\nQUIT\r\n").unwrap();
@@ -92,37 +91,34 @@ fn the_second_of_two_nodes_is_no_other_cluster_when_it_comes_back_at_another_add
         }
         assert!(second.wait().unwrap().success());
     }
-    let log = first.wait_with_output().unwrap().stderr;
-    assert_eq!(String::from_utf8_lossy(&log), "");
+    first.wait().unwrap();
+    assert_eq!(first.log.recv().ok(), None);
 }
 
 #[test]
 fn nodes_with_different_cluster_names_refuse_each_other() {
-    let mut production = serve("1", "127.0.0.1:0", &["--cluster", "production"]);
-    let address = address_of(&mut production);
+    let production = serve("1", "127.0.0.1:0", &["--cluster", "production"]);
+    let address = address_of(&production);
     let (seed, known) = (address.to_string(), format!("1={address}"));
     for name in ["staging", ""] {
-        let said = failure(serve(
-            "2",
-            "127.0.0.1:0",
-            &["--cluster", name, "--join", &seed],
-        ));
+        let said =
+            serve("2", "127.0.0.1:0", &["--cluster", name, "--join", &seed]).expect_failure();
         assert!(
             said.contains("another cluster: its --cluster differs"),
             "{said}"
         );
     }
-    let mut staging = serve("2", "127.0.0.1:0", &["--node", &known]);
-    assert_eq!(ask(address_of(&mut staging), "SET key staging"), "+OK");
-    await_log(&mut staging, "another cluster");
+    let staging = serve("2", "127.0.0.1:0", &["--node", &known]);
+    assert_eq!(ask(address_of(&staging), "SET key staging"), "+OK");
+    await_log(&staging, "another cluster");
     assert_eq!(ask(address, "CACHE.DO SET key staging"), "");
     assert_eq!(ask(address, "EXISTS key"), ":0");
-    let mut joined = serve(
+    let joined = serve(
         "2",
         "127.0.0.1:0",
         &["--cluster", "production", "--join", &seed],
     );
-    assert_eq!(ask(address_of(&mut joined), "SET key production"), "+OK");
+    assert_eq!(ask(address_of(&joined), "SET key production"), "+OK");
     assert_eq!(ask(address, "EXISTS key"), ":1");
     for mut node in [production, staging, joined] {
         assert!(node.wait().unwrap().success());
@@ -134,7 +130,7 @@ fn a_node_of_an_earlier_release_gets_heartbeats_after_it_has_not_understood_the_
     let released = TcpListener::bind("127.0.0.1:0").unwrap();
     let seed = released.local_addr().unwrap().to_string();
     let mut node = serve("2", "127.0.0.1:0", &["--node", &format!("1={seed}")]);
-    let own = address_of(&mut node);
+    let own = address_of(&node);
     let streams = [(); 2].map(|()| released.accept().unwrap().0);
     let handshake = format!("0 0\n1 0 in {seed} 4\n2 1 in {own} 4\n");
     let handshake = format!(
@@ -177,9 +173,8 @@ fn idle_connections_leave_descriptors_for_clients() {
     ]);
     command.args(["serve", "--exit-with-stdin", "--memory", "4MiB"]);
     command.args(["--id", "1", "--listen", "127.0.0.1:0"]);
-    let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut node = command.spawn().unwrap();
-    let address = address_of(&mut node);
+    let mut node = Process::spawn_piped(&mut command).unwrap();
+    let address = address_of(&node);
     let client = TcpStream::connect(address).unwrap();
     assert_eq!(call(&client, "PING"), "+PONG");
     let idle = Vec::from_iter((0..120).map(|_| TcpStream::connect(address).unwrap()));
@@ -192,7 +187,7 @@ fn idle_connections_leave_descriptors_for_clients() {
 #[test]
 fn requests_that_never_end_share_a_budget_of_memory() {
     let mut node = serve("1", "127.0.0.1:0", &[]);
-    let address = address_of(&mut node);
+    let address = address_of(&node);
     let client = TcpStream::connect(address).unwrap();
     assert_eq!(call(&client, "PING"), "+PONG");
     let value = "x".repeat(1_000_000);

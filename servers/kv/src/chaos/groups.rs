@@ -29,7 +29,7 @@ pub(super) async fn with<T>(
 
     // Clean up every group even after a failure, and report the first error.
     for group in groups {
-        let cleaned_up = group.clean_up().await;
+        let cleaned_up = group.clean_up();
         outcome = outcome.and_then(|outcome| cleaned_up.map(|()| outcome));
     }
     outcome

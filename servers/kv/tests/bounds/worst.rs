@@ -69,7 +69,7 @@ fn fill(client: &mut Client) {
 
 /// The CPU time that a node has used; 0 where the system does not tell it.
 fn ticks(node: &Node) -> u64 {
-    let path = format!("/proc/{}/stat", node.process.as_ref().unwrap().id());
+    let path = format!("/proc/{}/stat", node.process.pid().unwrap());
     let fields = fs::read_to_string(path).unwrap_or_default();
     fields
         .split(' ')

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use loopback::process::output_of;
+
 use super::{add, audit, cluster, group, pair};
 use crate::support::{Node, wait_for};
 
@@ -17,16 +19,8 @@ fn the_cluster_modes_of_the_redis_tools_work() {
     cluster(&a, &add(&empty));
     cluster(&a, "move --slots 5,100-200 --to 2");
     audit([&a, &replica, &b, &empty]);
-    let tool = |program: &str, line: String| {
-        let output = Command::new(program)
-            .args(line.split(' '))
-            .output()
-            .unwrap();
-        output
-            .status
-            .success()
-            .then(|| String::from_utf8(output.stdout).unwrap())
-    };
+    let tool =
+        |program: &str, line: String| output_of(Command::new(program).args(line.split(' '))).ok();
     // An election makes either tool fail.
     let said = wait_for("the check", || {
         tool("redis-cli", format!("--cluster check {}", b.client))

@@ -31,7 +31,7 @@ fn a_move_survives_failovers_at_each_step() {
 }
 
 fn hold(nodes: &[Node], step: &str) {
-    for node in nodes.iter().filter(|node| node.process.is_some()) {
+    for node in nodes.iter().filter(|node| node.process.is_started()) {
         assert_eq!(node.connect().call(&["SHARD", "HOLD", step]), "+OK");
     }
 }
@@ -96,7 +96,7 @@ fn kill_at_each_step(protocol: &str, members: u64) {
         shards
             .iter_mut()
             .flatten()
-            .filter(|node| node.process.is_none())
+            .filter(|node| !node.process.is_started())
             .for_each(Node::start);
         wait_for("the move", || owns(&shards[1])?.then_some(()));
         audit(shards.iter().flatten());

@@ -3,10 +3,12 @@
 use std::fs;
 use std::process::{Command, Output};
 
+use loopback::process::output_of;
+
 use super::{
     KEYS, add, assert_refused, audit, call, cluster, command, count_keys, field, fill, folder, pair,
 };
-use crate::support::{Node, PROGRAM, copy_directory, run, wait_for};
+use crate::support::{Node, PROGRAM, run, wait_for};
 
 fn restore(node: &Node, from: &str, shard: &str) -> Output {
     let words = node.words(
@@ -79,11 +81,7 @@ fn a_plain_backup_of_a_shard_becomes_an_unsharded_group() {
             .success()
         );
         let mut copy = Node::new(shard.directory.parent().unwrap(), 2);
-        let output = Command::new(PROGRAM)
-            .args(copy.words("restore", &["--from", file]))
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{output:?}");
+        output_of(Command::new(PROGRAM).args(copy.words("restore", &["--from", file]))).unwrap();
         copy.start();
         for key in super::keys().take(8) {
             let is_here = shard.connect().call(&["GET", &key]) == key;
@@ -167,7 +165,7 @@ fn a_recovered_shard_yields_what_it_gave_and_adopts_what_it_forgot() {
     let [a, mut b] = pair(root.path());
     let (stale, kept) = (b.directory.with_file_name("stale"), field(&b, "keys"));
     b.end();
-    copy_directory(&b.directory, &stale);
+    loopback::copy_directory(&b.directory, &stale).unwrap();
     b.start();
     b.connect();
     cluster(&a, "move --slots 16000-16383 --to 1");

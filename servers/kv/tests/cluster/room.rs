@@ -144,7 +144,7 @@ fn a_move_needs_little_extra_memory_and_the_default_quota_fits_the_address_space
     assert_eq!(nodes[0].field("maxmemory").unwrap(), "268435456");
     let peaks = || {
         nodes.each_ref().map(|node| {
-            let path = format!("/proc/{}/status", node.process.as_ref().unwrap().id());
+            let path = format!("/proc/{}/status", node.process.pid().unwrap());
             let status = fs::read_to_string(path).unwrap();
             let peak = status
                 .split_once("VmHWM:")

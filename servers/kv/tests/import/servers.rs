@@ -1,28 +1,19 @@
 //! A real Valkey, a running `kv import`, and a comparison that shares no code with the import.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::Write;
+use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use loopback::Node;
 
 use crate::support::{Client, PROGRAM, free_addresses, wait_for};
-
-/// A process that is killed when it is dropped.
-pub(crate) struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// The program in `KV_VALKEY`, with a log that survives a kill.
 pub(crate) struct Valkey {
     pub(crate) address: SocketAddr,
-    pub(crate) process: Option<Process>,
+    process: Node,
     command: Command,
 }
 
@@ -38,7 +29,7 @@ impl Valkey {
         command.current_dir(folder).stdout(Stdio::null());
         let mut valkey = Self {
             address,
-            process: None,
+            process: Node::new("Valkey", None),
             command,
         };
         valkey.restart();
@@ -71,8 +62,7 @@ impl Valkey {
     }
 
     pub(crate) fn restart(&mut self) {
-        self.process = None;
-        self.process = Some(Process(self.command.spawn().unwrap()));
+        self.process.start(&mut self.command).unwrap();
         wait_for("Valkey", || {
             let answer = Client::connect(self.address)?.call(&["DBSIZE"]);
             (!answer.starts_with("-LOADING")).then_some(())
@@ -98,46 +88,41 @@ pub(crate) fn play(client: &mut Client, lines: &str) {
 }
 
 /// `kv import`, with both of its outputs in a file.
-pub(crate) struct Import(Process, PathBuf);
+pub(crate) struct Import(Node);
 
 impl Import {
     pub(crate) fn start(root: &Path, from: SocketAddr, member: SocketAddr, options: &str) -> Self {
-        let (log, path): (File, _) = tempfile::NamedTempFile::new_in(root)
+        let (_, log) = tempfile::NamedTempFile::new_in(root)
             .unwrap()
             .keep()
             .unwrap();
+        let node = Node::new("kv import", Some(log));
         let line = format!("import --from {from} --member {member} {options}");
         let mut command = Command::new(PROGRAM);
         command.args(line.split_whitespace()).current_dir(root);
-        command.stdout(log.try_clone().unwrap()).stderr(log);
-        Self(
-            Process(command.stdin(Stdio::piped()).spawn().unwrap()),
-            path,
-        )
-    }
-
-    fn said(&self) -> String {
-        fs::read_to_string(&self.1).unwrap()
+        node.start(command.stdout(node.open_log().unwrap()))
+            .unwrap();
+        Self(node)
     }
 
     #[track_caller]
     pub(crate) fn wait_for(&mut self, part: &str) {
         wait_for(part, || {
-            let (status, said) = (self.0.0.try_wait().unwrap(), self.said());
+            let (status, said) = (self.0.exit_status(), self.0.whole_log());
             assert!(said.contains(part) || status.is_none(), "{part}: {said}");
             said.contains(part).then_some(())
         });
     }
 
     pub(crate) fn cut(&mut self) {
-        writeln!(self.0.0.stdin.as_mut().unwrap(), "cut").unwrap();
+        self.0.with(|process| process.tell("cut")).unwrap();
     }
 
     /// Waits for it to exit with this code and to have said all these parts.
     #[track_caller]
-    pub(crate) fn ends(mut self, code: i32, parts: &[&str]) -> String {
-        let status = wait_for("the import's end", || self.0.0.try_wait().unwrap());
-        let said = self.said();
+    pub(crate) fn ends(self, code: i32, parts: &[&str]) -> String {
+        let status = self.0.expect_exit();
+        let said = self.0.whole_log();
         assert_eq!(status.code(), Some(code), "{said}");
         for part in parts {
             assert!(said.contains(part), "{part}: {said}");

@@ -5,7 +5,7 @@ use std::fs;
 use super::{
     SLOT, await_status, check, finish, group, hold, join_command, moved_to, say, shift, talk, unite,
 };
-use crate::support::{Node, copy_directory, run, wait_for};
+use crate::support::{Node, run, wait_for};
 
 /// redis#6339 and valkey#2724.
 #[slow]
@@ -53,7 +53,7 @@ fn a_target_that_is_down_holds_up_no_other_and_only_then_can_be_forgotten() {
 
 fn save(node: &mut Node) {
     node.kill();
-    copy_directory(&node.directory, &node.directory.with_extension("old"));
+    loopback::copy_directory(&node.directory, &node.directory.with_extension("old")).unwrap();
     node.start();
 }
 

@@ -7,11 +7,11 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use loopback::Wait;
 pub use loopback::process::Signal;
-use loopback::process::{Process, is_paused};
+use loopback::process::output_of;
 use resp::encode;
 use resp::reply;
 
@@ -20,19 +20,11 @@ pub use leaders::*;
 
 /// After this a test fails instead of hanging: far longer than anything takes on the slowest machine.
 const HANG: Duration = Duration::from_secs(120);
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Waits until something is there.
 #[track_caller]
-pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + HANG;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < end, "waited in vain for {what}");
-        sleep(LOOK_INTERVAL);
-    }
+pub fn wait_for<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
+    Wait::TEST.expect(what, look)
 }
 
 /// Addresses on loopback that were free just now, each given out once.
@@ -90,22 +82,23 @@ pub struct Node {
     pub window: Option<&'static str>,
     /// More options of `kv serve`.
     pub options: Vec<String>,
-    pub process: Option<Process>,
+    pub process: loopback::Node,
 }
 
 impl Node {
     /// A node below `root` that is neither made nor started.
     pub fn new(root: &Path, id: u64) -> Self {
         let [client, peer] = free_addresses();
+        let directory = root.join(format!("n{id}"));
         Self {
             id,
             client,
             peer,
-            directory: root.join(format!("n{id}")),
+            process: loopback::Node::beside(&directory),
+            directory,
             program: PROGRAM.into(),
             window: None,
             options: Vec::new(),
-            process: None,
         }
     }
 
@@ -167,14 +160,11 @@ impl Node {
 
     #[track_caller]
     fn make(&self, words: &[String]) {
-        let mut command = Command::new(&self.program);
-        let output = command.args(words).stdin(Stdio::null()).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{words:?}: {said}");
+        output_of(Command::new(&self.program).args(words)).unwrap();
     }
 
     pub fn log(&self) -> String {
-        fs::read_to_string(self.directory.with_extension("log")).unwrap_or_default()
+        self.process.whole_log()
     }
 
     pub fn start(&mut self) {
@@ -183,45 +173,32 @@ impl Node {
 
     /// Starts it by another command, to which the arguments are added.
     pub fn start_as(&mut self, mut command: Command, more: &[&str]) {
-        let log = self.directory.with_extension("log");
-        let log = fs::File::options()
-            .create(true)
-            .append(true)
-            .open(log)
-            .unwrap();
         command
             .args(["serve", "--exit-with-stdin", "--dir"])
             .arg(&self.directory);
         if let Some(window) = self.window {
             command.args(["--window", window]);
         }
-        let command = command
-            .args(&self.options)
-            .args(more)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null());
-        self.process = Some(Process::spawn(command.stderr(log)).unwrap());
+        command.args(&self.options).args(more).stdout(Stdio::null());
+        self.process.start(&mut command).unwrap();
     }
 
     /// Kills it without warning.
     pub fn kill(&mut self) {
-        self.process = None;
+        self.process.kill();
     }
 
     /// Lets it end by itself, cleanly.
     #[track_caller]
     pub fn end(&mut self) {
-        let mut process = self.process.take().unwrap();
-        drop(process.stdin.take());
-        let status = process.wait().unwrap();
+        let status = self.process.shut_down().unwrap();
         assert!(status.success(), "{status}: {}", self.log());
     }
 
     /// Waits until it stops with an error, and returns the line that says why.
     #[track_caller]
     pub fn last_words(&mut self) -> String {
-        let status = wait_for("its end", || self.process.as_mut()?.try_wait().unwrap());
-        self.process = None;
+        let status = self.process.expect_exit();
         let log = self.log();
         assert_eq!(status.code(), Some(1), "{log}");
         let said = log.lines().rfind(|line| line.starts_with("kv: "));
@@ -252,40 +229,16 @@ impl Node {
 
     /// Whether it says that it leads.
     pub fn leads(&self) -> bool {
-        self.process.is_some() && self.field("raft_role").as_deref() == Some("leader")
+        self.process.is_started() && self.field("raft_role").as_deref() == Some("leader")
     }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        if let Some(mut process) = self.process.take()
-            && std::thread::panicking()
-        {
-            let log = self.log();
-            let lines: Vec<&str> = log.lines().collect();
-            let tail = lines[lines.len().saturating_sub(15)..].join("\n");
-            eprintln!(
-                "n{}, exit status {:?}:\n{tail}",
-                self.id,
-                process.try_wait()
-            );
-        }
-    }
-}
-
-/// Copies a data directory.
-#[track_caller]
-pub fn copy_directory(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").args([from, to]).status();
-    assert!(copied.unwrap().success());
 }
 
 /// Sends a signal to the process of a node.
 pub fn signal(node: &Node, signal: Signal) {
-    let process = node.process.as_ref().unwrap().id();
-    loopback::process::signal(process, signal).unwrap();
     if signal == Signal::STOP {
-        wait_for("the pause", || is_paused(process).then_some(()));
+        node.process.pause();
+    } else {
+        node.process.signal(signal).unwrap();
     }
 }
 
@@ -317,7 +270,7 @@ pub fn trio_with(protocol: &str, root: &Path, options: &[&str]) -> Vec<Node> {
 pub fn form_group(protocol: &str, nodes: &mut [Node]) {
     for index in 0..nodes.len() {
         match index {
-            0 if nodes[index].process.is_some() => continue,
+            0 if nodes[index].process.is_started() => continue,
             0 => nodes[index].found(protocol),
             _ => nodes[index].join(&nodes[0]),
         }

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{Program, is_migrated, released_trio, wait_until_level};
 use crate::identity::wipe_founder;
-use crate::support::{Node, ask_leader, copy_directory, wait_for};
+use crate::support::{Node, ask_leader, wait_for};
 
 /// The latest start number of a node, and all that it remembers. Both releases write the same lines.
 fn history(node: &Node) -> (Option<String>, String) {
@@ -31,7 +31,7 @@ pub(super) fn an_older_copy_is_noticed_by_a_node_of_the_other_release(protocol: 
             ["older", "latest"].map(|it| root.path().join(format!("{it}{index}")));
         wait_until_level(&nodes, index);
         nodes[index].end();
-        copy_directory(&nodes[index].directory, &older);
+        loopback::copy_directory(&nodes[index].directory, &older).unwrap();
         let before = history(&nodes[index]).0;
         nodes[index].start();
         wait_for("the start to be noted", || {

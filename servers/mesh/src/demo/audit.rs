@@ -3,11 +3,10 @@
 
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::time::Instant;
 
+use loopback::Wait;
 use resp::reply::Reply;
 use server_kit::client::Connection;
-use tokio::time::sleep;
 
 use super::script::{COUNTER, NAMES, SHARED, Side, own_key, shared_key};
 
@@ -40,8 +39,8 @@ pub(super) async fn wait(
     sides: &[Side; 2],
     has_siblings: bool,
 ) -> anyhow::Result<Audit> {
-    let start = Instant::now();
-    loop {
+    let mut last = Audit::default();
+    let look = async || {
         let mut audits = Vec::new();
         for node in nodes {
             audits.push(audit_node(*node, sides, has_siblings).await?);
@@ -52,14 +51,14 @@ pub(super) async fn wait(
             .into_iter()
             .max_by_key(|audit| audit.lost)
             .unwrap_or_default();
-        if has_converged && worst.lost == 0 || start.elapsed() > TIME_MAX {
-            return Ok(Audit {
-                has_converged,
-                ..worst
-            });
-        }
-        sleep(PAUSE).await;
-    }
+        last = Audit {
+            has_converged,
+            ..worst
+        };
+        anyhow::Ok((has_converged && last.lost == 0).then_some(()))
+    };
+    Wait::new(TIME_MAX, PAUSE).poll_async(look).await?;
+    Ok(last)
 }
 
 /// Reads all keys of the script from one node, and compares them with the clients' results.

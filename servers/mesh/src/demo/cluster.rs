@@ -7,29 +7,27 @@
 use core::convert::Infallible;
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
-use std::fs::{self, File};
-use std::io;
+use std::collections::BTreeMap;
+use std::io::{self, Read as _};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::process::Command;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail};
+use loopback::Wait;
+use loopback::proxy::{Fault, Link, Proxy, Route};
 use server_kit::client::Connection;
-use server_kit::process::spawn_and_read_line;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{Child, Command};
 use tokio::select;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
 
 use crate::frame;
 
 /// The timeout for steps that normally take only a moment.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
+const WAIT: Wait = Wait::new(WAIT_TIME_MAX, Duration::from_millis(20));
 
-/// The state of the network, which the proxies watch. Nodes are given by index, which is the id
+/// The state of the network, which the proxies share. Nodes are given by index, which is the id
 /// less one.
 #[derive(Debug, Default)]
 struct Wiring {
@@ -37,14 +35,26 @@ struct Wiring {
     listens: Vec<Option<SocketAddr>>,
     /// The nodes that are partitioned from the others.
     apart: Vec<usize>,
+    /// By the node that dials and the node that listens. Each link carries both directions.
+    links: BTreeMap<(usize, usize), Link>,
+}
+
+impl Wiring {
+    /// Cuts the links that cross the partition, and heals the others.
+    fn update_links(&self) {
+        for ((from, to), link) in &self.links {
+            let is_cut = self.apart.contains(from) != self.apart.contains(to);
+            link.set_fault(is_cut.then_some(Fault::Discard));
+        }
+    }
 }
 
 #[derive(Debug)]
 struct Node {
     /// The address of the node's proxy.
     announced: SocketAddr,
-    /// The process, and where it serves clients.
-    running: Option<(Child, SocketAddr)>,
+    /// Where it serves clients, while it runs.
+    clients: Option<SocketAddr>,
 }
 
 /// The node processes, their proxies, and the temporary directory with their data.
@@ -52,11 +62,10 @@ struct Node {
 pub struct Cluster {
     program: PathBuf,
     options: Vec<String>,
-    /// Declared before the directory, so that the processes end before it is removed.
+    processes: loopback::Cluster<TempDir>,
     nodes: Vec<Node>,
-    wiring: watch::Sender<Wiring>,
-    proxies: JoinSet<io::Result<()>>,
-    directory: TempDir,
+    wiring: Arc<Mutex<Wiring>>,
+    proxies: Vec<Proxy>,
 }
 
 impl Cluster {
@@ -72,13 +81,14 @@ impl Cluster {
         options: &[&str],
     ) -> anyhow::Result<Self> {
         let directory = tempfile::Builder::new().prefix("mesh-").tempdir();
+        let directory = directory.context("cannot make a temporary directory")?;
         let mut cluster = Self {
             program: program.into(),
             options: options.iter().map(|option| option.to_string()).collect(),
             nodes: Vec::new(),
-            wiring: watch::Sender::default(),
-            proxies: JoinSet::new(),
-            directory: directory.context("cannot make a temporary directory")?,
+            wiring: Arc::default(),
+            proxies: Vec::new(),
+            processes: loopback::Cluster::new(directory),
         };
         for _ in 0..count {
             cluster.add().await?;
@@ -109,15 +119,17 @@ impl Cluster {
     /// Starts one more node.
     pub async fn add(&mut self) -> anyhow::Result<()> {
         let index = self.nodes.len();
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let announced = listener.local_addr()?;
+        let wiring = Arc::clone(&self.wiring);
+        let router = move |dialer: &TcpStream| route(dialer, index, &wiring);
+        let proxy = Proxy::with_router((Ipv4Addr::LOCALHOST, 0).into(), router)?;
+        let announced = proxy.address();
         self.nodes.push(Node {
             announced,
-            running: None,
+            clients: None,
         });
-        self.wiring.send_modify(|wiring| wiring.listens.push(None));
-        self.proxies
-            .spawn(proxy(listener, index, self.wiring.subscribe()));
+        self.processes.add();
+        lock(&self.wiring).listens.push(None);
+        self.proxies.push(proxy);
         self.restart(index).await
     }
 
@@ -126,7 +138,7 @@ impl Cluster {
     /// # Errors
     /// The process has exited or timed out instead. If it has exited, the error includes its log.
     pub async fn restart(&mut self, index: usize) -> anyhow::Result<()> {
-        let log = self.directory(index).with_extension("log");
+        let process = &self.processes[index];
         let mut command = Command::new(&self.program);
         command.args([
             "serve",
@@ -143,11 +155,12 @@ impl Cluster {
         // For the first node this is its own address, which makes it bootstrap.
         command.args(["--join", &self.nodes[0].announced.to_string()]);
         command.args(&self.options);
-        command.stderr(File::create(&log)?);
 
-        let (child, line) = select! {
-            spawned = timeout(WAIT_TIME_MAX, spawn_and_read_line(&mut command)) => spawned??,
-            never = self.route_from_log(index, &log) => match never {},
+        let line = select! {
+            // The process starts first, so the log is not that of its predecessor.
+            biased;
+            line = process.start_and_read_line(&mut command, WAIT_TIME_MAX) => line?,
+            never = self.route_from_log(index) => match never {},
         };
         // The first line of output names the addresses for clients and for nodes.
         let line = line.unwrap_or_default();
@@ -156,74 +169,60 @@ impl Cluster {
             .filter_map(|word| word.parse().ok())
             .collect();
         let [clients, nodes] = addresses[..] else {
-            bail!(
-                "node {} does not start: {}",
-                index + 1,
-                fs::read_to_string(log)?
-            );
+            bail!("node {} does not start: {}", index + 1, process.log());
         };
-        self.wiring
-            .send_modify(|wiring| wiring.listens[index] = Some(nodes));
-        self.nodes[index].running = Some((child, clients));
+        lock(&self.wiring).listens[index] = Some(nodes);
+        self.nodes[index].clients = Some(clients);
         Ok(())
     }
 
     /// Points a starting node's proxy at the address in its log. The node waits for its peers
     /// before it prints its addresses, so they must be able to reach it earlier.
-    async fn route_from_log(&self, index: usize, log: &Path) -> Infallible {
+    async fn route_from_log(&self, index: usize) -> Infallible {
         loop {
-            let text = fs::read_to_string(log).unwrap_or_default();
+            let text = self.processes[index].log();
             let rest = text
                 .split_once("listening for nodes at ")
                 .map(|parts| parts.1);
             if let Some((address, _)) = rest.and_then(|rest| rest.split_once('\n')) {
-                self.wiring
-                    .send_modify(|wiring| wiring.listens[index] = address.parse().ok());
+                lock(&self.wiring).listens[index] = address.parse().ok();
                 return core::future::pending().await;
             }
-            sleep(Duration::from_millis(10)).await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 
     /// Kills a node with SIGKILL, and waits until it is gone.
     pub async fn kill(&mut self, index: usize) -> anyhow::Result<()> {
-        self.wiring
-            .send_modify(|wiring| wiring.listens[index] = None);
-        let (mut child, _) = self.nodes[index]
-            .running
-            .take()
-            .context("it does not run")?;
-        Ok(child.kill().await?)
+        lock(&self.wiring).listens[index] = None;
+        self.nodes[index].clients = None;
+        Ok(self.processes[index].kill_async().await?)
     }
 
     /// Waits until a node ends by itself, and returns its log.
     pub async fn ended(&mut self, index: usize) -> anyhow::Result<String> {
-        let (mut child, _) = self.nodes[index]
-            .running
-            .take()
-            .context("it does not run")?;
-        // Waiting would close its standard input, which ends it too.
-        let _input = child.stdin.take();
-        timeout(WAIT_TIME_MAX, child.wait()).await??;
-        Ok(fs::read_to_string(
-            self.directory(index).with_extension("log"),
-        )?)
+        self.nodes[index].clients = None;
+        let process = &self.processes[index];
+        let exit = async || process.exit_status().context("the node does not end");
+        WAIT.retry(exit).await?;
+        Ok(process.log())
     }
 
     /// Partitions these nodes from the others. An empty list heals the network.
     pub fn cut(&self, apart: &[usize]) {
-        self.wiring
-            .send_modify(|wiring| wiring.apart = apart.into());
+        let mut wiring = lock(&self.wiring);
+        wiring.apart = apart.into();
+        wiring.update_links();
     }
 
     /// Where a running node serves clients.
     pub fn address(&self, index: usize) -> SocketAddr {
-        self.nodes[index].running.as_ref().expect("the node runs").1
+        self.nodes[index].clients.expect("the node runs")
     }
 
     /// The data directory of a node.
     pub fn directory(&self, index: usize) -> PathBuf {
-        self.directory.path().join(format!("n{}", index + 1))
+        self.processes.directory(index)
     }
 
     /// Sends a command to a node, and returns the reply as text.
@@ -240,44 +239,16 @@ impl Cluster {
         args: &[&str],
         is_met: impl Fn(&str) -> bool,
     ) -> anyhow::Result<()> {
-        let start = Instant::now();
-        loop {
-            match self.ask(index, args).await {
-                Ok(answer) if is_met(&answer) => return Ok(()),
-                answer if start.elapsed() > WAIT_TIME_MAX => {
-                    bail!("node {} answers {answer:?} to {args:?}", index + 1)
-                }
-                _ => sleep(Duration::from_millis(20)).await,
-            }
-        }
+        let look = async || match self.ask(index, args).await {
+            Ok(answer) if is_met(&answer) => Ok(()),
+            answer => bail!("node {} answers {answer:?} to {args:?}", index + 1),
+        };
+        WAIT.retry(look).await
     }
 }
 
-/// Accepts the connections for node `to`, and forwards each of them.
-async fn proxy(
-    listener: TcpListener,
-    to: usize,
-    wiring: watch::Receiver<Wiring>,
-) -> io::Result<()> {
-    let mut connections = JoinSet::new();
-    loop {
-        connections.spawn(proxy_connection(
-            listener.accept().await?.0,
-            to,
-            wiring.clone(),
-        ));
-        // Reap the tasks of closed connections.
-        while connections.try_join_next().is_some() {}
-    }
-}
-
-/// Forwards one connection. During a partition between its two nodes it goes silent, and when the
-/// partition heals it is closed.
-async fn proxy_connection(
-    mut dialer: TcpStream,
-    to: usize,
-    mut wiring: watch::Receiver<Wiring>,
-) -> anyhow::Result<()> {
+/// Chooses the link of a connection to node `to`.
+fn route(mut dialer: &TcpStream, to: usize, wiring: &Mutex<Wiring>) -> io::Result<Route> {
     let mut hello = Vec::new();
     let from = loop {
         // Read until the hello shows which node has dialled. Its offset in the handshake depends on
@@ -285,36 +256,25 @@ async fn proxy_connection(
         let sender = |start| frame::take(&mut &hello[start..]).ok()??.sender();
         if let Some(from) = (0..hello.len()).find_map(sender) {
             break from.member().index();
-        } else if dialer.read_buf(&mut hello).await? == 0 {
-            return Ok(());
+        }
+        let mut chunk = [0; 4096];
+        match dialer.read(&mut chunk)? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            len => hello.extend_from_slice(&chunk[..len]),
         }
     };
 
-    let is_cut = |wiring: &Wiring| wiring.apart.contains(&from) != wiring.apart.contains(&to);
-    let listens = wiring.borrow().listens[to];
-    let mut node = TcpStream::connect(listens.context("the node does not run")?).await?;
-    dialer.set_nodelay(true)?;
-    node.set_nodelay(true)?;
-    let passing = async {
-        node.write_all(&hello).await?;
-        copy_bidirectional(&mut dialer, &mut node).await
-    };
-    select! {
-        biased;
-        () = until(&mut wiring, is_cut) => {}
-        _ = passing => return Ok(()),
-    }
-
-    // The nodes are partitioned: discard the bytes, and keep the connection open.
-    let mut sink = tokio::io::sink();
-    select! {
-        () = until(&mut wiring, |wiring| !is_cut(wiring)) => {}
-        _ = tokio::io::copy(&mut dialer, &mut sink) => {}
-    }
-    Ok(())
+    let mut wiring = lock(wiring);
+    let link = wiring.links.entry((from, to)).or_default().clone();
+    wiring.update_links();
+    Ok(Route {
+        target: wiring.listens[to].ok_or(io::ErrorKind::NotConnected)?,
+        prefix: hello,
+        inbound: link.clone(),
+        outbound: link,
+    })
 }
 
-async fn until(wiring: &mut watch::Receiver<Wiring>, is_met: impl FnMut(&Wiring) -> bool) {
-    // An error means that the cluster is gone.
-    let _ = wiring.wait_for(is_met).await;
+fn lock(wiring: &Mutex<Wiring>) -> MutexGuard<'_, Wiring> {
+    wiring.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -30,7 +30,7 @@ impl Subject {
 
     pub(super) async fn kv(program: &Path) -> anyhow::Result<Self> {
         let mut group = Group::prepare(std::path::absolute(program)?)?;
-        let (network, addresses) = Network::between(&group.peer_addresses()).await?;
+        let (network, addresses) = Network::between(&group.peer_addresses())?;
         group.announce(&addresses);
         group.bootstrap("raft").await?;
 
@@ -103,7 +103,7 @@ impl Subject {
     pub(super) async fn end(self) -> anyhow::Result<()> {
         match self {
             Self::Mesh(_) => Ok(()),
-            Self::Kv(group, _) => group.clean_up().await,
+            Self::Kv(group, _) => group.clean_up(),
         }
     }
 }

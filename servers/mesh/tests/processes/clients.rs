@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use loopback::process::{Signal, signal};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use harness::certificates::Authority;
+use loopback::process::Signal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -233,31 +233,11 @@ async fn only_clients_with_the_password_are_served_and_idle_ones_make_room() {
     );
 }
 
-/// Makes an authority, and certificates for nodes 1 and 2, whose names begin with `name`.
+/// Makes an authority, and certificates for nodes 1 and 2, in the directory `name`.
 fn certify(root: &Path, name: &str) {
-    let (key, mut params) = (
-        KeyPair::generate().unwrap(),
-        CertificateParams::new([]).unwrap(),
-    );
-    params.distinguished_name.push(DnType::CommonName, name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    fs::write(
-        root.join(format!("{name}.ca")),
-        params.self_signed(&key).unwrap().pem(),
-    )
-    .unwrap();
-    let issuer = Issuer::new(params, key);
-    for id in 1..=2 {
-        let key = KeyPair::generate().unwrap();
-        let params =
-            CertificateParams::new([format!("node-{id}.mesh"), "127.0.0.1".into()]).unwrap();
-        fs::write(
-            root.join(format!("{name}{id}.pem")),
-            params.signed_by(&key, &issuer).unwrap().pem(),
-        )
-        .unwrap();
-        fs::write(root.join(format!("{name}{id}.key")), key.serialize_pem()).unwrap();
-    }
+    let authority = Authority::new(root, name);
+    authority.sign("node-1.mesh");
+    authority.sign("node-2.mesh");
 }
 
 #[tokio::test]
@@ -269,8 +249,9 @@ async fn with_certificates_only_nodes_of_the_authority_join_and_clients_speak_tl
         .for_each(|name| certify(root, name));
     fs::write(root.join("password"), "secret").unwrap();
     let tls = |name: &str, id: u8| {
+        let stem = format!("{name}/node-{id}.mesh");
         format!(
-            "--tls-cert {name}{id}.pem --tls-key {name}{id}.key --tls-ca {name}.ca --password-file password"
+            "--tls-cert {stem}.pem --tls-key {stem}.key --tls-ca {name}/ca.pem --password-file password"
         )
     };
     let mut cluster = start(1).await;
@@ -307,27 +288,31 @@ async fn with_certificates_only_nodes_of_the_authority_join_and_clients_speak_tl
         )
     };
     assert!(backup("").unwrap_err().contains("needs TLS"));
-    assert!(backup("--tls-ca ours.ca").unwrap_err().contains("NOAUTH"));
+    assert!(
+        backup("--tls-ca ours/ca.pem")
+            .unwrap_err()
+            .contains("NOAUTH")
+    );
     assert_eq!(
-        backup("--tls-ca ours.ca --password-file password").unwrap(),
+        backup("--tls-ca ours/ca.pem --password-file password").unwrap(),
         "backup has 1 keys\n"
     );
 
     // A new authority signs new certificates in the same files.
     certify(root, "ours");
-    signal(two.child.id().unwrap(), Signal::HUP).unwrap();
+    two.node.signal(Signal::HUP).unwrap();
     let mut tries = 0..600;
     let info = loop {
-        match info(two.clients, &root.join("ours.ca")).await {
+        match info(two.clients, &root.join("ours/ca.pem")).await {
             Ok(info) => break info,
             Err(error) => assert!(tries.next().is_some(), "{error}"),
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
-    // rcgen's certificates last until the year 4096.
+    // The certificates last until the year 4096.
     let expiry = "mesh_certificate_expiry_timestamp_seconds:67090118400\r\n";
     assert!(info.contains(expiry), "{info}");
-    two.terminate().await;
+    two.terminate();
 }
 
 /// What `INFO` answers to a client that trusts this authority.

@@ -3,27 +3,21 @@
 use std::time::Duration;
 
 use harness::ports::free_address;
-use harness::slow_link::SlowLink;
+use loopback::proxy::{Link, Proxy};
 use tokio::time::{sleep, timeout};
 
-use super::{Connection, Process};
+use super::Process;
 
 const VALUE_BYTES: usize = 1_000_000;
 const BYTES_PER_SECOND: u32 = 200_000;
 
-async fn ask(node: &Process, words: &[&str]) -> String {
-    let mut connection = Connection::open(node.clients).await.unwrap();
-    let words = Vec::from_iter(words.iter().map(|it| it.as_bytes()));
-    connection.call(&words, |it| it.to_string()).await.unwrap()
-}
-
 /// Writes at one node, and waits until the other's key count is `keys`.
 async fn copy([from, to]: &[Process; 2], (key, value): (&str, &str), keys: &str) {
     let copied = async {
-        while ask(from, &["SET", key, value]).await != "+OK" {
+        while from.ask(&["SET", key, value]).await != "+OK" {
             sleep(Duration::from_millis(50)).await;
         }
-        while !ask(to, &["INFO"]).await.contains(keys) {
+        while !to.ask(&["INFO"]).await.contains(keys) {
             sleep(Duration::from_millis(50)).await;
         }
     };
@@ -34,7 +28,8 @@ async fn copy([from, to]: &[Process; 2], (key, value): (&str, &str), keys: &str)
 async fn write_slowly() -> (usize, usize) {
     let root = tempfile::tempdir().unwrap();
     let [announced, listen] = [(); 2].map(|()| free_address());
-    let link = SlowLink::start(&[(announced, listen)]);
+    let link = Link::default();
+    let _proxy = Proxy::start(announced, listen, &link).unwrap();
     let first = Process::serve(root.path(), "--dir 1 --id 1 --bootstrap");
     let first = first.await.unwrap();
     let options = format!(
@@ -46,7 +41,7 @@ async fn write_slowly() -> (usize, usize) {
     copy(&nodes, ("short", "x"), "mesh_keys:1").await;
     link.limit(BYTES_PER_SECOND);
     copy(&nodes, ("long", &"x".repeat(VALUE_BYTES)), "mesh_keys:2").await;
-    (link.connections(), link.bytes())
+    (link.dials(), link.bytes())
 }
 
 /// A loaded machine can make a node look dead, so one of three attempts has to succeed.

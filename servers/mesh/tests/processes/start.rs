@@ -1,24 +1,16 @@
 //! Nodes that are started with the wrong directory, and nodes that are stopped.
 
 use std::fs;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpSocket;
-use tokio::process::Command;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use super::{Connection, PROGRAM, Process};
-
-async fn ask(node: &Process, request: &str) -> String {
-    let mut connection = Connection::open(node.clients).await.unwrap();
-    let words = Vec::from_iter(request.split(' ').map(str::as_bytes));
-    connection.call(&words, |it| it.to_string()).await.unwrap()
-}
+use super::{PROGRAM, Process};
 
 async fn set(node: &Process, value: &str) {
-    assert_eq!(ask(node, &format!("SET key {value}")).await, "+OK");
+    assert_eq!(node.ask(&["SET", "key", value]).await, "+OK");
 }
 
 #[tokio::test]
@@ -47,7 +39,7 @@ async fn the_directory_of_another_mesh_is_not_served_beside_the_contact() {
     let join = |node: &Process| format!("--dir c --id 2 --join {}", node.peers);
     let member = serve(join(&theirs)).await.unwrap();
     set(&member, "theirs").await;
-    member.terminate().await;
+    member.terminate();
     let refused = serve(join(&ours)).await.unwrap_err();
     assert!(
         refused.contains("another mesh") && refused.contains("own directory"),
@@ -65,34 +57,22 @@ async fn after_sigterm_the_journal_is_closed() {
     };
     let node = serve().await;
     set(&node, "value").await;
-    node.terminate().await;
+    node.terminate();
     let folder = node_io::Folder::open(root.path().join("1")).unwrap();
     let (_, found) = node_io::Journal::open(folder, Default::default(), |_, _| {}).unwrap();
     assert_eq!(found, node_io::journal::Recovery::Closed);
 }
 
 /// Starts a new node, and returns its first warning that mentions `--join`.
-async fn warning_about_join(options: &str) -> String {
+fn warning_about_join(options: &str) -> String {
     let root = tempfile::tempdir().unwrap();
     let words =
         format!("serve --dir 1 --id 1 --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 {options}");
-    let mut child = Command::new(PROGRAM)
-        .args(words.split(' '))
-        .current_dir(root.path())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-    loop {
-        let line = timeout(Duration::from_secs(120), lines.next_line()).await;
-        let line = line.unwrap().unwrap().unwrap();
-        if line.contains("WARN") && line.contains("--join") {
-            child.kill().await.unwrap();
-            return line;
-        }
-    }
+    let mut command = Command::new(PROGRAM);
+    command.args(words.split(' ')).current_dir(root.path());
+    let process = loopback::Process::spawn_piped(command.stderr(Stdio::piped())).unwrap();
+    let line = process.await_log(&["WARN", "--join"], Duration::from_secs(120));
+    line.unwrap()
 }
 
 #[tokio::test]
@@ -101,12 +81,12 @@ async fn a_join_at_a_wrong_address_named_no_cure() {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = socket.local_addr().unwrap();
-    let said = warning_about_join(&format!("--join {address}")).await;
+    let said = warning_about_join(&format!("--join {address}"));
     assert!(
         said.contains("must be the --peer-listen of another node"),
         "{said}"
     );
-    let said = warning_about_join(&format!("--join {address} --peer-announce {address}")).await;
+    let said = warning_about_join(&format!("--join {address} --peer-announce {address}"));
     assert!(said.contains("--join is its own address"), "{said}");
 }
 
@@ -120,11 +100,11 @@ async fn a_removed_id_was_dialled_at_the_address_of_its_successor() {
     let join = |id: u8| format!("--dir {id} --id {id} --join {}", first.peers);
     let old = Process::serve(root, &join(2)).await.unwrap();
     let address = old.peers.to_string();
-    old.terminate().await;
-    assert_eq!(ask(&first, "MESH.REMOVE 2").await, "+OK");
+    old.terminate();
+    assert_eq!(first.ask(&["MESH.REMOVE", "2"]).await, "+OK");
     let new = Process::serve_at(root, &address, &join(3)).await.unwrap();
     let refusals = async || {
-        let info = ask(&new, "INFO").await;
+        let info = new.ask(&["INFO"]).await;
         info.lines()
             .find(|it| it.contains("peer_refusals"))
             .unwrap()
@@ -144,7 +124,7 @@ async fn a_removed_id_was_dialled_at_the_address_of_its_successor() {
     // The removed node is reached again when it returns at another address.
     let _returned = Process::serve(root, &join(2)).await.unwrap();
     for attempt in 1.. {
-        let nodes = ask(&first, "MESH.NODES").await;
+        let nodes = first.ask(&["MESH.NODES"]).await;
         if nodes.matches("level").count() == 2 {
             break;
         }

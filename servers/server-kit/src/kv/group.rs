@@ -1,26 +1,23 @@
 //! Runs the three server processes of a kv group: bootstraps, kills, pauses and restarts them.
 //!
 //! Everything goes through the public command line; nothing here knows a node's internals.
-//! The processes are started by [`process::spawn`], so none outlives its parent.
 
 use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Instant;
 
 use anyhow::{Context, bail};
-use rustix::process::{Pid, Signal};
+use loopback::process::Signal;
+use loopback::{Cluster, Wait};
 use tempfile::TempDir;
-use tokio::io::AsyncWriteExt;
-use tokio::process::{Child, Command};
-use tokio::time::{sleep, timeout};
+use tokio::process::Command;
+use tokio::time::timeout;
 
 use super::view::View;
-use crate::process;
 
 /// How many nodes there are.
 pub const NODES: usize = 3;
@@ -34,9 +31,6 @@ const COMMAND_TIME_MAX: Duration = Duration::from_secs(120);
 /// The pause between two polls of the nodes' views.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How much of the end of a log is shown when its process has ended by itself.
-const LOG_TAIL_LEN: usize = 2000;
-
 /// A command has reported an error, as opposed to crashing or hanging.
 #[derive(Debug)]
 pub struct CommandFailed(String);
@@ -49,7 +43,7 @@ impl fmt::Display for CommandFailed {
 
 impl core::error::Error for CommandFailed {}
 
-/// One node: its directory, its addresses, and its process while it runs.
+/// One node: its addresses, and the faults that it is under.
 #[derive(Debug)]
 pub struct Node {
     /// The node's id in the group.
@@ -59,9 +53,6 @@ pub struct Node {
     peer_address: SocketAddr,
     /// Where other nodes reach this one, if not at `peer_address`.
     announced: Option<SocketAddr>,
-    directory: PathBuf,
-    log: PathBuf,
-    process: Option<Child>,
     /// Whether the process is paused by SIGSTOP.
     is_paused: bool,
     /// Whether the node is being removed from the group, so that its process may exit by itself.
@@ -72,9 +63,8 @@ pub struct Node {
 #[derive(Debug)]
 pub struct Group {
     program: PathBuf,
-    /// Declared before the directory, so that the processes end before it is removed.
     nodes: Vec<Node>,
-    directory: TempDir,
+    processes: Cluster<TempDir>,
 }
 
 impl Group {
@@ -94,17 +84,16 @@ impl Group {
             id,
             address: pair[0],
             peer_address: pair[1],
-            directory: directory.path().join(format!("n{id}")),
             announced: None,
-            log: directory.path().join(format!("n{id}.log")),
-            process: None,
             is_paused: false,
             is_leaving: false,
         });
+        let mut processes = Cluster::new(directory);
+        (0..NODES).for_each(|_| processes.add());
         Ok(Self {
             program,
             nodes: nodes.collect(),
-            directory,
+            processes,
         })
     }
 
@@ -174,7 +163,7 @@ impl Group {
             .args(["--listen", &node.address.to_string()])
             .args(["--peer-listen", &node.peer_address.to_string()])
             .arg("--dir")
-            .arg(&node.directory)
+            .arg(self.processes.directory(index))
             .args(extra_args);
         if let Some(address) = node.announced {
             command.args(["--peer-announce", &address.to_string()]);
@@ -206,17 +195,14 @@ impl Group {
     /// # Errors
     /// The program cannot be run.
     pub fn start(&mut self, index: usize) -> anyhow::Result<()> {
-        let node = &mut self.nodes[index];
-        let log = File::options().create(true).append(true).open(&node.log)?;
-        let mut command = Command::new(&self.program);
+        let process = &self.processes[index];
+        let mut command = std::process::Command::new(&self.program);
         command
             .args(["serve", "--exit-with-stdin", "--dir"])
-            .arg(&node.directory)
-            .stdout(log.try_clone()?)
-            .stderr(log);
-        let child = process::spawn(&mut command).context("cannot start a server process")?;
-        node.process = Some(child);
-        Ok(())
+            .arg(self.processes.directory(index))
+            .stdout(process.open_log()?);
+        let started = process.start_detached(&mut command);
+        started.context("cannot start a server process")
     }
 
     /// Kills the process of a node with SIGKILL and waits until it is gone.
@@ -225,8 +211,8 @@ impl Group {
     /// A process had already exited by itself. The error includes the end of its log.
     pub async fn kill(&mut self, index: usize) -> anyhow::Result<()> {
         self.check()?;
-        if let Some(mut process) = self.nodes[index].process.take() {
-            process.kill().await.context("cannot kill a process")?;
+        if self.processes[index].is_started() {
+            self.processes[index].kill_async().await?;
         }
         Ok(())
     }
@@ -236,15 +222,13 @@ impl Group {
     /// # Errors
     /// The node has no process.
     pub fn set_paused(&mut self, index: usize, is_paused: bool) -> anyhow::Result<()> {
-        let node = &mut self.nodes[index];
-        let id = node.process.as_ref().and_then(Child::id);
         let signal = if is_paused {
             Signal::STOP
         } else {
             Signal::CONT
         };
-        loopback::process::signal(id.context("there is no process")?, signal)?;
-        node.is_paused = is_paused;
+        self.processes[index].signal(signal)?;
+        self.nodes[index].is_paused = is_paused;
         Ok(())
     }
 
@@ -252,14 +236,8 @@ impl Group {
     ///
     /// # Errors
     /// The node has no process, or its standard input cannot be written.
-    pub async fn set_clock(&mut self, index: usize, ahead: i64) -> anyhow::Result<()> {
-        let process = self.nodes[index].process.as_mut();
-        let stdin = process.and_then(|process| process.stdin.as_mut());
-        let stdin = stdin.context("there is no process")?;
-        stdin
-            .write_all(format!("clock {ahead}\n").as_bytes())
-            .await?;
-        Ok(())
+    pub fn set_clock(&mut self, index: usize, ahead: i64) -> anyhow::Result<()> {
+        Ok(self.processes[index].with(|process| process.tell(&format!("clock {ahead}")))?)
     }
 
     /// Simulates a full disk for a node, or ends that. This also affects its log. It lowers the
@@ -270,9 +248,9 @@ impl Group {
     /// There is no process.
     #[cfg(target_os = "linux")]
     pub fn fill_disk(&self, index: usize, is_full: bool) -> anyhow::Result<()> {
-        use rustix::process::{Resource, getrlimit, prlimit};
+        use rustix::process::{Pid, Resource, getrlimit, prlimit};
 
-        let id = self.nodes[index].process.as_ref().and_then(Child::id);
+        let id = self.processes[index].pid();
         let id = id.and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
         let mut limit = getrlimit(Resource::Fsize);
         if is_full {
@@ -302,13 +280,12 @@ impl Group {
     /// # Errors
     /// `kv join` failed. After [`CommandFailed`], this can be called again.
     pub async fn join_again(&mut self, index: usize, member: usize) -> anyhow::Result<()> {
-        if let Some(mut process) = self.nodes[index].process.take() {
-            // The process has already exited, unless it has not learned of its removal.
-            let _ = process.kill().await;
-        }
+        // The process has already exited, unless it has not learned of its removal.
+        let _ = self.processes[index].kill_async().await;
         // A refused join leaves no directory.
-        if self.nodes[index].directory.exists() {
-            fs::remove_dir_all(&self.nodes[index].directory)?;
+        let directory = self.processes.directory(index);
+        if directory.exists() {
+            fs::remove_dir_all(directory)?;
         }
         let member = self.nodes[member].address.to_string();
         self.run(index, "join", &["--member", &member]).await?;
@@ -321,16 +298,9 @@ impl Group {
     /// # Errors
     /// A process has exited. The error includes the end of its log.
     pub fn check(&mut self) -> anyhow::Result<()> {
-        for node in self.nodes.iter_mut().filter(|node| !node.is_leaving) {
-            let Some(process) = &mut node.process else {
-                continue;
-            };
-            if let Some(status) = process.try_wait()? {
-                let tail = tail(&node.log);
-                bail!(
-                    "n{} ended by itself ({status}); its log ends with:\n{tail}",
-                    node.id
-                );
+        for (node, process) in self.nodes.iter().zip(self.processes.iter()) {
+            if !node.is_leaving {
+                process.check()?;
             }
         }
         Ok(())
@@ -339,12 +309,12 @@ impl Group {
     /// The current view of each node, or `None` for a node that does not answer.
     pub async fn views(&self) -> Vec<Option<View>> {
         let mut views = Vec::with_capacity(NODES);
-        for node in &self.nodes {
-            let view = match node.process {
-                Some(_) if !node.is_paused => View::of(node.address).await.ok(),
-                Some(_) | None => None,
-            };
-            views.push(view);
+        for (node, process) in self.nodes.iter().zip(self.processes.iter()) {
+            views.push(if process.is_started() && !node.is_paused {
+                View::of(node.address).await.ok()
+            } else {
+                None
+            });
         }
         views
     }
@@ -379,18 +349,14 @@ impl Group {
         time_max: Duration,
         mut is_met: impl FnMut(&[Option<View>]) -> bool,
     ) -> anyhow::Result<Result<Vec<Option<View>>, Vec<Option<View>>>> {
-        let end = Instant::now() + time_max;
-        loop {
+        let mut views = Vec::new();
+        let look = async || {
             self.check()?;
-            let views = self.views().await;
-            if is_met(&views) {
-                return Ok(Ok(views));
-            }
-            if Instant::now() > end {
-                return Ok(Err(views));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+            views = self.views().await;
+            anyhow::Ok(is_met(&views).then_some(()))
+        };
+        let met = Wait::new(time_max, POLL_INTERVAL).poll_async(look).await?;
+        Ok(if met.is_some() { Ok(views) } else { Err(views) })
     }
 
     /// Waits until there is a leader, and returns its index.
@@ -417,29 +383,24 @@ impl Group {
 
     /// The ends of the nodes' logs, for an error message.
     pub fn log_tails(&self) -> String {
-        let logs: Vec<String> = self.nodes.iter().map(|node| tail(&node.log)).collect();
+        let logs = Vec::from_iter(self.processes.iter().map(loopback::Node::end_of_log));
         logs.join("\n--\n")
     }
 
     /// How many bytes of data each node has on disk.
     pub fn bytes_on_disk(&self) -> Vec<u64> {
-        let nodes = self.nodes.iter();
-        nodes.map(|node| directory_len(&node.directory)).collect()
+        let len = |index| directory_len(&self.processes.directory(index));
+        (0..NODES).map(len).collect()
     }
 
     /// Ends all processes and removes all data.
     ///
     /// # Errors
     /// Something could not be removed.
-    pub async fn clean_up(mut self) -> anyhow::Result<()> {
-        for node in &mut self.nodes {
-            if let Some(mut process) = node.process.take() {
-                // An error means that the process has already exited.
-                let _ = process.kill().await;
-            }
-        }
-        let path = self.directory.path().display().to_string();
-        let removed = self.directory.close();
+    pub fn clean_up(self) -> anyhow::Result<()> {
+        let directory = self.processes.stop();
+        let path = directory.path().display().to_string();
+        let removed = directory.close();
         removed.with_context(|| format!("cannot remove {path}"))
     }
 }
@@ -453,13 +414,6 @@ fn leader_of(views: &[Option<View>]) -> Option<usize> {
     leaders
         .max_by_key(|(view, _)| view.term)
         .map(|(_, index)| index)
-}
-
-fn tail(log: &Path) -> String {
-    let text = fs::read(log).unwrap_or_default();
-    let start = text.len().saturating_sub(LOG_TAIL_LEN);
-    let text = String::from_utf8_lossy(&text[start..]);
-    text.trim_end().to_owned()
 }
 
 fn directory_len(directory: &Path) -> u64 {

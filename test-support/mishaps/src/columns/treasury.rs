@@ -11,7 +11,6 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::{ChildStdin, Command};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -104,19 +103,14 @@ fn lines(node: &Node) -> Result<Vec<String>> {
 
 /// The card of a process that was just started, unless it exits first.
 fn await_card(node: &Node) -> Result<Option<Card>> {
-    let start = Instant::now();
-    while node.pid().is_some() {
-        if let Some(line) = lines(node)?.first() {
-            return Card::read(line).map(|[card]| Some(card));
-        }
-        ensure!(
-            start.elapsed() < CARD_TIMEOUT,
-            "{} prints no card",
-            node.name()
-        );
-        thread::sleep(Duration::from_millis(10));
-    }
-    Ok(None)
+    let look = || match node.pid() {
+        Some(_) => anyhow::Ok(lines(node)?.into_iter().next().map(Some)),
+        None => Ok(Some(None)),
+    };
+    let line = loopback::Wait::new(CARD_TIMEOUT, Duration::from_millis(10)).poll(look)?;
+    let line = line.with_context(|| format!("{} prints no card", node.name()))?;
+    line.map(|line| Card::read(&line).map(|[card]| card))
+        .transpose()
 }
 
 fn report(node: &Node) -> Result<Report> {
@@ -167,7 +161,7 @@ impl Program for Treasury {
         };
         let mut members = lock(&self.members);
         let member = members.entry(id).or_insert_with(|| Member {
-            name: node.name(),
+            name: node.name().into(),
             card,
             secret: fs::read(node.directory.join(SECRET)).unwrap_or_default(),
             input: None,

@@ -2,10 +2,9 @@
 
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::time::Instant;
 
 use anyhow::{Context, bail, ensure};
-use tokio::time::sleep;
+use loopback::Wait;
 
 use crate::admin::cluster::backup::check_partition;
 use crate::admin::cluster::shard::call;
@@ -35,17 +34,12 @@ struct Node {
 /// # Errors
 /// An invariant is violated, or a node cannot be queried. The message says which.
 pub async fn audit(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<()> {
-    let start = Instant::now();
-    loop {
-        let nodes = observe(addresses, keys).await;
-        let checked = nodes.and_then(|nodes| check_converged(&nodes).map(|()| nodes));
-        match checked {
-            // Convergence takes time, but stray keys in a converged cluster are a failure at once.
-            Ok(nodes) => return check_keys(&nodes),
-            Err(error) if start.elapsed() > TIMEOUT => return Err(error),
-            Err(_) => sleep(POLL_INTERVAL).await,
-        }
-    }
+    let converged = async || {
+        let nodes = observe(addresses, keys).await?;
+        check_converged(&nodes).map(|()| nodes)
+    };
+    // Convergence takes time, but stray keys in a converged cluster are a failure at once.
+    check_keys(&Wait::new(TIMEOUT, POLL_INTERVAL).retry(converged).await?)
 }
 
 /// Queries every node once.

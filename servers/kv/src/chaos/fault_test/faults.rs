@@ -164,7 +164,7 @@ impl<'a> Faults<'a> {
         self.unused_key = unused_key.into();
         self.skew = SKEWS[number % SKEWS.len()];
         for index in 0..self.group.nodes().len() {
-            self.group.set_clock(index, self.skew).await?;
+            self.group.set_clock(index, self.skew)?;
         }
         Ok(())
     }
@@ -210,7 +210,7 @@ impl<'a> Faults<'a> {
             Fault::SetClock => {
                 let day = i64::try_from(DAY.as_millis())?;
                 let ahead = if rng.chance(500) { day } else { -day };
-                self.group.set_clock(victim, ahead).await?;
+                self.group.set_clock(victim, ahead)?;
             }
             Fault::FillDisk => self.group.fill_disk(victim, true)?,
             Fault::Remove => {
@@ -322,10 +322,10 @@ impl<'a> Faults<'a> {
             match fault {
                 Fault::Kill => {
                     self.group.start(*victim)?;
-                    self.group.set_clock(*victim, self.skew).await?;
+                    self.group.set_clock(*victim, self.skew)?;
                 }
                 Fault::Stop => self.group.set_paused(*victim, false)?,
-                Fault::SetClock => self.group.set_clock(*victim, self.skew).await?,
+                Fault::SetClock => self.group.set_clock(*victim, self.skew)?,
                 Fault::FillDisk => self.group.fill_disk(*victim, false)?,
                 _ => {}
             }
@@ -334,7 +334,7 @@ impl<'a> Faults<'a> {
         // Joining needs a working group, so removed nodes come after all other faults are healed.
         for (victim, _) in victims.iter().filter(|(_, fault)| **fault == Fault::Remove) {
             self.replace(*victim).await?;
-            self.group.set_clock(*victim, self.skew).await?;
+            self.group.set_clock(*victim, self.skew)?;
         }
 
         self.commit_barrier().await?;
