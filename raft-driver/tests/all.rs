@@ -19,7 +19,6 @@ macro_rules! by_protocol {
 
 mod admission;
 mod amnesia;
-mod authority;
 mod bounds;
 mod cluster;
 mod common;

@@ -18,7 +18,6 @@ macro_rules! by_protocol {
 
 mod admission;
 mod amnesia;
-mod authority;
 mod cluster;
 mod common;
 mod forwarding;

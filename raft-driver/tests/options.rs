@@ -4,11 +4,11 @@ use std::io::{ErrorKind, Read as _};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 
+use harness::certificates::{Authority, new_year};
 use raft_driver::tcp::{self, Options};
 use raft_driver::{Member, udp};
 use tempfile::tempdir;
 
-use crate::authority::Authority;
 use crate::common::addresses;
 use crate::log::{capture, wait_for_line};
 use crate::peers::{numbers, write};
@@ -73,29 +73,36 @@ fn udp_tries_every_address_of_a_member() {
     write(&first, 1);
 }
 
+/// Options with a new certificate for this node.
+fn secured(authority: &Authority, id: u64) -> Options {
+    let name = format!("node-{id}.raft-driver");
+    let files = authority.issue(&name, &[&name], new_year(4000));
+    Options::new().tls(files.certificate, files.key, files.authority)
+}
+
 #[test]
 fn with_tls_only_nodes_with_a_certificate_of_the_cluster_join() {
     capture();
-    let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
     let (root, all) = (tempdir().unwrap(), addresses(3));
+    let [ours, theirs] = ["ours", "theirs"].map(|name| Authority::new(root.path(), name));
     let path = |id: u64| root.path().join(id.to_string());
     let [first, second]: [Member<List>; 2] =
-        [1, 2].map(|id| tcp::start_with(id, &all[..2], path(id), &ours.options(id)).unwrap());
+        [1, 2].map(|id| tcp::start_with(id, &all[..2], path(id), &secured(&ours, id)).unwrap());
     write(&second, 1);
 
     let join = |options: &Options, path: &Path| {
         tcp::join_with::<List>(3, &all[2].1, &all[..2], path, options)
     };
-    let error = join(&ours.options(2), &path(3)).err().unwrap();
+    let error = join(&secured(&ours, 2), &path(3)).err().unwrap();
     assert!(error.to_string().contains("node 3 cannot use"), "{error}");
-    for (options, seed) in [(Options::new(), 0), (theirs.options(3), 1)] {
+    for (options, seed) in [(Options::new(), 0), (secured(&theirs, 3), 1)] {
         let seeds = &all[seed..=seed];
         let stranger = tcp::join_with::<List>(3, &all[2].1, seeds, path(3), &options).unwrap();
         wait_for_line(&[&seeds[0].1, "refuse"]);
         assert_eq!(stranger.operate(|_, _| ()), None, "it is in no cluster");
     }
     assert_eq!(first.operate(|raft, _| raft.members().count()), Some(2));
-    let third = join(&ours.options(3), &path(3)).unwrap();
+    let third = join(&secured(&ours, 3), &path(3)).unwrap();
     write(&third, 2);
     assert_eq!(numbers(&third), [1, 2]);
 }

@@ -5,13 +5,16 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use anyhow::{Context as _, Result, ensure};
+use loopback::proxy::{Link, Proxy};
 
 use crate::child::Child;
 use crate::cluster::{Cluster, Driver, UNLIMITED, free_addresses, wait_until};
 use crate::map::{Map, PUT_BYTES};
-use crate::proxy::{Proxy, ROUND_TRIP};
 use crate::{Row, quantile};
 
+/// A node sends frames only on connections that it has dialled. So a proxy in front of the distant
+/// node delays its inbound traffic by a whole round trip.
+const ROUND_TRIP: Duration = Duration::from_millis(20);
 const IN_FLIGHT: usize = 1024;
 const CYCLES: u64 = 2;
 const RESTARTS: usize = 3;
@@ -196,11 +199,13 @@ fn catch_up(cluster: &mut Cluster, leader: u64, lost: u64) -> Result<()> {
     fs::remove_dir_all(cluster.path(lost))?;
     cluster.node(leader)?.ask::<0>(&format!("remove {lost}"))?;
     let listen = free_addresses(1)?.remove(0);
-    let proxy = Proxy::start(listen.clone())?;
+    let link = Link::with_latency(ROUND_TRIP);
+    let proxy = Proxy::start("127.0.0.1:0".parse()?, listen.parse()?, &link)?;
+    let announced = proxy.address().to_string();
     let (before, began) = (cluster.status(leader)?, Instant::now());
     cluster.load(leader, IN_FLIGHT, (peak / 2.0) as u64)?;
-    cluster.start_node(4, &listen, &proxy.address)?;
-    (cluster.node(leader)?).ask::<0>(&format!("add 4 {}", proxy.address))?;
+    cluster.start_node(4, &listen, &announced)?;
+    (cluster.node(leader)?).ask::<0>(&format!("add 4 {announced}"))?;
     let read = |cluster: &mut Cluster| {
         let began = Instant::now();
         cluster.node(4)?.ask::<1>("commands")?;
@@ -208,7 +213,7 @@ fn catch_up(cluster: &mut Cluster, leader: u64, lost: u64) -> Result<()> {
         Ok(began.elapsed())
     };
     wait_until("not caught up", || Ok(read(cluster)? < READ_TIME_MAX))?;
-    let (seconds, sent) = (began.elapsed().as_secs_f64(), proxy.delayed_bytes());
+    let (seconds, sent) = (began.elapsed().as_secs_f64(), link.bytes() as u64);
     let rate = (cluster.status(leader)?.acknowledged - before.acknowledged) as f64 / seconds;
     ensure!(sent > before.snapshot_bytes, "the proxy was bypassed");
     let (observed, mut reads) = (Instant::now(), Vec::new());

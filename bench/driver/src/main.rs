@@ -12,7 +12,6 @@ mod large;
 mod latency;
 mod map;
 mod node;
-mod proxy;
 mod rate;
 mod resp_server;
 

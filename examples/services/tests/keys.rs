@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use mishaps::http::Client;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use harness::certificates::{Authority, LAST_YEAR, new_year};
+use harness::http::Client;
 
 use crate::cluster::{Node, Protocol, bootstrap, list, nodes, until};
 
@@ -23,27 +23,15 @@ on_both_protocols! {
 }
 
 fn certify(nodes: &mut [Node]) {
-    let (mut authority, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    authority.distinguished_name.push(DnType::CommonName, "ca");
-    let authority_pem = authority.self_signed(&key).unwrap().pem();
-    let issuer = Issuer::new(authority, key);
+    let authority = Authority::new(nodes[0].home.path(), "ca");
     for node in nodes {
         let name = match node.protocol {
             "paxos" => format!("node-{}.paxos-example", node.id),
             _ => format!("node-{}.cluster-example", node.id),
         };
-        let own = CertificateParams::new([name]).unwrap();
-        let key = KeyPair::generate().unwrap();
-        let own = own.signed_by(&key, &issuer).unwrap().pem();
+        let files = authority.issue(&name, &[&name], new_year(LAST_YEAR));
         node.flags.push("--tls".into());
-        for (name, pem) in [
-            ("own", &own),
-            ("key", &key.serialize_pem()),
-            ("ca", &authority_pem),
-        ] {
-            let path = node.home.path().join(name);
-            fs::write(&path, pem).unwrap();
+        for path in [files.certificate, files.key, files.authority] {
             node.flags.push(path.display().to_string());
         }
     }

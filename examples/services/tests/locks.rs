@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use mishaps::http::Response;
+use harness::http::Response;
 
 use crate::cluster::{Node, Protocol, bootstrap, list, nodes, until};
 

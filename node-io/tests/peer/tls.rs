@@ -5,44 +5,36 @@ mod files;
 use std::fs;
 use std::path::PathBuf;
 
+use harness::certificates::{self, LAST_YEAR, new_year};
 use node_io::peer::{Dialer, History, Peers, Security};
 use node_io::tls::{Files, Tls};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 
 use super::{Pair, id, identity, node, settings, start};
 
-pub(super) struct Authority(Issuer<'static, KeyPair>, tempfile::TempDir);
+/// An authority whose directory has the files of one node at a time.
+pub(super) struct Authority {
+    inner: certificates::Authority,
+    _root: tempfile::TempDir,
+}
 
 impl Authority {
     pub(super) fn new(name: &str) -> Self {
-        Self::until(name, 4096)
+        Self::until(name, LAST_YEAR)
     }
 
     fn until(name: &str, year: i32) -> Self {
-        let (directory, key) = (tempfile::tempdir().unwrap(), KeyPair::generate().unwrap());
-        let mut params = CertificateParams::new([]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.not_after = date_time_ymd(year, 1, 1);
-        let pem = params.self_signed(&key).unwrap().pem();
-        fs::write(directory.path().join("ca.pem"), pem).unwrap();
-        Self(Issuer::new(params, key), directory)
+        let root = tempfile::tempdir().unwrap();
+        let inner = certificates::Authority::until(root.path(), name, new_year(year));
+        Self { inner, _root: root }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.1.path().join(name)
+        self.inner.path(name)
     }
 
     fn sign(&self, node: u64, until_year: i32) {
-        let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::new([format!("node-{node}.test")]).unwrap();
-        params.not_after = date_time_ymd(until_year, 1, 1);
-        fs::write(
-            self.path("node.pem"),
-            params.signed_by(&key, &self.0).unwrap().pem(),
-        )
-        .unwrap();
-        fs::write(self.path("node.key"), key.serialize_pem()).unwrap();
+        let name = format!("node-{node}.test");
+        self.inner.issue("node", &[&name], new_year(until_year));
     }
 
     fn load(&self, node: u64) -> std::io::Result<Tls> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness::ports::free_address;
-use harness::slow_link::SlowLink;
+use loopback::proxy::{Link, Proxy};
 use raft_driver::server::Settings;
 
 use super::cluster::{Cluster, Site, lines, status_when};
@@ -19,7 +19,8 @@ const SETTINGS: Settings = Settings::new()
 struct Trial {
     cluster: Cluster,
     /// The inbound links of the nodes 1 to 3.
-    links: Vec<SlowLink>,
+    links: [Link; 3],
+    _proxies: [Proxy; 3],
     listen: Vec<String>,
 }
 
@@ -27,9 +28,14 @@ impl Trial {
     fn new() -> Self {
         let site = Site::tcp().with(SETTINGS);
         let listen = [(); 3].map(|()| free_address());
-        let link = |(id, to)| SlowLink::start(&[(site.address(id).parse().unwrap(), to)]);
+        let links = [(); 3].map(|()| Link::default());
+        let proxy = |index: usize| {
+            let announced = site.address(index as u64 + 1).parse().unwrap();
+            Proxy::start(announced, listen[index], &links[index]).unwrap()
+        };
         let mut trial = Trial {
-            links: (1..).zip(listen).map(link).collect(),
+            _proxies: [0, 1, 2].map(proxy),
+            links,
             listen: listen.map(|it| it.to_string()).into(),
             cluster: Cluster::planned(site, 3),
         };
@@ -71,7 +77,7 @@ impl Trial {
             // The answer to this command arrives after everything that is still in flight.
             trial.execute(roles[1], 1, 1);
             trial.execute(roles[2], 1, 1);
-            let bytes = trial.links.iter().map(SlowLink::bytes).max().unwrap();
+            let bytes = trial.links.iter().map(Link::bytes).max().unwrap();
             if elections == [0; 3] && (payload_bytes..=payload_bytes * 13 / 10).contains(&bytes) {
                 return;
             }

@@ -2,23 +2,26 @@
 
 use std::net::TcpStream;
 
+use harness::certificates::{Authority, new_year};
 use raft_driver::server::{Builder, Error, Waiting};
 
 use super::cluster::{Client, Cluster, NAME, PREFIX, Site, assert_says, ids, push, status_when};
 use super::ledger::{Command, Hook, Ledger};
-use crate::authority::Authority;
 use crate::log::{capture, wait_for_line};
 
 #[test]
 fn the_expiry_of_the_certificate_is_a_metric_that_follows_a_renewal() {
-    let (ours, site) = (Authority::new("ours"), Site::tcp());
+    let (root, site) = (tempfile::tempdir().unwrap(), Site::tcp());
+    let ours = Authority::new(root.path(), "ours");
     let name = format!("node-1.{PREFIX}-{NAME}");
-    let [certificate, key, authority] = ours.issue_until(&name, 3000);
-    let builder = site.builder(1).tls(certificate, key, authority);
+    let files = ours.issue(&name, &[&name], new_year(3000));
+    let builder = site
+        .builder(1)
+        .tls(files.certificate, files.key, files.authority);
     let node = (builder.bootstrap(&site.all[..1], Ledger::default())).unwrap();
     let line = |seconds: u64| format!("\nraft_certificate_expiry_timestamp_seconds {seconds}\n");
     assert_says(node.status().to_prometheus(), &line(32_503_680_000));
-    ours.issue_until(&name, 3001);
+    ours.issue(&name, &[&name], new_year(3001));
     status_when(&node, |it| {
         it.to_prometheus().contains(&line(32_535_216_000))
     });
@@ -27,11 +30,13 @@ fn the_expiry_of_the_certificate_is_a_metric_that_follows_a_renewal() {
 #[test]
 fn with_tls_only_nodes_with_a_certificate_of_the_cluster_join() {
     capture();
-    let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
+    let root = tempfile::tempdir().unwrap();
+    let [ours, theirs] = ["ours", "theirs"].map(|name| Authority::new(root.path(), name));
     let (site, state) = (Site::tcp(), Ledger::default);
     let secured = |id, authority: &Authority, name: &str| {
-        let [certificate, key, authority] = authority.issue(name);
-        site.builder(id).tls(certificate, key, authority)
+        let files = authority.issue(name, &[name], new_year(4000));
+        site.builder(id)
+            .tls(files.certificate, files.key, files.authority)
     };
     let own = |id| secured(id, &ours, &format!("node-{id}.{PREFIX}-{NAME}"));
     let [first, second] = [1, 2].map(|id| own(id).bootstrap(&site.all[..2], state()).unwrap());
@@ -49,10 +54,10 @@ fn with_tls_only_nodes_with_a_certificate_of_the_cluster_join() {
         );
     }
     let third_name = format!("node-3.{PREFIX}-test");
-    let [_, key, authority] = ours.issue(&third_name);
+    let files = ours.issue(&third_name, &[&third_name], new_year(4000));
     let missing = site
         .builder(3)
-        .tls(site.path("missing.pem"), key, authority);
+        .tls(site.path("missing.pem"), files.key, files.authority);
     assert_says(join(missing, 0).unwrap_err(), "missing.pem");
     for (builder, seed) in [(site.builder(3), 0), (secured(3, &theirs, &third_name), 1)] {
         let stranger = join(builder, seed).unwrap();

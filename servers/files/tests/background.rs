@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command as Process;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,9 +17,8 @@ use files::plan::{Queue, Step};
 use files::wire::{Reply, Request};
 use futures::future::BoxFuture;
 use harness::monitoring;
+use loopback::proxy::{Link, Proxy};
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 use crate::metadata::{self, apply, change, founded};
@@ -325,49 +323,25 @@ async fn the_oldest_trash_gives_way_on_a_full_disk() -> Result<()> {
     Ok(())
 }
 
-/// Carries 3 MB/s from `near` to `far`, and counts them.
-async fn slow_link(near: TcpListener, far: SocketAddr, carried: Arc<AtomicUsize>) {
-    while let Ok((near, _)) = near.accept().await {
-        let carried = Arc::clone(&carried);
-        tokio::spawn(async move {
-            let far = TcpStream::connect(far).await?;
-            let ((mut from, mut back), (mut answers, mut to)) =
-                (near.into_split(), far.into_split());
-            tokio::spawn(async move { tokio::io::copy(&mut answers, &mut back).await });
-            let mut buffer = vec![0; 1 << 16];
-            while let len @ 1.. = from.read(&mut buffer).await? {
-                carried.fetch_add(len, Relaxed);
-                sleep(Duration::from_micros(len as u64 / 3)).await;
-                to.write_all(&buffer[..len]).await?;
-            }
-            anyhow::Ok(())
-        });
-    }
-}
-
 #[tokio::test]
 async fn a_copy_that_arrives_after_its_write_is_not_sent_again() -> Result<()> {
+    const BYTES_PER_SECOND: u32 = 3_000_000;
     let bind = "[ $5 = 3 ] && set -- \"$@\" --bind 127.0.0.2";
     let (mut cluster, _program) = start_behind(bind).await?;
     cluster.add(3, 0, Role::ChunksOnly).await?;
     let near: SocketAddr = cluster.status().await?.servers[&3].profile.peer.parse()?;
-    let (far, carried) = (
-        ([127, 0, 0, 2], near.port()).into(),
-        Arc::<AtomicUsize>::default(),
-    );
-    tokio::spawn(slow_link(
-        TcpListener::bind(near).await?,
-        far,
-        carried.clone(),
-    ));
+    let link = Link::default();
+    link.limit(BYTES_PER_SECOND);
+    let _proxy = Proxy::start(near, ([127, 0, 0, 2], near.port()).into(), &link)?;
     cluster.settle().await?;
     // On a loaded machine the connection may be lost, and then the chunk has to be sent again.
     let crosses_once = async || {
-        carried.store(0, Relaxed);
+        // This counts from zero.
+        link.limit(BYTES_PER_SECOND);
         put(&cluster.servers[&1], "large", random(8 * MIB)).await?;
         cluster.settle().await?;
         holds(
-            carried.load(Relaxed) < 9 * MIB
+            link.bytes() < 9 * MIB
                 && metric(&cluster.servers[&3], "files_repairs_total").await? > 0,
         )
     };

@@ -1,10 +1,11 @@
 //! Real S3 clients do their everyday work. `cargo xtask s3-clients` installs them.
 
-use std::{env, fs};
+use std::env;
 
 use anyhow::{Context as _, Result};
 use files::client::Client;
 use files::local::Cluster;
+use harness::certificates::{LAST_YEAR, new_year, self_signed};
 use tokio::process::Command;
 
 use crate::support::{call, start};
@@ -53,12 +54,9 @@ async fn boto3_rclone_and_pyarrow_work_unchanged() -> Result<()> {
 #[ignore = "needs the clients and the variables that `cargo xtask s3-clients` provides"]
 async fn the_aws_cli_rclone_javascript_and_a_browser_work_over_tls() -> Result<()> {
     let mut cluster = start(4, "").await?;
-    let names = ["127.0.0.1".into(), "*.s3.files.test".into()];
-    let issued = rcgen::generate_simple_self_signed(names)?;
     let certificate = cluster.root.path().join("s3.pem");
-    fs::write(&certificate, issued.cert.pem())?;
-    let key = issued.signing_key.serialize_pem();
-    fs::write(certificate.with_extension("key"), key)?;
+    let names = ["127.0.0.1", "*.s3.files.test"];
+    self_signed(&certificate, &names, new_year(LAST_YEAR));
 
     cluster.kill(4).await?;
     let flags = "--domain s3.files.test --s3-cert s3.pem --s3-key s3.key";

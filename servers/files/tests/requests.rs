@@ -6,9 +6,9 @@ use std::fs;
 use anyhow::Result;
 use files::client::{Client, sha256};
 use files::local::{Cluster, Server};
+use harness::certificates::{key_der, new_key, new_year, self_signed};
 use harness::secrets::assert_hidden;
 use loopback::process::{Signal, signal};
-use rcgen::{CertificateParams, KeyPair};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::support::*;
@@ -293,26 +293,18 @@ async fn the_s3_port_has_a_certificate_of_its_own_that_is_renewed_and_names_its_
     let mut cluster = start(2, "").await?;
     let (root, client) = (cluster.root.path().to_owned(), &cluster.servers[&1].client);
     call(client, "PUT /other", &[], "").await?;
-    let issue = |year, name: &str| {
-        let (key, names) = (KeyPair::generate()?, ["127.0.0.1".into(), name.to_owned()]);
-        let mut certificate = CertificateParams::new(names)?;
-        certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
-        fs::write(root.join("s3.pem"), certificate.self_signed(&key)?.pem())?;
-        fs::write(root.join("s3.key"), key.serialize_pem())?;
-        anyhow::Ok(key)
-    };
-    let (flags, first) = (
-        "--s3-cert s3.pem --s3-key s3.key",
-        issue(2001, "expired.test")?,
-    );
-    fs::write(root.join("s3.key"), KeyPair::generate()?.serialize_pem())?;
+    let certificate = root.join("s3.pem");
+    let issue = |year, name: &str| self_signed(&certificate, &["127.0.0.1", name], new_year(year));
+    let flags = "--s3-cert s3.pem --s3-key s3.key";
+    let first = issue(2001, "expired.test");
+    fs::write(root.join("s3.key"), new_key())?;
     cluster.kill(2).await?;
     let line = format!(
         "serve --dir 2 --listen {} {flags}",
         cluster.servers[&2].listen
     );
     refused(cluster.run(&line).await, "s3.key is not the key of s3.pem");
-    fs::write(root.join("s3.key"), first.serialize_pem())?;
+    fs::write(root.join("s3.key"), &first)?;
     cluster.serve_with(2, flags)?;
     let server = &cluster.servers[&2];
     let logged = async |line| {
@@ -324,15 +316,12 @@ async fn the_s3_port_has_a_certificate_of_its_own_that_is_renewed_and_names_its_
     logged("answers S3 at https").await?;
     signal(pid(server), Signal::HUP)?;
     logged("read the certificates again").await?;
-    fs::write(
-        root.join("s3.key"),
-        first.serialize_pem().replace('\n', " "),
-    )?;
+    fs::write(root.join("s3.key"), first.replace('\n', " "))?;
     logged("its line breaks are missing").await?;
-    assert_hidden(&server.log(), &first.serialized_der()[36..68]);
+    assert_hidden(&server.log(), &key_der(&first)[36..68]);
 
     let renew = async |year, name, expiry| {
-        issue(year, name)?;
+        issue(year, name);
         let name = "files_s3_certificate_expiry_timestamp_seconds";
         cluster
             .until(async || holds(metric(server, name).await? == expiry))

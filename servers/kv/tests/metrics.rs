@@ -27,10 +27,8 @@ fn ask(address: SocketAddr, method: &str, path: &str) -> Option<String> {
 
 /// The status and the text of the answer to a `GET`.
 fn fetch(address: SocketAddr, path: &str) -> Option<(u16, String)> {
-    let answer = ask(address, "GET", path)?;
-    let status = answer.split(' ').nth(1)?.parse().ok()?;
-    let (_, text) = answer.split_once("\r\n\r\n")?;
-    Some((status, text.to_owned()))
+    let response = harness::http::get(address, None, path).ok()?;
+    Some((response.status, response.body))
 }
 
 pub(crate) fn sample(address: SocketAddr, name: &str) -> Option<f64> {

@@ -1,6 +1,6 @@
 //! Values that take longer to cross a link than an election timeout lasts.
 
-use harness::slow_link::SlowLink;
+use loopback::proxy::{Link, Proxy};
 
 use crate::support::{Node, expect, for_both, form_group, free_addresses, leader, wait_for};
 
@@ -15,12 +15,14 @@ const BYTES_PER_SECOND: u32 = 300_000;
 fn write_slowly(protocol: &str) -> (bool, usize) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = [1, 2, 3].map(|id| Node::new(root.path(), id));
-    let links = nodes.each_mut().map(|node| {
+    let links = [(); 3].map(|()| Link::default());
+    let mut proxies = Vec::new();
+    for (node, link) in nodes.iter_mut().zip(&links) {
         let [behind] = free_addresses();
         let options = format!("--peer-listen {behind} --peer-announce {}", node.peer);
         node.options = options.split(' ').map(str::to_owned).collect();
-        SlowLink::start(&[(node.peer, behind)])
-    });
+        proxies.push(Proxy::start(node.peer, behind, link).unwrap());
+    }
     form_group(protocol, &mut nodes);
     let leading = &nodes[wait_for("a leader", || leader(&nodes))];
     let field = |name| nodes.each_ref().map(|node| node.field(name).unwrap());
@@ -33,7 +35,7 @@ fn write_slowly(protocol: &str) -> (bool, usize) {
         let [first, others @ ..] = field("raft_applied");
         others.iter().all(|it| *it == first).then_some(())
     });
-    let bytes = links.iter().map(SlowLink::bytes).max().unwrap();
+    let bytes = links.iter().map(Link::bytes).max().unwrap();
     (is_accepted && field("raft_term") == terms, bytes)
 }
 

@@ -1,6 +1,7 @@
 //! Test code that several crates share: tests, fuzz targets, benchmarks, the lab and the firmware.
 //!
-//! Each module but [`bytes`], `monitoring`, `slow_link` and `soak` has a feature of its name.
+//! Each module but [`bytes`], `monitoring`, `secrets` and `soak` has a feature of its name.
+//! `http-json` adds JSON to `http`.
 //! `async-flash` and `raft-group` are `no_std`; the other features need the standard library.
 #![cfg_attr(not(feature = "std"), no_std)]
 
@@ -9,6 +10,8 @@ pub mod allocator;
 #[cfg(feature = "async-flash")]
 pub mod async_flash;
 pub mod bytes;
+#[cfg(feature = "certificates")]
+pub mod certificates;
 #[cfg(feature = "corpus")]
 pub mod corpus;
 #[cfg(feature = "driver-letters")]
@@ -19,6 +22,8 @@ pub mod fault_table;
 pub mod flash_chips;
 #[cfg(feature = "flash-histories")]
 pub mod flash_histories;
+#[cfg(feature = "http")]
+pub mod http;
 #[cfg(feature = "journal-histories")]
 pub mod journal_histories;
 #[cfg(feature = "link-devices")]
@@ -45,8 +50,6 @@ pub mod runner_histories;
 pub mod secrets;
 #[cfg(feature = "settings-histories")]
 pub mod settings_histories;
-#[cfg(feature = "std")]
-pub mod slow_link;
 #[cfg(feature = "std")]
 pub mod soak;
 #[cfg(feature = "technician")]

@@ -1,7 +1,6 @@
-//! What the mishap table shares with the tests of the example services: addresses on loopback, an
-//! HTTP client, and certificates.
+//! Addresses on loopback, which the mishap table shares with the tests of the example services, and
+//! the table's TLS clients.
 
-pub mod http;
 pub mod tls;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};

@@ -1,12 +1,12 @@
 //! TLS certificate and key files: in common formats, damaged, and renewed.
 
 use std::fs;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
+use harness::certificates::{key_der, new_key, new_year};
 use harness::secrets::{assert_hidden, find};
 use node_io::peer::Security;
 use node_io::tls::{self, Tls};
-use rcgen::{KeyPair, date_time_ymd};
 
 use super::{Authority, Pair, secured};
 
@@ -20,10 +20,6 @@ impl Authority {
     fn write(&self, name: &str, text: impl AsRef<[u8]>) {
         fs::write(self.path(name), text).unwrap();
     }
-}
-
-fn new_year(year: i32) -> SystemTime {
-    date_time_ymd(year, 1, 1).into()
 }
 
 #[test]
@@ -59,13 +55,13 @@ fn an_authority_that_is_commented_out_is_not_trusted() {
 
 #[test]
 fn a_key_that_has_lost_its_line_breaks_or_is_damaged_is_never_quoted() {
-    let (ours, key) = (Authority::new("ours"), KeyPair::generate().unwrap());
+    let ours = Authority::new("ours");
     ours.sign(1, 4000);
-    let pem = key.serialize_pem();
+    let pem = new_key();
     let base64: String = pem.lines().filter(|it| !it.contains('-')).collect();
     let assert_hides_key = |text: &str| {
         assert_hidden(text, base64.as_bytes());
-        assert_hidden(text, key.serialized_der());
+        assert_hidden(text, &key_der(&pem));
     };
     let damaged = [
         (pem.replace('\n', " "), "line breaks"),
@@ -101,10 +97,7 @@ fn debug_does_not_show_the_key() {
     let shown = format!("{:?}", (&tls, tls.for_clients(), tls.for_nodes(), peers));
     assert_hidden(&shown, key.lines().nth(1).unwrap().as_bytes());
     // These bytes of a P-256 key in PKCS #8 are its private scalar. The rest is public.
-    assert_hidden(
-        &shown,
-        &KeyPair::from_pem(&key).unwrap().serialized_der()[36..68],
-    );
+    assert_hidden(&shown, &key_der(&key)[36..68]);
 }
 
 #[test]
@@ -141,7 +134,7 @@ fn a_file_that_cannot_work_is_named_with_the_cause() {
     let encrypted = fs::read_to_string(&key)
         .unwrap()
         .replace("PRIVATE", "ENCRYPTED PRIVATE");
-    let other = KeyPair::generate().unwrap().serialize_pem();
+    let other = new_key();
     for (bytes, cause) in [
         (utf16, "UTF-16"),
         (encrypted.into(), "encrypted"),

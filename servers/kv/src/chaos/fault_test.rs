@@ -118,7 +118,7 @@ async fn start(
 ) -> anyhow::Result<(Vec<Network>, Option<Shards>)> {
     let mut networks = Vec::new();
     for group in &mut *groups {
-        let (network, addresses) = Network::between(&group.peer_addresses()).await?;
+        let (network, addresses) = Network::between(&group.peer_addresses())?;
         group.announce(&addresses);
         networks.push(network);
     }

@@ -2,8 +2,7 @@
 
 use std::process::Command;
 
-use super::certificates::Authority;
-use super::{call, found, node};
+use super::{Authority, call, found, node};
 use crate::support::{PROGRAM, wait_for};
 
 #[slow]

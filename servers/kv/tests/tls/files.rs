@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::certificates::Authority;
-use super::{found, join, make, node};
+use super::{Authority, found, join, make, node};
 use crate::support::{refusal, run};
 
 fn rewrite(path: &Path, change: impl Fn(&str) -> Vec<u8>) {

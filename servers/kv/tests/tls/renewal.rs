@@ -9,15 +9,8 @@ use crate::support::{Signal, signal};
 
 fn expiry_metric(address: SocketAddr, authority: &Authority) -> Option<u64> {
     let connector = client(&authority.certificate()).unwrap();
-    let text = block_on(async {
-        let stream = tokio::net::TcpStream::connect(address).await.ok()?;
-        let name = address_name(address.ip());
-        let mut stream = connector.connect(name, stream).await.ok()?;
-        let request = b"GET /metrics HTTP/1.1\r\nHost: kv\r\n\r\n";
-        stream.write_all(request).await.ok()?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).await.ok().map(|_| text)
-    })?;
+    let tls = Some(connector.config().clone());
+    let text = harness::http::get(address, tls, "/metrics").ok()?.body;
     let mut lines = text.lines();
     let value = lines.find_map(|it| it.strip_prefix("kv_certificate_expiry_timestamp_seconds "));
     Some(value.expect("the gauge").parse().unwrap())
@@ -29,7 +22,8 @@ fn a_bad_renewal_keeps_the_old_certificate_and_no_secret_reaches_the_log() {
     let root = tempfile::tempdir().unwrap();
     let [old, new] = ["old", "new"].map(|name| Authority::new(root.path(), name));
     let soon = SystemTime::now() + Duration::from_hours(5 * 24 + 12);
-    let (used, renewed) = (old.sign_until("node-1.kv", soon), new.sign("node-1.kv"));
+    let used = old.issue("node-1.kv", &["node-1.kv", "127.0.0.1"], soon);
+    let renewed = new.sign("node-1.kv");
     let (mut node, [metrics]) = (node(root.path(), 1, &used), free_addresses());
     assert!(make("init", &node, &[]).status.success());
     node.skip_wait();

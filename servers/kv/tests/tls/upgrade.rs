@@ -1,7 +1,6 @@
 //! A group with certificates in which some nodes run an earlier release.
 
-use super::certificates::Authority;
-use super::{call, join, make, node};
+use super::{Authority, call, join, make, node};
 use crate::support::{Node, for_both, is_excuse, wait_for};
 use crate::upgrade::Program;
 

@@ -1,9 +1,8 @@
-//! A proxy between the nodes that injects partitions and delays.
+//! Proxies between the nodes that inject partitions and delays.
 //!
 //! Each node announces an address of this program (`--peer-announce`), which forwards what arrives
 //! there. A peer connection carries messages one way and begins with the ids of both nodes, so each
-//! direction of each pair can be blocked separately. This needs no privileges or tools, and works
-//! wherever the nodes do.
+//! direction of each pair can be blocked separately.
 //!
 //! Data on a blocked link is held back, and delivered late when the link reopens. Clients connect
 //! to the nodes directly, so they still reach a leader that is partitioned from its group.
@@ -11,15 +10,11 @@
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, Read as _};
+use std::net::TcpStream;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::select;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::time::sleep;
+use loopback::proxy::{self, Fault, Proxy, Route};
 
 /// The start of `node-io`'s peer handshake: its magic bytes, its version and a filler. A test in kv
 /// sends a real handshake through this proxy, so the two cannot drift apart.
@@ -45,15 +40,25 @@ pub enum LinkFault {
     Closed,
 }
 
-/// The faulty links. A link without an entry is healthy.
-type Faults = BTreeMap<Link, LinkFault>;
+/// The links that have had a connection or a fault.
+#[derive(Debug, Default)]
+struct Links(Mutex<BTreeMap<Link, proxy::Link>>);
+
+impl Links {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<Link, proxy::Link>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn get(&self, link: Link) -> proxy::Link {
+        self.all().entry(link).or_default().clone()
+    }
+}
 
 /// All directed links between the nodes.
 #[derive(Debug)]
 pub struct Network {
-    faults: watch::Sender<Faults>,
-    /// The proxy tasks, which are aborted when the network is dropped.
-    _tasks: JoinSet<()>,
+    links: Arc<Links>,
+    proxies: Vec<Proxy>,
 }
 
 impl Network {
@@ -61,158 +66,104 @@ impl Network {
     ///
     /// # Errors
     /// No local port is free.
-    pub async fn between(nodes: &[(u64, SocketAddr)]) -> io::Result<(Self, Vec<SocketAddr>)> {
-        let faults = watch::Sender::default();
-        let mut tasks = JoinSet::new();
-        let mut addresses = Vec::new();
-        for (id, node) in nodes {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-            addresses.push(listener.local_addr()?);
-            tasks.spawn(serve(listener, *id, *node, faults.subscribe()));
-        }
-
-        let network = Self {
-            faults,
-            _tasks: tasks,
+    pub fn between(nodes: &[(u64, SocketAddr)]) -> io::Result<(Self, Vec<SocketAddr>)> {
+        let mut network = Self {
+            links: Arc::default(),
+            proxies: Vec::new(),
         };
+        for &(id, node) in nodes {
+            let links = Arc::clone(&network.links);
+            let router = move |dialer: &TcpStream| route(dialer, id, node, &links);
+            let proxy = Proxy::with_router((Ipv4Addr::LOCALHOST, 0).into(), router)?;
+            network.proxies.push(proxy);
+        }
+        let addresses = network.proxies.iter().map(Proxy::address).collect();
         Ok((network, addresses))
     }
 
     /// Injects a fault into these links.
     pub fn inject(&self, links: impl IntoIterator<Item = Link>, fault: LinkFault) {
-        let links = links.into_iter().map(|link| (link, fault));
-        self.faults.send_modify(|faults| faults.extend(links));
+        let fault = match fault {
+            LinkFault::Slow => Fault::Stall(SLOW_DELAY),
+            LinkFault::Closed => Fault::Hold,
+        };
+        for link in links {
+            self.links.get(link).set_fault(Some(fault));
+        }
     }
 
     /// Heals all links.
     pub fn heal(&self) {
-        self.faults.send_modify(Faults::clear);
-    }
-}
-
-/// Runs the proxy for the node with the id `to`, which listens at `node`.
-async fn serve(listener: TcpListener, to: u64, node: SocketAddr, faults: watch::Receiver<Faults>) {
-    let mut connections = JoinSet::new();
-    loop {
-        select! {
-            accepted = listener.accept() => match accepted {
-                Ok((dialer, _)) => {
-                    connections.spawn(forward(dialer, to, node, faults.clone()));
-                }
-                // The process may be out of file descriptors, so try again later.
-                Err(_) => sleep(SLOW_DELAY).await,
-            },
-            Some(_) = connections.join_next() => {}
+        for link in self.links.all().values() {
+            link.set_fault(None);
         }
     }
 }
 
-/// Forwards one connection until either end closes it.
-async fn forward(
-    mut dialer: TcpStream,
-    to: u64,
-    node: SocketAddr,
-    mut faults: watch::Receiver<Faults>,
-) -> io::Result<()> {
-    dialer.set_nodelay(true)?;
+impl Drop for Network {
+    fn drop(&mut self) {
+        // The threads of a blocked link would wait for ever.
+        self.heal();
+    }
+}
 
-    // Only the peers within a group begin with the handshake.
+/// Chooses the links of a connection to the node with the id `to`, which listens at `target`.
+fn route(dialer: &TcpStream, to: u64, target: SocketAddr, links: &Links) -> io::Result<Route> {
+    // Only the peers within a group begin with the handshake. A connection from another shard
+    // carries both requests and replies, so faults apply in either direction.
     let mut byte = [0];
-    dialer.peek(&mut byte).await?;
+    dialer.peek(&mut byte)?;
     if !HELLO_PREFIX.starts_with(&byte) {
-        return forward_between_shards(dialer, to, node, faults).await;
+        return Ok(Route {
+            target,
+            prefix: Vec::new(),
+            inbound: links.get((OTHER_SHARDS, to)),
+            outbound: links.get((to, OTHER_SHARDS)),
+        });
     }
 
-    let (from, hello) = read_hello(&mut dialer).await?;
-    let link = (from, to);
-    select! {
-        () = wait_for_link(&mut faults, link) => {}
-        // If the dialer gives up before the link opens, the node never sees the connection.
-        _ = dialer.peek(&mut byte) => return Ok(()),
+    let (from, prefix) = read_hello(dialer)?;
+    let inbound = links.get((from, to));
+    inbound.wait_while_held();
+    // If the dialer gives up before the link opens, the node never sees the connection.
+    dialer.set_nonblocking(true)?;
+    match dialer.peek(&mut byte) {
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+        Ok(0) | Err(_) => return Err(io::ErrorKind::ConnectionAborted.into()),
+        Ok(_) => {}
     }
-
-    let mut node = TcpStream::connect(node).await?;
-    node.set_nodelay(true)?;
-    node.write_all(&hello).await?;
+    dialer.set_nonblocking(false)?;
 
     // Faults apply only from the dialer to the node, which is the direction of the messages.
-    let (from_dialer, mut to_dialer) = dialer.split();
-    let (mut from_node, to_node) = node.split();
-    select! {
-        ended = relay(from_dialer, to_node, faults, link) => ended,
-        ended = tokio::io::copy(&mut from_node, &mut to_dialer) => ended.map(drop),
-    }
-}
-
-/// Forwards a connection from a node of another shard. It carries both requests and replies, so
-/// faults apply in either direction.
-async fn forward_between_shards(
-    mut dialer: TcpStream,
-    to: u64,
-    node: SocketAddr,
-    faults: watch::Receiver<Faults>,
-) -> io::Result<()> {
-    let mut node = TcpStream::connect(node).await?;
-    node.set_nodelay(true)?;
-
-    let (from_dialer, to_dialer) = dialer.split();
-    let (from_node, to_node) = node.split();
-    select! {
-        ended = relay(from_dialer, to_node, faults.clone(), (OTHER_SHARDS, to)) => ended,
-        ended = relay(from_node, to_dialer, faults, (to, OTHER_SHARDS)) => ended,
-    }
-}
-
-/// Copies one direction of a connection, subject to the faults of `link`.
-async fn relay(
-    mut from: ReadHalf<'_>,
-    mut to: WriteHalf<'_>,
-    mut faults: watch::Receiver<Faults>,
-    link: Link,
-) -> io::Result<()> {
-    let mut bytes = vec![0; 64 * 1024];
-    loop {
-        let len = from.read(&mut bytes).await?;
-        if len == 0 {
-            return Ok(());
-        }
-        wait_for_link(&mut faults, link).await;
-        to.write_all(&bytes[..len]).await?;
-    }
+    Ok(Route {
+        target,
+        prefix,
+        inbound,
+        outbound: proxy::Link::default(),
+    })
 }
 
 /// Reads a peer handshake, and returns the id of its sender and all of its bytes.
-async fn read_hello(dialer: &mut TcpStream) -> io::Result<(u64, Vec<u8>)> {
+fn read_hello(mut dialer: &TcpStream) -> io::Result<(u64, Vec<u8>)> {
     let mut prefix = [0; HELLO_PREFIX.len()];
-    dialer.read_exact(&mut prefix).await?;
+    dialer.read_exact(&mut prefix)?;
     if prefix != HELLO_PREFIX {
         return Err(io::ErrorKind::InvalidData.into());
     }
 
-    let len = dialer.read_u32_le().await?;
+    let mut len = [0; 4];
+    dialer.read_exact(&mut len)?;
+    let len = u32::from_le_bytes(len);
     if len > HELLO_BYTES_MAX {
         return Err(io::ErrorKind::InvalidData.into());
     }
     let mut body = vec![0; len as usize];
-    dialer.read_exact(&mut body).await?;
+    dialer.read_exact(&mut body)?;
 
     // The sender's id follows the message kind, the length-prefixed program name, and the optional
     // cluster id.
     let skipped = 2 + usize::from(body.get(1).copied().unwrap_or(0)) + 9;
-    let from = body
-        .get(skipped..)
-        .unwrap_or_default()
-        .read_u64_le()
-        .await?;
+    let from = body.get(skipped..).and_then(<[u8]>::first_chunk);
+    let from = u64::from_le_bytes(*from.ok_or(io::ErrorKind::InvalidData)?);
     Ok((from, [HELLO_PREFIX, &len.to_le_bytes(), &body].concat()))
-}
-
-/// Waits for as long as the fault on `link`, if there is one, holds a message back.
-async fn wait_for_link(faults: &mut watch::Receiver<Faults>, link: Link) {
-    if faults.borrow().get(&link) == Some(&LinkFault::Slow) {
-        sleep(SLOW_DELAY).await;
-    }
-    let is_open = |faults: &Faults| faults.get(&link) != Some(&LinkFault::Closed);
-    // An error means that the network was dropped.
-    let _ = faults.wait_for(is_open).await;
 }

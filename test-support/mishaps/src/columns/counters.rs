@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
-use mishaps::http::Client;
+use mishaps::tls;
 use serde_json::Value;
 
 use super::examples::{self, ask};
@@ -42,7 +42,7 @@ impl Program for Counters {
 
     fn add(&self, member: Contact, new: Contact) -> Result<()> {
         let (request, address) = (format!("PUT /hosts/{}", new.id), new.peer.to_string());
-        let mut client = Client::connect(member.metrics, REQUEST_TIMEOUT)?;
+        let mut client = tls::connect(member.metrics, REQUEST_TIMEOUT)?;
         client.send(&request, &[], &address)?.text().map(drop)
     }
 
@@ -52,18 +52,18 @@ impl Program for Counters {
 
     fn write(&self, node: &Node, write: Write) -> Result<()> {
         let request = format!("POST /counters/{}-{}", write.cluster, write.number);
-        let mut client = Client::connect(node.contact.client, REQUEST_TIMEOUT)?;
+        let mut client = tls::connect(node.contact.client, REQUEST_TIMEOUT)?;
         let response = client.send(&request, &[], "")?;
         if response.status == 503 {
             // The shards may not exist yet.
-            let mut admin = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
+            let mut admin = tls::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
             admin.send("POST /shards", &[], "")?;
         }
         response.text().map(drop)
     }
 
     fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
-        let mut client = Client::connect(node.contact.client, REQUEST_TIMEOUT)?;
+        let mut client = tls::connect(node.contact.client, REQUEST_TIMEOUT)?;
         let names = client.send("GET /counters?local=true", &[], "")?.text()?;
         let names: BTreeSet<&str> = names.lines().collect();
         let held = numbers.filter(|number| names.contains(&*format!("{cluster}-{number}")));

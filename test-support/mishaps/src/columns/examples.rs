@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use mishaps::http::Client;
+use harness::http::Client;
+use mishaps::tls;
 use serde_json::Value;
 
 use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write};
@@ -112,7 +113,7 @@ impl Program for Example {
 
     fn add(&self, member: Contact, new: Contact) -> Result<()> {
         let (request, address) = (format!("PUT /members/{}", new.id), new.peer.to_string());
-        let mut client = Client::connect(member.metrics, REQUEST_TIMEOUT)?;
+        let mut client = tls::connect(member.metrics, REQUEST_TIMEOUT)?;
         client.send(&request, &[], &address)?.text().map(drop)
     }
 
@@ -128,14 +129,14 @@ impl Program for Example {
                 (request, String::new())
             }
         };
-        let mut client = Client::connect(node.contact.client, request_timeout(body.len()))?;
+        let mut client = tls::connect(node.contact.client, request_timeout(body.len()))?;
         client.send(&request, &[], &body)?.text().map(drop)
     }
 
     /// Items are only added. So a node that is catching up cannot seem to have foreign ones if they
     /// are counted first, nor to have a gap if the newest are read first.
     fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
-        let mut client = Client::connect(node.contact.client, REQUEST_TIMEOUT)?;
+        let mut client = tls::connect(node.contact.client, REQUEST_TIMEOUT)?;
         let names = self.names(&mut client)?;
         let mut writes = Vec::new();
         for number in numbers.rev() {
@@ -246,7 +247,7 @@ pub(super) fn cluster_id(node: &Node) -> Result<String> {
 }
 
 pub(super) fn back_up(node: &Node) -> Result<PathBuf> {
-    let mut client = Client::connect(node.contact.metrics, 10 * REQUEST_TIMEOUT)?;
+    let mut client = tls::connect(node.contact.metrics, 10 * REQUEST_TIMEOUT)?;
     Ok(client
         .send("POST /backup", &[], "")?
         .text()?
@@ -296,6 +297,6 @@ impl Example {
 }
 
 pub(super) fn ask(node: &Node, request: &str) -> Result<Value> {
-    let mut client = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
+    let mut client = tls::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
     client.send(request, &[], "")?.json()
 }

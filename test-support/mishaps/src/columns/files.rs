@@ -9,8 +9,9 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use harness::http::{Client, Response};
 use mishaps::free_address;
-use mishaps::http::{Client, Response};
+use mishaps::tls;
 use ring::hmac;
 
 use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write};
@@ -68,7 +69,7 @@ impl Store {
         command
             .env("AWS_ACCESS_KEY_ID", id)
             .env("AWS_SECRET_ACCESS_KEY", secret);
-        let scheme = mishaps::tls::client(member.client).map_or("http", |_| "https");
+        let scheme = tls::client(member.client).map_or("http", |_| "https");
         command.arg(format!("--endpoint={scheme}://{}", member.client));
         Ok(())
     }
@@ -128,7 +129,7 @@ impl Program for Store {
         command.arg(format!("--listen={}", node.contact.client));
         command.arg(format!("--metrics={}", node.contact.metrics));
         if let Some(identity) = &node.identity {
-            identity.add_flags(&mut command);
+            command.args(identity.flags());
         }
         command.args(node.settings(&["--snapshot-log-bytes=65536"], self));
         node.spawn(command.arg("--exit-with-stdin"))
@@ -143,7 +144,7 @@ impl Program for Store {
     }
 
     fn write(&self, node: &Node, write: Write) -> Result<()> {
-        let client = &mut Client::connect(node.contact.client, request_timeout(write.padding))?;
+        let client = &mut tls::connect(node.contact.client, request_timeout(write.padding))?;
         let path = format!("/bucket/{}-{}", write.cluster, write.number);
         let response = self.send(client, "PUT", &path, &value(write.number, write.padding))?;
         if response.body.contains("NoSuchBucket") {
@@ -153,7 +154,7 @@ impl Program for Store {
     }
 
     fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
-        let client = &mut Client::connect(node.contact.client, REQUEST_TIMEOUT)?;
+        let client = &mut tls::connect(node.contact.client, REQUEST_TIMEOUT)?;
         let (mut keys, mut writes) = (Vec::<String>::new(), BTreeMap::new());
         loop {
             let target = format!("/bucket/?marker={}", keys.last().map_or("", String::as_str));

@@ -67,7 +67,7 @@ impl Kv {
         command.arg(format!("--listen={}", node.contact.client));
         command.arg(format!("--peer-listen={}", node.contact.peer));
         if let Some(identity) = &node.identity {
-            identity.add_flags(&mut command);
+            command.args(identity.flags());
         }
         command
     }

@@ -38,7 +38,7 @@ impl Program for Mesh {
         ]);
         command.args(node.settings(&[], self));
         if let Some(identity) = &node.identity {
-            identity.add_flags(&mut command);
+            command.args(identity.flags());
         }
         let contact = match &node.entry {
             Entry::Listed(members) => members.first(),

@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use harness::slow_link::SlowLink;
-use mishaps::tls::Authority;
+use harness::certificates::Authority;
+use loopback::proxy::{Link, Proxy};
 use rustix::process::Signal;
 
 use crate::cause::Cause;
@@ -47,12 +47,14 @@ pub(super) fn slow_link(cell: &Cell) -> Result<Outcome> {
     if cell.column.has_datagrams {
         return slow_datagrams(&cluster.bootstrap()?);
     }
-    let (mut links, mut port_max) = (Vec::new(), 0);
+    let (mut links, mut proxies, mut port_max) = (Vec::new(), Vec::new(), 0);
     for node in &cluster.nodes {
-        let ports = cluster.program.ports(node)?.into_iter().map(Port::address);
-        let pairs: Vec<_> = ports.map(with_proxy).collect::<Result<_>>()?;
-        port_max = pairs.iter().fold(port_max, |max, it| max.max(it.1.port()));
-        links.push(SlowLink::start(&pairs));
+        let link = Link::default();
+        for address in cluster.program.ports(node)?.into_iter().map(Port::address) {
+            proxies.push(Proxy::start(proxy_address(address)?, address, &link)?);
+            port_max = port_max.max(address.port());
+        }
+        links.push(link);
     }
     for node in &cluster.nodes {
         node.shim()?.set(Field::ProxiedPortMax, port_max.into())?;
@@ -74,13 +76,13 @@ pub(super) fn slow_link(cell: &Cell) -> Result<Outcome> {
     Ok(Outcome::Works)
 }
 
-/// The address at which `shim.c` expects the proxy for `address`, and `address` itself.
-fn with_proxy(address: SocketAddr) -> Result<(SocketAddr, SocketAddr)> {
+/// The address at which `shim.c` expects the proxy for `address`.
+fn proxy_address(address: SocketAddr) -> Result<SocketAddr> {
     let SocketAddr::V4(node) = address else {
         bail!("{address} is no IPv4 address");
     };
     let proxy = *node.ip() | Ipv4Addr::new(0, 0x80, 0, 0);
-    Ok(((proxy, node.port()).into(), address))
+    Ok((proxy, node.port()).into())
 }
 
 fn slow_datagrams(cluster: &Cluster<'_>) -> Result<Outcome> {
@@ -100,13 +102,13 @@ pub(super) fn expired_certificate(cell: &Cell) -> Result<Outcome> {
     let Some(domain) = cluster.program.certificate_domain() else {
         return Ok(Outcome::Impossible);
     };
-    let authority = Authority::new()?;
+    let authority = Authority::new(&cell.scratch, "ca");
     let last = cluster.nodes.len() - 1;
     for (index, node) in cluster.nodes.iter_mut().enumerate() {
         let lifetime = if index == last { HOUR } else { 1000 * HOUR };
-        node.identity = Some(node.certify(&authority, domain, lifetime)?);
+        node.identity = Some(node.certify(&authority, domain, lifetime));
         for address in cluster.program.tls_ports(node) {
-            authority.expect_at(address);
+            mishaps::tls::expect_at(address, &authority)?;
         }
     }
     let cluster = cluster.bootstrap()?;
@@ -129,7 +131,7 @@ pub(super) fn expired_certificate(cell: &Cell) -> Result<Outcome> {
     };
     let outcome = watch.outcome(&cluster)?;
     cluster.verify_without(last)?;
-    node.certify(&authority, domain, 1000 * HOUR)?;
+    node.certify(&authority, domain, 1000 * HOUR);
     cluster.program.start(node)?;
     cluster.verify_whole().context("after the cure")?;
     Ok(outcome)

@@ -159,8 +159,8 @@ impl Clients {
 
     /// Checks the history of one object, and records the result in the tally.
     ///
-    /// That can take seconds, so it runs outside the runtime's workers. They also run the proxies
-    /// between the nodes, and blocking them would partition the whole group.
+    /// That can take seconds, so it runs outside the runtime's workers. They also run the clients
+    /// and the faults, which a long check would stall.
     ///
     /// # Panics
     /// The checker has panicked.

@@ -21,7 +21,7 @@ mod tests {
     async fn data_on_a_blocked_link_arrives_when_it_reopens() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let node = (2, listener.local_addr().unwrap());
-        let (network, addresses) = Network::between(&[node]).await.unwrap();
+        let (network, addresses) = Network::between(&[node]).unwrap();
 
         // The proxy learns the sender's id from the peer handshake, so send a real one.
         let mut identity = Identity::new("kv", NodeId::new(1)).unwrap();

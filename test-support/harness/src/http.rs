@@ -1,11 +1,12 @@
-//! An HTTP/1.1 client for responses that have a `Content-Length` or no body.
+//! An HTTP/1.1 client for responses that have a `content-length`, in lower case, or no body.
 
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use tokio_rustls::rustls::{ClientConnection, StreamOwned};
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 trait Stream: Read + Write + Send {}
 
@@ -23,15 +24,33 @@ pub struct Response {
     pub body: String,
 }
 
+/// Requests `path` on a new connection, with TLS if there is a configuration. It has no timeout.
+pub fn get(address: SocketAddr, tls: Option<Arc<ClientConfig>>, path: &str) -> Result<Response> {
+    Client::new(TcpStream::connect(address)?, tls)?.send(&format!("GET {path}"), &[], "")
+}
+
 impl Client {
-    /// Each read and write may take `timeout`.
+    /// Connects without TLS. Each read and write may take `timeout`.
     pub fn connect(address: SocketAddr, timeout: Duration) -> Result<Self> {
+        Self::connect_with(address, None, timeout)
+    }
+
+    /// Like `connect`, with TLS if there is a configuration.
+    pub fn connect_with(
+        address: SocketAddr,
+        tls: Option<Arc<ClientConfig>>,
+        timeout: Duration,
+    ) -> Result<Self> {
         let stream = TcpStream::connect_timeout(&address, timeout)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(Self(BufReader::new(match crate::tls::client(address) {
+        Self::new(stream, tls)
+    }
+
+    fn new(stream: TcpStream, tls: Option<Arc<ClientConfig>>) -> Result<Self> {
+        Ok(Self(BufReader::new(match tls {
             Some(config) => {
-                let session = ClientConnection::new(config, address.ip().into())?;
+                let session = ClientConnection::new(config, stream.peer_addr()?.ip().into())?;
                 Box::new(StreamOwned::new(session, stream))
             }
             None => Box::new(stream),
@@ -70,6 +89,7 @@ impl Response {
     }
 
     /// The same for a body in JSON.
+    #[cfg(feature = "http-json")]
     pub fn json(self) -> Result<serde_json::Value> {
         Ok(serde_json::from_str(&self.text()?)?)
     }
