@@ -1,10 +1,9 @@
 //! Restores with a list of members, copies for drills, and replacements at new addresses.
 
 use anyhow::{Context as _, Result};
-use files::client::Client;
-use files::local::{Cluster, Server};
+use files::local::Cluster;
 use loopback::free_address;
-use loopback::process::{Signal, is_paused, signal};
+use loopback::process::Signal;
 use node_io::{Folder, file};
 use serde_json::Value;
 
@@ -17,15 +16,7 @@ fn copy_servers(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
     for id in ids {
         let directory = cluster.root.path().join((id + 10).to_string());
         copy(&cluster.servers[id].directory, &directory)?;
-        let listen = free_address()?;
-        let server = Server {
-            directory,
-            listen,
-            metrics: free_address()?,
-            client: Client::new(&format!("http://{listen}"), cluster.key.clone(), None)?,
-            process: None,
-        };
-        cluster.servers.insert(id + 10, server);
+        cluster.register(id + 10)?;
     }
     Ok(())
 }
@@ -39,9 +30,8 @@ async fn await_stops(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
     for id in ids {
         let has_stopped = async || holds(cluster.servers[id].log().contains("has other names"));
         cluster.until(has_stopped).await?;
-        let server = cluster.servers.get_mut(id).context("no such server")?;
-        server.process.take().context("no process")?.wait().await?;
-        let log = server.log();
+        cluster.servers[id].process.shut_down()?;
+        let log = cluster.servers[id].log();
         assert!(!log.contains("move the directory aside"), "{log}");
     }
     Ok(())
@@ -103,7 +93,6 @@ async fn a_recovered_copy_leaves_production_alone() -> Result<()> {
 
 /// Starts a copy with these flags, and checks that it exits before it serves.
 async fn expect_refusal(cluster: &mut Cluster, id: u64, flags: &str) -> Result<()> {
-    std::fs::write(cluster.servers[&id].directory.with_extension("log"), "")?;
     cluster.serve_with(id, flags)?;
     let has_spoken = async || {
         let log = cluster.servers[&id].log();
@@ -111,9 +100,7 @@ async fn expect_refusal(cluster: &mut Cluster, id: u64, flags: &str) -> Result<(
     };
     let log = cluster.until(has_spoken).await?;
     assert!(log.contains("would displace"), "{id} {flags}: {log}");
-    let server = cluster.servers.get_mut(&id).context("no such server")?;
-    let status = server.process.take().context("no process")?.wait().await?;
-    holds(!status.success())
+    holds(!cluster.servers[&id].process.expect_exit().success())
 }
 
 #[tokio::test]
@@ -122,11 +109,9 @@ async fn a_copied_directory_starts_only_once_the_original_server_has_stopped() -
     let before = cluster.status().await?.servers;
     // The originals do not restart, so the handshake cannot tell that the copies are older.
     for id in [1, 4] {
-        signal(pid(&cluster.servers[&id]), Signal::STOP)?;
-        let has_paused = async || holds(is_paused(pid(&cluster.servers[&id])));
-        cluster.until(has_paused).await?;
+        cluster.servers[&id].process.pause();
         copy_servers(&mut cluster, &[id])?;
-        signal(pid(&cluster.servers[&id]), Signal::CONT)?;
+        cluster.servers[&id].process.signal(Signal::CONT)?;
     }
 
     let peer = free_address()?.to_string();
@@ -145,9 +130,9 @@ async fn a_copied_directory_starts_only_once_the_original_server_has_stopped() -
     }
 
     // The other servers drop the connections of a suspended original, and would accept its copy.
-    signal(pid(&cluster.servers[&4]), Signal::STOP)?;
+    cluster.servers[&4].process.pause();
     expect_refusal(&mut cluster, 14, &moved).await?;
-    signal(pid(&cluster.servers[&4]), Signal::CONT)?;
+    cluster.servers[&4].process.signal(Signal::CONT)?;
     for (id, server) in cluster.settle().await?.servers {
         assert_eq!(server.profile.peer, before[&id].profile.peer);
         put(&cluster.servers[&id], "later", "later").await?;
