@@ -95,7 +95,7 @@ async fn a_recovered_copy_leaves_production_alone() -> Result<()> {
 async fn expect_refusal(cluster: &mut Cluster, id: u64, flags: &str) -> Result<()> {
     cluster.serve_with(id, flags)?;
     let has_spoken = async || {
-        let log = cluster.servers[&id].log();
+        let log = cluster.servers[&id].process.log();
         holds(log.contains("would displace") || log.contains("answers S3")).map(|()| log)
     };
     let log = cluster.until(has_spoken).await?;
