@@ -133,7 +133,7 @@ impl Node {
 
     pub(crate) fn await_voters(&self, count: usize) {
         until(|| {
-            let members = self.operate("GET /members", "").json().unwrap();
+            let members = self.operate("GET /members", "").parse::<Value>().unwrap();
             let voters = members
                 .as_array()?
                 .iter()
@@ -143,7 +143,7 @@ impl Node {
     }
 
     pub(crate) fn status(&self) -> Value {
-        self.operate("GET /status", "").json().unwrap()
+        self.operate("GET /status", "").parse::<Value>().unwrap()
     }
 
     /// Sends a client's request once.

@@ -25,7 +25,9 @@ fn acquire(owner: u64, lease: Duration) -> String {
 }
 
 fn token(response: Response) -> u64 {
-    response.json().unwrap()["token"].as_u64().unwrap()
+    response.parse::<serde_json::Value>().unwrap()["token"]
+        .as_u64()
+        .unwrap()
 }
 
 fn await_grant(node: &Node, owner: u64, lease: Duration) -> u64 {

@@ -84,7 +84,7 @@ impl Hosts {
     fn check(&mut self) {
         for node in &self.nodes {
             until(|| {
-                let groups = node.operate("GET /groups", "").json().unwrap();
+                let groups = node.operate("GET /groups", "").parse::<Value>().unwrap();
                 let is_whole = |it: &&Value| it["is_settled"] == true && !it["leader"].is_null();
                 (groups.as_array()?.iter().filter(is_whole).count() == SHARDS).then_some(())
             });

@@ -377,7 +377,7 @@ mod tests {
             let alone = changes::<Electorate>(group_of(3, 1_000), seed, between, LIMIT).unwrap();
             assert!(alone.len() > 40 && alone.last() > Some(&(LIMIT * 9 / 10)));
             let ours = changes::<Group>(group_of(3, 1_000), seed, between, LIMIT).unwrap();
-            assert_eq!(ours, [0_u64; 0]);
+            assert_eq!(ours, []);
         }
     }
 

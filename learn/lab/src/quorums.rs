@@ -268,7 +268,7 @@ mod tests {
             for write in 1..=5 {
                 let quorums = Quorums::new(write, 6 - write);
                 let tally = measure(&Setting { cut, ..SETTING }, quorums);
-                assert_eq!(tally.behind, [0_u64; 0], "{quorums}, {cut} cut off");
+                assert_eq!(tally.behind, [], "{quorums}, {cut} cut off");
                 assert!(tally.reads.times.len() + tally.writes.times.len() > 1_000);
             }
         }

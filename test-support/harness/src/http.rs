@@ -1,7 +1,9 @@
 //! An HTTP/1.1 client for responses that have a `content-length`, in lower case, or no body.
 
+use std::error::Error;
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -88,9 +90,8 @@ impl Response {
         Ok(self.body)
     }
 
-    /// The same for a body in JSON.
-    #[cfg(feature = "http-json")]
-    pub fn json(self) -> Result<serde_json::Value> {
-        Ok(serde_json::from_str(&self.text()?)?)
+    /// Parses the body of a success, for example as a `serde_json::Value`.
+    pub fn parse<T: FromStr<Err: Error + Send + Sync + 'static>>(self) -> Result<T> {
+        Ok(self.text()?.parse()?)
     }
 }

@@ -1,7 +1,6 @@
 //! Test code that several crates share: tests, fuzz targets, benchmarks, the lab and the firmware.
 //!
 //! Each module but [`bytes`], `monitoring`, `secrets` and `soak` has a feature of its name.
-//! `http-json` adds JSON to `http`.
 //! `async-flash` and `raft-group` are `no_std`; the other features need the standard library.
 #![cfg_attr(not(feature = "std"), no_std)]
 

@@ -279,7 +279,7 @@ impl Example {
                 Data::Keys => format!("GET /keys?local=true{after}"),
                 Data::Locks => format!("GET /locks?local=true{after}"),
             };
-            let page = client.send(&request, &[], "")?.json()?;
+            let page = client.send(&request, &[], "")?.parse::<Value>()?;
             let page = page.as_array().context("a page is no list")?;
             if page.is_empty() {
                 return Ok(names);
@@ -298,5 +298,5 @@ impl Example {
 
 pub(super) fn ask(node: &Node, request: &str) -> Result<Value> {
     let mut client = tls::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
-    client.send(request, &[], "")?.json()
+    client.send(request, &[], "")?.parse::<Value>()
 }
