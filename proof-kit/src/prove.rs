@@ -3,9 +3,8 @@
 //! A [`Word`] is a subcommand, and [`run`] executes one. [`prove()`] wraps both in a command line.
 //! The doc comments of the subcommands and their arguments are its help text.
 //!
-//! `P` is the node under test, and `J` is its invariant checker. In the names, a *law* is an
-//! invariant, a *storm* is a simulation run, a *story* is a trace, and a *small world* is a
-//! configuration for the model checker.
+//! `P` is the node under test, and `J` is its invariant checker. In the names, `law` means
+//! an invariant, `storm` a simulation run, `story` a trace, and `small_world` a bounded model.
 
 mod models;
 mod program;

@@ -377,6 +377,7 @@ mod tests {
     fn a_dropped_proxy_frees_its_port() {
         let listen = crate::free_address().unwrap();
         drop(Proxy::start(listen, listen, &Link::default()).unwrap());
-        TcpListener::bind(listen).unwrap();
+        // Another test's child process holds the socket from its fork until its exec.
+        crate::Wait::TEST.expect("the port", || TcpListener::bind(listen).ok());
     }
 }

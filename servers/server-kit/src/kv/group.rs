@@ -250,6 +250,7 @@ impl Group {
     pub fn fill_disk(&self, index: usize, is_full: bool) -> anyhow::Result<()> {
         use rustix::process::{Pid, Resource, getrlimit, prlimit};
 
+        self.processes[index].check()?;
         let id = self.processes[index].pid();
         let id = id.and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
         let mut limit = getrlimit(Resource::Fsize);

@@ -74,7 +74,7 @@ impl Store for JournalStore {
         for part in write.record(&mut scratch) {
             record.extend_from_slice(part);
         }
-        // A write that "begins anew" is a full record, which replaces all earlier ones.
+        // With `begins_anew`, the write is a full record, which replaces all earlier ones.
         let stored = match &mut self.journal {
             Some(journal) if write.begins_anew() => journal.replace(&record).is_ok(),
             Some(journal) => journal.append(&record).is_ok(),
