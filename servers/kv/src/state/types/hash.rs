@@ -82,7 +82,7 @@ impl Footprint for Hash {
 
 impl Hash {
     /// The most work that it takes to find a field, in the steps of the request
-    /// [budget](crate::base::budget).
+    /// [budget].
     pub fn search_steps(&self) -> usize {
         match &self.0 {
             Form::Small(bytes) => bytes.len() / 2,
