@@ -44,6 +44,8 @@
 //! }
 //! ```
 
+mod dialling;
+
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -53,13 +55,15 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Sleep, sleep, sleep_until, timeout};
 
 use super::handler::HANDSHAKES_MAX;
-use super::{Closed, Connection, Contact, Dialer, Greeting, Peers, Phase, Stop, socket};
+use super::{Closed, Connection, Contact, Greeting, Peers, Phase, Stop};
+
+pub use dialling::dial;
 
 /// The first byte of a connection for [`Listener::divert`]. No handshake begins with it.
 pub const DIVERTED: u8 = 0xd1;
@@ -67,59 +71,6 @@ pub const DIVERTED: u8 = 0xd1;
 /// The size of a link's read buffer. It grows to `READ_BYTES` when a dialer is accepted.
 const HANDSHAKE_READ_BYTES: usize = 2 << 10;
 const READ_BYTES: usize = 256 << 10;
-
-/// Dials `address`, a `host:port` that is resolved now, and tries each of its addresses in turn.
-/// A peer that hangs up on the current handshake is dialled again with the legacy one.
-///
-/// # Errors
-///
-/// Why there is no connection. Pass that, and the end of a link, to [`Dialer::handle_closed`] for
-/// the time to wait.
-pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Result<Link, Closed> {
-    let peers = dialer.peers().clone();
-    if let Some(stop) = peers.stop() {
-        return Err(Closed::Stop(stop));
-    }
-
-    let found = lookup_host(address).await;
-    let mut failure = Closed::Lost(io::ErrorKind::NotFound);
-    let unresolved = |error| dialer.unreachable(Instant::now(), address.escape_debug(), &error);
-    for remote in found.map_err(unresolved)? {
-        // This repeats only to fall back to the legacy handshake.
-        loop {
-            let connected = timeout(peers.settings().dial_time_max(), TcpStream::connect(remote));
-            let stream = match connected.await.map_err(io::Error::from).flatten() {
-                Ok(stream) => stream,
-                Err(error) => {
-                    failure = dialer.handle_failed(Instant::now(), remote, &error);
-                    break;
-                }
-            };
-
-            let mut link = Link::new(stream, dialer.connect(Instant::now(), remote, application));
-            match link.run_handshake().await {
-                Ok(()) => {
-                    socket::bound_silence(
-                        (&link.stream).into(),
-                        &link.connection,
-                        peers.settings(),
-                    );
-                    socket::bound_unsent((&link.stream).into());
-                    dialer.handle_open();
-                    return Ok(link);
-                }
-                Err(Closed::Unanswered) if dialer.fall_back() => {}
-                // Another address of the same peer would not change these outcomes.
-                Err(closed @ (Closed::Stop(_) | Closed::Deferred)) => return Err(closed),
-                Err(closed) => {
-                    failure = closed;
-                    break;
-                }
-            }
-        }
-    }
-    Err(failure)
-}
 
 /// The port at which peers connect. It runs their handshakes concurrently, as tasks.
 #[derive(Debug)]

@@ -19,7 +19,7 @@ mod metrics;
 mod network;
 mod ok_to_stop;
 pub(crate) mod options;
-mod original;
+pub(crate) mod original;
 mod rescue;
 pub(crate) mod restore;
 mod scrub;

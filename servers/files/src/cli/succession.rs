@@ -11,16 +11,14 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use futures::future::try_join_all;
-use node_io::peer::tokio::dial;
-use node_io::peer::{self, Closed, Dialer, History, Lineage, Peers, Refusal};
+use node_io::peer::{self, Closed, Lineage, Refusal};
 use node_io::{ClusterId, Folder, Identity};
-use tracing::instrument::WithSubscriber as _;
-use tracing::subscriber::NoSubscriber;
 
 use crate::chunk::ServerId;
 use crate::metadata::Profile;
 use crate::server::directory::Directory;
 use crate::server::options::address;
+use crate::server::original::probe;
 
 #[derive(Args)]
 pub(super) struct Succession {
@@ -97,21 +95,13 @@ pub(super) async fn ensure_stopped(
         cluster: Some(ClusterId::new(!directory.cluster)),
         ..directory.identity.clone()
     };
-    let peers = Peers::new(
-        foreign_identity,
-        peer::Settings::new(&own.peer),
-        History::default(),
-        node_io::random()?,
-    )?;
+    let settings = peer::Settings::new(&own.peer);
     let cluster = ClusterId::new(directory.cluster).to_string();
 
     let ask = async |server: &Profile| {
-        let mut dialer = Dialer::new(&peers, None);
-        // The refusal is expected, so it is not logged.
-        let dialled = dial(&mut dialer, &server.peer, &[]).with_subscriber(NoSubscriber::new());
-        let state = match dialled.await {
-            Err(Closed::RefusedByPeer(why)) if why.contains(&cluster) => "is still running",
-            Err(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
+        let state = match probe(&foreign_identity, &settings, None, &server.peer).await? {
+            Some(Closed::RefusedByPeer(why)) if why.contains(&cluster) => "is still running",
+            Some(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
             _ => return Ok(()),
         };
         bail!(

@@ -1,0 +1,108 @@
+//! Opens a link to a peer, at the first address of its name that accepts the handshake.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+
+use super::Link;
+use crate::peer::{Closed, Dialer, socket};
+
+/// Dials `address`, a `host:port` that is resolved now, and tries each of its addresses in turn.
+/// A peer that hangs up on the current handshake is dialled again with the legacy one.
+///
+/// # Errors
+///
+/// Why there is no connection. Pass that, and the end of a link, to [`Dialer::handle_closed`] for
+/// the time to wait. If several addresses fail, the error is that of the furthest handshake: a
+/// refusal comes before silence, and silence before an address at which nothing listens.
+pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Result<Link, Closed> {
+    if let Some(stop) = dialer.peers().stop() {
+        return Err(Closed::Stop(stop));
+    }
+
+    let found = lookup_host(address).await;
+    let unresolved = |error| dialer.unreachable(Instant::now(), address.escape_debug(), &error);
+    let remotes = found.map_err(unresolved)?;
+    dial_each(dialer, remotes, application).await
+}
+
+async fn dial_each(
+    dialer: &mut Dialer,
+    remotes: impl IntoIterator<Item = SocketAddr>,
+    application: &[u8],
+) -> Result<Link, Closed> {
+    let progress = |closed: &Closed| match closed {
+        Closed::Lost(_) => 0,
+        Closed::Replaced | Closed::Unanswered => 1,
+        Closed::Silent => 2,
+        Closed::Refused(_) | Closed::RefusedByPeer(_) | Closed::Deferred | Closed::Stop(_) => 3,
+    };
+    let mut failure = Closed::Lost(io::ErrorKind::NotFound);
+    for remote in remotes {
+        match dial_one(dialer, remote, application).await {
+            Ok(link) => return Ok(link),
+            // Another address of the same peer would not change these outcomes.
+            Err(closed @ (Closed::Stop(_) | Closed::Deferred)) => return Err(closed),
+            Err(closed) => failure = std::cmp::max_by_key(failure, closed, progress),
+        }
+    }
+    Err(failure)
+}
+
+async fn dial_one(
+    dialer: &mut Dialer,
+    remote: SocketAddr,
+    application: &[u8],
+) -> Result<Link, Closed> {
+    let peers = dialer.peers().clone();
+    let settings = peers.settings();
+    // This repeats only to fall back to the legacy handshake.
+    loop {
+        let connected = timeout(settings.dial_time_max(), TcpStream::connect(remote)).await;
+        let stream = connected.map_err(io::Error::from).flatten();
+        let stream =
+            stream.map_err(|error| dialer.handle_failed(Instant::now(), remote, &error))?;
+
+        let mut link = Link::new(stream, dialer.connect(Instant::now(), remote, application));
+        match link.run_handshake().await {
+            Ok(()) => {
+                socket::bound_silence((&link.stream).into(), &link.connection, settings);
+                socket::bound_unsent((&link.stream).into());
+                dialer.handle_open();
+                return Ok(link);
+            }
+            Err(Closed::Unanswered) if dialer.fall_back() => {}
+            Err(closed) => return Err(closed),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::{History, Peers, Settings};
+    use crate::{Identity, NodeId};
+
+    #[tokio::test]
+    async fn a_peer_that_hangs_is_reported_at_any_address_of_its_name() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let hanging = listener.local_addr().unwrap();
+        let unused = harness::ports::free_address();
+        let identity = Identity {
+            program: "test".into(),
+            cluster: None,
+            node: NodeId::new(1),
+            incarnation: 1,
+        };
+        let mut settings = Settings::new("127.0.0.1:1");
+        settings.timeout /= 10;
+        let peers = Peers::new(identity, settings, History::default(), 1).unwrap();
+        for remotes in [[hanging, unused], [unused, hanging]] {
+            let dialled = dial_each(&mut Dialer::new(&peers, None), remotes, &[]).await;
+            assert_eq!(dialled.err(), Some(Closed::Silent));
+        }
+    }
+}
