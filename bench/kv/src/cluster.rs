@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use loopback::process::output_of;
+use loopback::process::{Signal, output_of, signal};
 use loopback::{Process, Wait, free_address};
 use tempfile::TempDir;
 
@@ -44,9 +44,8 @@ impl Node {
         })
     }
 
-    /// Sends it `SIGKILL`.
-    pub(crate) fn kill(&mut self) -> Result<()> {
-        Ok(self.process.kill()?)
+    pub(crate) fn signal(&self, sent: Signal) -> Result<()> {
+        Ok(signal(self.process.id(), sent)?)
     }
 
     /// Kills it, and starts it again.

@@ -8,6 +8,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use loopback::process::Signal;
 
 use crate::client::{Client, drive, load, random_keys, ready};
 use crate::cluster::{Cluster, Node, System, TIMEOUT};
@@ -37,25 +38,29 @@ fn run_turn(cluster: &Cluster, connections: usize, kind: fn(Client) -> Client) -
 
 pub(crate) fn compare_failover(options: &Options) -> Result<()> {
     let mut clusters = start_all(options)?;
-    println!("| | failover ms, median | least | most |\n|---|--:|--:|--:|");
-    for cluster in &mut clusters {
-        let times = (0..KILLS).map(|_| fail_over(cluster));
-        let mut millis = times.collect::<Result<Vec<_>>>()?;
-        let median = percentile(&mut millis, 50.0);
-        let (name, least, most) = (cluster.system, millis[0], millis[KILLS - 1]);
-        println!("| {name:?} | {median:.0} | {least:.0} | {most:.0} |");
+    println!("| | the leader | failover ms, median | least | most |\n|---|---|--:|--:|--:|");
+    // A frozen process neither answers nor closes its connections, like a machine that vanishes.
+    for (fault, signal) in [("is killed", Signal::KILL), ("freezes", Signal::STOP)] {
+        for cluster in &mut clusters {
+            let times = (0..KILLS).map(|_| fail_over(cluster, signal));
+            let mut millis = times.collect::<Result<Vec<_>>>()?;
+            let median = percentile(&mut millis, 50.0);
+            let (name, least, most) = (cluster.system, millis[0], millis[KILLS - 1]);
+            println!("| {name:?} | {fault} | {median:.0} | {least:.0} | {most:.0} |");
+        }
     }
     Ok(())
 }
 
-/// Kills the leader and restarts it. Returns the milliseconds until a survivor acknowledged a write.
-fn fail_over(cluster: &mut Cluster) -> Result<f64> {
+/// Signals the leader, and restarts it once a survivor has acknowledged a write. Returns the
+/// milliseconds until that write.
+fn fail_over(cluster: &mut Cluster, signal: Signal) -> Result<f64> {
     run_turn(cluster, 1, identity)?;
     let (system, mut attempts) = (cluster.system, VecDeque::new());
     let leader = cluster.nodes.iter().position(|node| node.leads(system));
     let mut leader = cluster.nodes.remove(leader.context("no node leads")?);
     let killed = Instant::now();
-    leader.kill()?;
+    leader.signal(signal)?;
     let mut next_attempt = killed;
     let took = 'outage: loop {
         ensure!(killed.elapsed() < TIMEOUT, "no survivor takes writes");
