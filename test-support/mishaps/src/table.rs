@@ -1,30 +1,25 @@
-//! The committed table in docs/mishaps.md.
+//! The committed table, docs/data/mishaps.csv. Its last column describes the row, and is the only
+//! one that may contain commas.
 
 use std::collections::BTreeMap;
 
 use crate::columns::COLUMNS;
 use crate::rows::ROWS;
 
-const HEAD: &str = "| row | mishap |";
 /// What a cell says that has failed, and one that has never run.
-pub(crate) const FAILS: &str = "**fails**";
+pub(crate) const FAILS: &str = "FAILS";
 const NOT_RUN: &str = "not run";
 
 /// The text of each cell, by the names of its row and its column.
 pub(crate) struct Table(BTreeMap<(String, String), String>);
 
 impl Table {
-    pub(crate) fn parse(page: &str) -> Self {
-        let from_head = page.lines().skip_while(|line| !line.starts_with(HEAD));
-        let lines: Vec<Vec<&str>> = from_head
-            .take_while(|line| line.starts_with('|'))
-            .map(|line| line.trim_matches('|').split('|').map(str::trim).collect())
-            .collect();
+    pub(crate) fn parse(csv: &str) -> Self {
+        let lines = Vec::from_iter(csv.lines().map(|line| Vec::from_iter(line.split(','))));
         let mut cells = BTreeMap::new();
-        for line in lines.iter().skip(2) {
-            for (column, text) in lines[0].iter().zip(line).skip(2) {
-                let row = line[0].trim_matches('`');
-                cells.insert((row.into(), (*column).into()), (*text).into());
+        for line in lines.iter().skip(1) {
+            for (column, text) in lines[0].iter().zip(line).skip(1) {
+                cells.insert((line[0].into(), (*column).into()), (*text).into());
             }
         }
         Self(cells)
@@ -47,20 +42,14 @@ impl Table {
         }
     }
 
-    /// The page with this table in place of its own.
-    pub(crate) fn insert_into(&self, page: &str) -> String {
-        let names = COLUMNS.iter().map(|column| format!(" {} |", column.name));
-        let mut table = format!("{HEAD}{}\n|", names.collect::<String>());
-        table += &"---|".repeat(2 + COLUMNS.len());
+    pub(crate) fn to_csv(&self) -> String {
+        let names = Vec::from_iter(COLUMNS.iter().map(|column| column.name));
+        let mut csv = format!("row,{},mishap\n", names.join(","));
         for row in ROWS {
-            table += &format!("\n| `{}` | {} |", row.name, row.what);
-            for column in COLUMNS {
-                table += &format!(" {} |", self.text(row.name, column.name));
-            }
+            let cells = Vec::from_iter(names.iter().map(|column| self.text(row.name, column)));
+            csv += &format!("{},{},\"{}\"\n", row.name, cells.join(","), row.what);
         }
-        let paragraphs = page.trim_end().split("\n\n");
-        let paragraphs = paragraphs.map(|it| if it.starts_with(HEAD) { &table } else { it });
-        paragraphs.collect::<Vec<_>>().join("\n\n") + "\n"
+        csv
     }
 }
 
@@ -69,21 +58,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_has_every_row_and_column() {
-        let page = std::fs::read_to_string(crate::PAGE).unwrap();
-        assert!(page.contains(HEAD));
-        assert_eq!(Table::parse(&page).insert_into(&page), page);
+    fn the_file_has_every_row_and_column() {
+        let csv = std::fs::read_to_string(crate::TABLE).unwrap();
+        assert_eq!(Table::parse(&csv).to_csv(), csv);
     }
 
     #[test]
     fn a_stated_set_stays_until_an_outcome_is_outside_it() {
-        let page = "| row | mishap | mesh |\n|---|---|---|\n| `idle` | x | works or stops |\n";
-        let mut table = Table::parse(page);
+        let mut table = Table::parse("row,mesh,mishap\nidle,works or stops,x\n");
         table.record("idle", "mesh", "stops");
         assert!(table.allows("idle", "mesh", "works"));
         assert!(!table.allows("idle", "mesh", "waits"));
         table.record("idle", "mesh", "waits");
-        let table = Table::parse(&table.insert_into(page));
+        let table = Table::parse(&table.to_csv());
         assert_eq!(table.text("idle", "mesh"), "waits");
     }
 }
