@@ -334,6 +334,27 @@ fn demonstration_clients_spread_to_a_node_that_joins() {
     });
 }
 
+#[test]
+fn demonstration_warms_the_cache_although_the_last_batch_fails() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1]).await;
+        let broken = TcpListener::bind("127.0.0.1:0").unwrap();
+        let nodes = vec![broken.local_addr().unwrap(), cluster.addresses(None)[0]];
+        std::thread::spawn(move || drop(broken.accept()));
+        let clients = async {
+            // The first client has one key to write, and the second has none.
+            let load = Load::start(2, KEYS, 1, nodes);
+            let filling = tokio::time::timeout(Duration::from_secs(60), load.fill());
+            filling.await.unwrap();
+        };
+        LocalSet::new().run_until(clients).await;
+        assert_eq!(
+            cluster.ask(1, &["EXISTS", "item:0"]).await.unwrap(),
+            "Integer(1)"
+        );
+    });
+}
+
 /// As `cache demo | head` does.
 #[test]
 fn a_reader_that_has_had_enough_is_no_error() {

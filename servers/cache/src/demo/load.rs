@@ -144,16 +144,18 @@ async fn client(shared: Rc<Shared>, number: usize, warm_keys: usize) {
     let mut turn = number;
     // `fill` starts at the end, so the most popular keys are written last, and evicted last.
     let mut missing: Vec<usize> = (number..warm_keys).step_by(shared.clients).collect();
+    let mut is_warming = true;
     loop {
         let nodes = shared.nodes.borrow().clone();
         let node = nodes[turn % nodes.len()];
         turn += 1;
         if let Ok(mut client) = Client::open(node).await {
-            if !missing.is_empty() {
+            if is_warming {
                 if fill(&shared, &mut client, &mut missing).await.is_err() {
                     continue;
                 }
-                shared.filled.set(shared.filled.get() + 1);
+                is_warming = false;
+                shared.filled.update(|filled| filled + 1);
             }
             // Stay on this node until it fails, or the list of nodes changes.
             while *shared.nodes.borrow() == nodes {
@@ -176,12 +178,12 @@ async fn client(shared: Rc<Shared>, number: usize, warm_keys: usize) {
     }
 }
 
-/// Writes the keys in `missing` to the cache, in batches from the end, and removes them from the
-/// list.
+/// Writes the keys in `missing` to the cache, in batches from the end. A batch leaves the list only
+/// when it has been answered.
 async fn fill(shared: &Shared, client: &mut Client, missing: &mut Vec<usize>) -> io::Result<()> {
     while !missing.is_empty() {
-        let keys = missing.split_off(missing.len().saturating_sub(BATCH));
-        for key in &keys {
+        let (rest, keys) = missing.split_at(missing.len().saturating_sub(BATCH));
+        for key in keys {
             let value = shared.keys.borrow().value(*key);
             client.push(&[b"SET", Keys::name(*key).as_bytes(), value.as_bytes()]);
         }
@@ -189,6 +191,7 @@ async fn fill(shared: &Shared, client: &mut Client, missing: &mut Vec<usize>) ->
         for _ in keys {
             client.receive(|_| ()).await?;
         }
+        missing.truncate(rest.len());
     }
     Ok(())
 }
