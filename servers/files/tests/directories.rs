@@ -6,11 +6,11 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use anyhow::{Context as _, Result};
 use files::local::Role;
 use files::metadata::Metadata;
-use loopback::free_address;
+use loopback::{copy_directory, free_address};
 use node_io::{Folder, file};
 use raft_driver::server::{Builder, inspect};
 
-use crate::recovery::{copy, stop_all};
+use crate::recovery::stop_all;
 use crate::support::*;
 
 #[tokio::test]
@@ -67,7 +67,7 @@ async fn a_backup_without_a_cluster_id_is_recognised_by_its_chunks() -> Result<(
     cluster.kill(1).await?;
     // The driver saves the metadata as 14c6d6c0 did, since no `files backup` has stored the id.
     let root = cluster.root.path().to_owned();
-    copy(&root.join("1/names"), &root.join("copy"))?;
+    copy_directory(&root.join("1/names"), &root.join("copy"))?;
     let builder = Builder::new("files", 1, root.join("copy")).listen(free_address()?);
     let raft = builder.recover(inspect(root.join("copy"))?.group, Metadata::default())?;
     let raft = raft.with_timeout(std::time::Duration::from_secs(120));
@@ -88,7 +88,7 @@ async fn a_backup_without_a_cluster_id_is_recognised_by_its_chunks() -> Result<(
     let line = format!("recover --dir 3 --from saved --raft {}", free_address()?);
     fs::rename(root.join("3/chunks"), root.join("chunks"))?;
     refused(cluster.run(&line).await, "another cluster");
-    copy(&root.join("chunks"), &root.join("3/chunks"))?;
+    copy_directory(&root.join("chunks"), &root.join("3/chunks"))?;
     cluster.run(&line).await?;
     cluster.serve(3)?;
     holds(get(&cluster.servers[&3], "a").await? == "bytes")
@@ -104,7 +104,10 @@ fn a_directory_of_another_owner_cannot_be_closed_so_its_contents_are() -> Result
     }
     let root = tempfile::tempdir()?;
     let (program, directory) = (root.path().join("files"), root.path().join("volume"));
-    copy(PROGRAM.as_ref(), &program)?;
+    // If this process wrote the copy, another test's child could hold it open, so it would not run.
+    let mut copy = std::process::Command::new("cp");
+    copy.args(["-p", PROGRAM]).arg(&program);
+    holds(copy.status()?.success())?;
     fs::create_dir(&directory)?;
     chown(&directory, None, Some(NOBODY))?;
     for (path, mode) in [(root.path(), 0o755), (&directory, 0o2775)] {

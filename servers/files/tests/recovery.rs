@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use files::chunk::FileId;
 use files::client::{Client, Key};
 use files::local::{Cluster, Role, Server};
-use loopback::free_address;
+use loopback::{copy_directory, free_address};
 
 use crate::support::*;
 
@@ -92,12 +92,6 @@ pub(crate) async fn stop_all(cluster: &mut Cluster) -> Result<()> {
         server.process.kill_async().await?;
     }
     Ok(())
-}
-
-pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
-    let _ = fs::remove_dir_all(to);
-    let mut copy = std::process::Command::new("cp");
-    holds(copy.arg("-a").args([from, to]).status()?.success())
 }
 
 pub(crate) fn stored(server: &Server) -> Result<BTreeMap<FileId, Vec<u8>>> {
@@ -339,7 +333,7 @@ async fn matrix(mut cluster: Cluster, [holder, other, a, b]: [u64; 4]) -> Result
     stop_all(&mut cluster).await?;
     let image = |server: &Server| server.directory.with_extension("image");
     for id in [holder, other, a, b] {
-        copy(
+        copy_directory(
             &cluster.servers[&id].directory,
             &image(&cluster.servers[&id]),
         )?;
@@ -353,7 +347,9 @@ async fn matrix(mut cluster: Cluster, [holder, other, a, b]: [u64; 4]) -> Result
     for (row, survivors) in sets {
         stop_all(&mut cluster).await?;
         for id in survivors {
-            copy(&image(&cluster.servers[id]), &cluster.servers[id].directory)?;
+            let server = &cluster.servers[id];
+            let _ = fs::remove_dir_all(&server.directory);
+            copy_directory(&image(server), &server.directory)?;
         }
         let recovered = recover(&mut cluster, row, survivors).await;
         recovered.with_context(|| format!("{row} The survivors are {survivors:?}."))?;

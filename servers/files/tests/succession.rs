@@ -2,12 +2,12 @@
 
 use anyhow::{Context as _, Result};
 use files::local::Cluster;
-use loopback::free_address;
 use loopback::process::Signal;
+use loopback::{copy_directory, free_address};
 use node_io::{Folder, file};
 use serde_json::Value;
 
-use crate::recovery::{copy, filled, run, stop_all, stored};
+use crate::recovery::{filled, run, stop_all, stored};
 use crate::split::superseded;
 use crate::support::*;
 
@@ -15,7 +15,7 @@ use crate::support::*;
 fn copy_servers(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
     for id in ids {
         let directory = cluster.root.path().join((id + 10).to_string());
-        copy(&cluster.servers[id].directory, &directory)?;
+        copy_directory(&cluster.servers[id].directory, &directory)?;
         cluster.register(id + 10)?;
     }
     Ok(())
