@@ -20,7 +20,6 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::Context;
-use tokio::task::LocalSet;
 use tokio::time::sleep;
 
 use cluster::{Cluster, Facts};
@@ -67,10 +66,7 @@ impl Scale {
 /// # Errors
 /// The nodes could not be run.
 pub fn run(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    LocalSet::new().block_on(&runtime, async {
+    server_kit::process::block_on(async {
         tokio::select! {
             result = run_scenario(program, scale) => result,
             _ = tokio::signal::ctrl_c() => Ok(false),

@@ -6,7 +6,6 @@
 #![forbid(unsafe_code)]
 
 use core::net::{Ipv4Addr, SocketAddr};
-use std::io;
 use std::process::ExitCode;
 
 use cache::demo::{self, Scale};
@@ -14,7 +13,7 @@ use cache::node::Settings;
 use cache::server::{self, Options};
 use clap::{Args, Parser, Subcommand};
 use server_kit::completions::Completions;
-use server_kit::parse;
+use server_kit::{parse, process};
 use tracing_subscriber::EnvFilter;
 
 /// A distributed cache that speaks the Redis protocol.
@@ -151,14 +150,7 @@ fn main() -> ExitCode {
         // A node may outlive its terminal. Reporting a failed log write there would panic.
         .log_internal_errors(false)
         .init();
-    run(Arguments::parse()).unwrap_or_else(|error| {
-        if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) {
-            // The reader has closed the output.
-            return ExitCode::SUCCESS;
-        }
-        eprintln!("cache: {error:#}");
-        ExitCode::FAILURE
-    })
+    run(Arguments::parse()).unwrap_or_else(|error| process::report("cache", &error))
 }
 
 #[test]

@@ -7,14 +7,14 @@
 use core::cell::Cell;
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::io;
 use std::rc::Rc;
 
 use anyhow::{bail, ensure};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use server_kit::port::Port;
+use server_kit::process;
 use tokio::sync::oneshot;
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::spawn_local;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
@@ -86,20 +86,13 @@ impl Options {
 /// The node cannot start, or another node has its id. The message is a single line.
 pub fn serve(options: &Options) -> anyhow::Result<()> {
     options.check()?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    LocalSet::new().block_on(&runtime, async {
+    process::block_on(async {
         // Without a handler, SIGHUP would end the node.
-        server_kit::process::on_hangup(|| {
-            tracing::info!("SIGHUP: there is nothing to read again")
-        })?;
-        let mut terminate =
-            tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
+        process::on_hangup(|| tracing::info!("SIGHUP: there is nothing to read again"))?;
+        let termination = process::termination()?;
         tokio::select! {
             ended = run(options) => ended,
-            _ = terminate.recv() => Ok(()),
-            _ = tokio::signal::ctrl_c() => Ok(()),
+            () = termination => Ok(()),
             () = input_ends(), if options.exits_with_stdin => Ok(()),
         }
     })
@@ -108,12 +101,7 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
 /// Waits until the standard input is closed.
 async fn input_ends() {
     let (sender, closed) = oneshot::channel::<()>();
-    // A plain thread, because the runtime would wait for a blocking task when it shuts down.
-    std::thread::spawn(move || {
-        // A read error counts as the end of the input.
-        let _ = io::copy(&mut io::stdin(), &mut io::sink());
-        drop(sender);
-    });
+    process::on_input_closed(|| drop(sender));
     let _ = closed.await;
 }
 

@@ -38,6 +38,7 @@ use node_io::tls::ServerCertificate;
 use node_io::{Complaints, Folder, Identity};
 use raft_driver::server::{Builder, Handle, Settings, Stop};
 use server_kit::port::Port;
+use server_kit::process;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -277,7 +278,7 @@ fn s3_certificate(
     if let Some((chain, key)) = options.s3_cert.as_ref().zip(options.s3_key.as_ref()) {
         let own = ServerCertificate::load(chain, key).context("--s3-cert and --s3-key")?;
         let reloaded = own.clone();
-        server_kit::process::on_hangup(move || reloaded.reload())?;
+        process::on_hangup(move || reloaded.reload())?;
         return Ok(Some(own));
     }
     match security {
@@ -330,7 +331,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     // Reload this port's certificates on SIGHUP. The Raft node has loaded the same files for its
     // own port, and notices a change by itself within two seconds.
     let reloaded = settings.security.clone();
-    server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
+    process::on_hangup(move || reloaded.reload_certificates())?;
     let certificate = s3_certificate(&options, &settings.security)?;
     ensure!(
         options
@@ -400,17 +401,12 @@ fn connections_max() -> anyhow::Result<usize> {
 
 /// Runs a server until it gets a signal, has been drained, or fails.
 pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    let termination = process::termination()?;
     // With a handler for SIGXFSZ, exceeding the file size limit fails one write instead of killing
     // the process.
     let _too_large = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
     if options.exit_with_stdin {
-        // The copy returns when the parent process closes the pipe, or dies.
-        std::thread::spawn(|| {
-            let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-            std::process::exit(1);
-        });
+        process::on_input_closed(|| std::process::exit(1));
     }
 
     let s3_port = Port::open(
@@ -467,8 +463,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         failure = node.failure() => Err(failure),
         failure = rescue::run(&node, contacts.own) => Err(failure),
         failure = split::run(&node) => Err(failure),
-        _ = terminate.recv() => Ok(()),
-        _ = interrupt.recv() => Ok(()),
+        () = termination => Ok(()),
     };
 
     // Tell all connections to close. After an orderly stop, let their requests finish first.

@@ -14,13 +14,13 @@ mod script;
 mod subject;
 
 use core::time::Duration;
-use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use server_kit::process::unless_interrupted;
 
+use crate::print_line;
 use audit::Audit;
 use script::Side;
 use subject::Subject;
@@ -189,9 +189,4 @@ fn table(reports: &[Report]) -> String {
         report.audit.lost.to_string()
     });
     text
-}
-
-/// Prints a line. Unlike `println!`, it does not panic if the output has been closed.
-fn print_line(text: &str) -> anyhow::Result<()> {
-    Ok(writeln!(io::stdout(), "{text}")?)
 }

@@ -48,3 +48,10 @@ pub mod state;
 pub mod storage;
 pub mod store;
 pub mod value;
+
+use std::io::{self, Write};
+
+/// Prints a line. Unlike `println!`, it returns an error if the output has been closed.
+pub fn print_line(text: &str) -> anyhow::Result<()> {
+    Ok(writeln!(io::stdout(), "{text}")?)
+}

@@ -5,15 +5,14 @@
 
 #![forbid(unsafe_code)]
 
-use std::io::{self, Write};
+use std::io;
 use std::process::ExitCode;
 
 use clap::Parser;
 use mesh::options::Options;
-use mesh::{backup, demo, server};
+use mesh::{backup, demo, print_line, server};
 use server_kit::completions::Completions;
-use tokio::runtime::Builder;
-use tokio::task::LocalSet;
+use server_kit::process::{block_on, report};
 
 /// An eventually consistent store that speaks the Redis protocol.
 #[derive(Debug, Parser)]
@@ -32,7 +31,6 @@ enum Command {
 }
 
 fn run(command: Command) -> anyhow::Result<()> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
     match command {
         Command::Serve(options) => {
             let log = tracing_subscriber::fmt().with_writer(io::stderr);
@@ -40,33 +38,19 @@ fn run(command: Command) -> anyhow::Result<()> {
             // then panic.
             let log = log.log_internal_errors(false);
             log.with_ansi(false).with_target(false).init();
-            LocalSet::new().block_on(&runtime, server::serve(options))
+            block_on(server::serve(options))
         }
-        Command::Backup(options) => print_line(&runtime.block_on(backup::save(options))?),
+        Command::Backup(options) => print_line(&block_on(backup::save(options))?),
         Command::Restore(options) => print_line(&backup::restore(&options)?),
-        Command::Demo(options) => runtime.block_on(demo::run(options)),
+        Command::Demo(options) => block_on(demo::run(options)),
         Command::Completions(completions) => Ok(completions.print::<Command>()?),
     }
-}
-
-/// Unlike `println!`, this returns an error instead of panicking if the pipe is closed.
-fn print_line(text: &str) -> anyhow::Result<()> {
-    Ok(writeln!(io::stdout(), "{text}")?)
 }
 
 fn main() -> ExitCode {
     match run(Command::parse()) {
         Ok(()) => ExitCode::SUCCESS,
-        // The reader of the output has exited, as `head` does.
-        Err(error)
-            if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) =>
-        {
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            eprintln!("mesh: {error:#}");
-            ExitCode::FAILURE
-        }
+        Err(error) => report("mesh", &error),
     }
 }
 

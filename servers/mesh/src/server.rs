@@ -19,10 +19,10 @@ use node_io::Folder;
 use node_io::peer::Security;
 use server_kit::password::Password;
 use server_kit::port::{Port, Ticket};
+use server_kit::process;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::select;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::{sleep, timeout};
@@ -207,7 +207,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let security = options.security()?;
     // SIGHUP reloads the certificates.
     let reloaded = security.clone();
-    server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
+    process::on_hangup(move || reloaded.reload_certificates())?;
     let tls = match &security {
         Security::Tls(tls) => Some(TlsAcceptor::from(tls.for_clients())),
         _ => None,
@@ -217,8 +217,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         .as_deref()
         .map(Password::read)
         .transpose()?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    let termination = process::termination()?;
 
     let clients_max = clients_max(options.max_clients);
     let client_port = Port::open(options.listen, "clients", clients_max, TOO_MANY_CLIENTS).await?;
@@ -262,10 +261,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     });
     // The demo and the tests use this option, so that no node outlives its parent process.
     if options.exit_with_stdin {
-        std::thread::spawn(|| {
-            let _ = io::copy(&mut io::stdin(), &mut io::sink());
-            std::process::exit(0);
-        });
+        process::on_input_closed(|| std::process::exit(0));
     }
 
     tracing::info!("listening for nodes at {peer_address}");
@@ -292,8 +288,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         failed = server.tick() => failed,
         failed = serving => failed,
         failed = peers::accept(&server, peer_port) => failed,
-        _ = terminate.recv() => server.close(),
-        _ = interrupt.recv() => server.close(),
+        () = termination => server.close(),
     }
 }
 

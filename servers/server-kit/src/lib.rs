@@ -1,10 +1,10 @@
 //! Internal helpers that the programs kv, mesh, cache and bank share.
 //!
-//! [`client`] is a pipelining RESP client, and [`process`] handles signals. With the feature
-//! `kv`, the module of that name runs a local kv cluster and injects faults into it. [`glob`]
-//! matches the patterns of `SCAN`, and [`parse`] reads sizes, times and addresses. The feature
-//! `port` adds a bounded port, a password for it, and a guard against HTTP requests. The feature
-//! `completions` adds shell completions, and `health` the option of `ok-to-stop`.
+//! [`client`] is a pipelining RESP client, and [`process`] has the runtime and the signals. With
+//! the feature `kv`, the module of that name runs a local kv cluster and injects faults into it.
+//! [`glob`] matches the patterns of `SCAN`, and [`parse`] reads sizes, times and addresses. The
+//! feature `port` adds a bounded port, a password for it, and a guard against HTTP requests. The
+//! feature `completions` adds shell completions, and `health` the option of `ok-to-stop`.
 
 #![forbid(unsafe_code)]
 

@@ -1,8 +1,56 @@
-//! The signals that a process gets.
+//! The life of a server's process: its runtime, the signals that it gets, and its exit code.
 
 use std::io;
+use std::process::ExitCode;
 
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::LocalSet;
+
+/// Runs `work` on a `LocalSet`, in a new runtime with one thread.
+///
+/// # Errors
+/// The error of `work`, or the runtime cannot start.
+pub fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    LocalSet::new().block_on(&runtime, work)
+}
+
+/// Prints the error that ends `program`, and returns the exit code. It is no failure if the reader
+/// of the output has exited, as `head` does.
+pub fn report(program: &str, error: &anyhow::Error) -> ExitCode {
+    if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) {
+        return ExitCode::SUCCESS;
+    }
+    eprintln!("{program}: {error:#}");
+    ExitCode::FAILURE
+}
+
+/// Calls `action` on another thread when the standard input closes, as it does when the parent
+/// process dies.
+pub fn on_input_closed(action: impl FnOnce() + Send + 'static) {
+    // A plain thread, because the runtime would wait for a blocking task when it shuts down.
+    std::thread::spawn(|| {
+        // A read error counts as the end of the input.
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        action();
+    });
+}
+
+/// Catches SIGTERM and SIGINT from now on. The future completes when one of them has arrived.
+///
+/// # Errors
+/// A handler cannot be installed.
+pub fn termination() -> io::Result<impl Future<Output = ()>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
+}
 
 /// Makes SIGHUP call `reload` instead of ending the process. Call it inside a tokio runtime.
 ///
