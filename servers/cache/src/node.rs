@@ -65,7 +65,7 @@ pub struct Settings {
     /// How many nodes hold each value, itself included.
     pub replicas: usize,
     /// The rate at which it fetches newly assigned ranges from other nodes, in bytes per second.
-    pub transfer_rate: u64,
+    pub transfer_rate: usize,
 }
 
 /// A node's statistics since it started.

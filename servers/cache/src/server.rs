@@ -5,14 +5,14 @@
 //! thread.
 
 use core::cell::Cell;
-use core::net::SocketAddr;
+use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
 
 use anyhow::{bail, ensure};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use server_kit::port::Port;
-use server_kit::process;
+use server_kit::{parse, process};
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
@@ -33,46 +33,85 @@ const JOIN_TRIES: usize = 20;
 const JOIN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How to run a node.
-#[derive(Clone, Debug)]
+#[derive(clap::Args)]
 pub struct Options {
-    /// The node's settings.
-    pub settings: Settings,
-    /// The name of its cluster, which may be empty.
-    pub cluster: String,
-    /// Where it listens for clients and for other nodes. Port 0 picks a free port.
-    pub listen: SocketAddr,
-    /// A node of the cluster to join.
-    pub join: Option<SocketAddr>,
-    /// The ids and addresses of other nodes that are known from the start.
-    pub nodes: Vec<(u16, SocketAddr)>,
-    /// Whether it may listen outside loopback, although it has no authentication (`--insecure`).
-    pub is_open: bool,
-    /// Whether it exits when its standard input is closed.
-    pub exits_with_stdin: bool,
+    /// The node's id, unique in its cluster.
+    #[arg(long)]
+    id: u16,
+    /// Where clients and other nodes reach it; port 0 picks a free port.
+    #[arg(long, value_name = "HOST:PORT", value_parser = host)]
+    listen: String,
+    /// Its memory limit, from 1MiB to 1024MiB. Nodes get keys in proportion.
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    memory: usize,
+    /// The replication factor. Give all nodes the same.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=4))]
+    replicas: u8,
+    /// A seed node to join through.
+    #[arg(long, value_name = "HOST:PORT", value_parser = host, conflicts_with = "node")]
+    join: Option<String>,
+    /// Another node; once for each.
+    #[arg(long, value_name = "ID=HOST:PORT", value_parser = node)]
+    node: Vec<(u16, String)>,
+    /// The name of the cluster. Nodes with different names refuse each other.
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
+    cluster: String,
+    /// The most data per second that it fetches while rebalancing.
+    #[arg(long, value_name = "SIZE", value_parser = size, default_value = "16MiB")]
+    transfer_rate: usize,
+    /// Allow addresses outside loopback. Any client that reaches them can read and change
+    /// everything.
+    #[arg(long)]
+    insecure: bool,
+    /// Exit when the standard input is closed.
+    #[arg(long, hide = true)]
+    exit_with_stdin: bool,
+}
+
+/// Parses a size, which needs a unit.
+fn size(text: &str) -> Result<usize, String> {
+    usize::try_from(parse::size(text, None)?).map_err(|error| error.to_string())
+}
+
+/// Parses another node's id and address, such as `2=127.0.0.1:7002`.
+fn node(text: &str) -> Result<(u16, String), String> {
+    let (id, address) = text.split_once('=').ok_or("expected ID=HOST:PORT")?;
+    let id = id.parse().map_err(|_| "the number is from 0 to 65535")?;
+    Ok((id, host(address)?))
+}
+
+/// Checks that `text` has the form `HOST:PORT`. The host is resolved later.
+fn host(text: &str) -> Result<String, String> {
+    parse::host_and_port(text)?;
+    Ok(text.to_owned())
 }
 
 impl Options {
-    /// Refuses options that are invalid, or that would expose the node by accident.
-    fn check(&self) -> anyhow::Result<()> {
+    /// Refuses options that are invalid, or that would expose the node by accident. `listen` is
+    /// the resolved `--listen`.
+    fn check(&self, listen: SocketAddr) -> anyhow::Result<()> {
+        let ip = listen.ip();
         ensure!(
-            self.listen.ip().is_loopback() || self.is_open,
-            "any client that reaches {} could read and change everything: use --insecure if the network is yours alone",
-            self.listen
+            ip.is_loopback() || self.insecure,
+            "any client that reaches {listen} could read and change everything: use --insecure if the network is yours alone"
         );
         ensure!(
-            !self.listen.ip().is_unspecified(),
-            "--listen names the address at which others reach this node, not {}",
-            self.listen.ip()
+            !ip.is_unspecified(),
+            "--listen names the address at which others reach this node, not {ip}"
         );
         let memory_max = (MEMORY_MAX as usize) << 20;
         ensure!(
-            (1 << 20..=memory_max).contains(&self.settings.memory),
+            (1 << 20..=memory_max).contains(&self.memory),
             "--memory is from 1MiB to {MEMORY_MAX}MiB"
         );
         ensure!(self.cluster.len() <= 256, "--cluster has at most 256 bytes");
-        let is_own = |(id, _): &(u16, SocketAddr)| *id == self.settings.id;
         ensure!(
-            !self.nodes.iter().any(is_own),
+            self.node.iter().all(|(id, _)| *id != self.id),
             "--node names the other nodes"
         );
         Ok(())
@@ -85,15 +124,28 @@ impl Options {
 /// # Errors
 /// The node cannot start, or another node has its id. The message is a single line.
 pub fn serve(options: &Options) -> anyhow::Result<()> {
-    options.check()?;
+    let resolve = |host: &str, own| parse::resolve(host, own).map_err(anyhow::Error::msg);
+    // For the listening address, IPv4 is preferred, and for the others its IP version.
+    let listen = resolve(&options.listen, (Ipv4Addr::LOCALHOST, 0).into())?;
+    let seed = options
+        .join
+        .as_ref()
+        .map(|host| resolve(host, listen))
+        .transpose()?;
+    let mut nodes = Vec::new();
+    for (id, host) in &options.node {
+        nodes.push((*id, resolve(host, listen)?));
+    }
+    options.check(listen)?;
+
     process::block_on(async {
         // Without a handler, SIGHUP would end the node.
         process::on_hangup(|| tracing::info!("SIGHUP: there is nothing to read again"))?;
         let termination = process::termination()?;
         tokio::select! {
-            ended = run(options) => ended,
+            ended = run(options, listen, seed, nodes) => ended,
             () = termination => Ok(()),
-            () = input_ends(), if options.exits_with_stdin => Ok(()),
+            () = input_ends(), if options.exit_with_stdin => Ok(()),
         }
     })
 }
@@ -106,30 +158,34 @@ async fn input_ends() {
 }
 
 /// Starts the node, and serves connections. Fails if the node cannot start, or finds that another
-/// node has its id.
-async fn run(options: &Options) -> anyhow::Result<()> {
+/// node has its id. The addresses are those of `--listen`, `--join` and `--node`.
+async fn run(
+    options: &Options,
+    listen: SocketAddr,
+    seed: Option<SocketAddr>,
+    nodes: Vec<(u16, SocketAddr)>,
+) -> anyhow::Result<()> {
     let refusal = b"-ERR max number of clients reached\r\n";
-    let port = Port::open(
-        options.listen,
-        "clients and nodes",
-        connections_max(),
-        refusal,
-    )
-    .await?;
+    let port = Port::open(listen, "clients and nodes", connections_max(), refusal).await?;
     let address = port.address()?;
 
-    let settings = options.settings;
+    let settings = Settings {
+        id: options.id,
+        memory: options.memory,
+        replicas: options.replicas.into(),
+        transfer_rate: options.transfer_rate,
+    };
     // The member list counts memory in MiB.
     let memory = u32::try_from(settings.memory >> 20)?;
     let mut members = Members::default();
     // The memory of the other nodes is unknown until they gossip, so assume that it equals ours.
-    for (id, address) in &options.nodes {
-        members.assume(*id, *address, memory);
+    for (id, address) in nodes {
+        members.assume(id, address, memory);
     }
     members.declare(settings.id, address, memory, true);
 
     let node = Node::new(settings, &options.cluster, members);
-    if let Some(seed) = options.join {
+    if let Some(seed) = seed {
         join(&node, seed).await?;
     }
 

@@ -159,8 +159,8 @@ impl Node {
             cursor = next;
 
             // Pause for as long as this batch takes at the configured transfer rate.
-            let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-            let micros = bytes.saturating_mul(1_000_000) / self.settings.transfer_rate.max(1);
+            let rate = self.settings.transfer_rate.max(1) as u64;
+            let micros = (bytes as u64).saturating_mul(1_000_000) / rate;
             sleep(Duration::from_micros(micros)).await;
         }
     }
