@@ -6,20 +6,23 @@
 //! Commands on keys are split into [`Task`]s of one key each, since each key may live on a
 //! different node. An [`Operation`] is what a command does to its key. A node that forwards a task
 //! sends the client's original arguments.
+//!
+//! An error is the text of its reply. Where Redis has the same error, the wording follows it,
+//! because clients and their tests compare the text.
 
-mod error;
 mod keys;
 mod peer;
 mod server;
 pub mod table;
 
 use core::net::SocketAddr;
+use core::str::FromStr;
+use std::borrow::Cow;
 
 use resp::Protocol;
 use resp::decode::Args;
 use resp::encode;
 
-pub use error::CommandError;
 pub use peer::Peer;
 
 use crate::members::Members;
@@ -28,8 +31,16 @@ use crate::operation::Operation;
 /// The name of the command with which nodes forward tasks.
 pub const DO: &[u8] = b"CACHE.DO";
 
+/// The error for options that do not exist or contradict each other.
+const SYNTAX: &str = "ERR syntax error";
+/// The most bytes of an invalid argument that an error message quotes.
+const SHOWN_LEN_MAX: usize = 128;
+
+/// A command, or the error reply to a request that is none.
+pub type Parsed<'a> = Result<Command<'a>, String>;
+
 /// An operation on one key.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug)]
 pub struct Task<'a> {
     /// The operation.
     pub operation: Operation<'a>,
@@ -39,7 +50,7 @@ pub struct Task<'a> {
 }
 
 /// The arguments with which a task is forwarded to another node.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug)]
 enum ForwardArgs<'a> {
     /// The whole request of a single-key command.
     All(Args<'a>),
@@ -65,7 +76,7 @@ impl Task<'_> {
 }
 
 /// How the answers to several tasks are combined into one reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Gather {
     /// An array of all answers, in order.
     Array,
@@ -76,7 +87,7 @@ pub enum Gather {
 }
 
 /// A valid request.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub enum Command<'a> {
     /// A command on one key.
     One(Task<'a>),
@@ -97,7 +108,7 @@ pub enum Command<'a> {
 }
 
 /// A command that affects only the connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Session<'a> {
     /// Reply with the argument, or with `PONG` if there is none.
     Ping(Option<&'a [u8]>),
@@ -118,7 +129,7 @@ pub enum Session<'a> {
 }
 
 /// A subcommand of `COMMAND`.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Describe<'a> {
     /// Return the table rows of these commands, or of all if none is named.
     Rows(Args<'a>),
@@ -129,7 +140,7 @@ pub enum Describe<'a> {
 }
 
 /// A command about this server or the whole cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Server {
     /// Return this node's statistics.
     Info,
@@ -149,13 +160,34 @@ pub enum Server {
 ///
 /// # Errors
 /// The request is not a valid command. Nothing was executed.
-pub fn parse(args: Args<'_>) -> Result<Command<'_>, CommandError> {
-    let name = args.at(0).unwrap_or_default();
-    let row = table::find(name).ok_or_else(|| CommandError::unknown(name))?;
+pub fn parse(args: Args<'_>) -> Parsed<'_> {
+    let name = argument(args, 0);
+    let row =
+        table::find(name).ok_or_else(|| format!("ERR unknown command '{}'", printable(name)))?;
     if !row.accepts(args.len()) {
-        return Err(CommandError::Arity(row.name));
+        return Err(wrong_arity(row.name));
     }
     (row.parse)(args)
+}
+
+/// The argument at `index`, where 0 is the command's name. Empty if there is none.
+fn argument(args: Args<'_>, index: usize) -> &[u8] {
+    args.at(index).unwrap_or_default()
+}
+
+/// Parses the argument at `index` as text.
+fn parse_argument<T: FromStr>(args: Args<'_>, index: usize) -> Option<T> {
+    str::from_utf8(args.at(index)?).ok()?.parse().ok()
+}
+
+/// The error for too few or too many arguments.
+fn wrong_arity(name: &str) -> String {
+    format!("ERR wrong number of arguments for '{name}' command")
+}
+
+/// Shortens a client's argument and makes it valid UTF-8, so that an error can quote it.
+fn printable(word: &[u8]) -> Cow<'_, str> {
+    String::from_utf8_lossy(word.get(..SHOWN_LEN_MAX).unwrap_or(word))
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::answer::{Answer, Answers};
-use crate::command::{self, Command, CommandError, Peer, Server, Session, table};
+use crate::command::{self, Command, Parsed, Peer, Server, Session, table};
 use crate::info;
 use crate::members::Members;
 use crate::node::Node;
@@ -220,7 +220,7 @@ impl Connection {
                 Err(error) => {
                     // After a protocol error, the start of the next request is unknown.
                     self.is_closing = true;
-                    error_reply(&error.to_string())
+                    error_reply(format!("ERR {error}"))
                 }
             };
             self.waiting.push_back(Waiting {
@@ -253,12 +253,12 @@ impl Connection {
         self.is_closing = admitted.is_err();
         match admitted {
             Ok(()) => Answers::One(Answer::Now(Outcome::Ok)),
-            Err(text) => error_reply(&text),
+            Err(text) => error_reply(text),
         }
     }
 
     /// Starts one parsed request, and returns the answers that make up its reply.
-    fn start(&mut self, command: Result<Command<'_>, CommandError>) -> Answers {
+    fn start(&mut self, command: Parsed<'_>) -> Answers {
         if command.is_ok() {
             self.unproven = None;
         }
@@ -278,7 +278,7 @@ impl Connection {
             Ok(Command::Describe(question)) => {
                 self.encode(|encoder| table::answer(question, encoder))
             }
-            Err(error) => error_reply(&error.to_string()),
+            Err(text) => error_reply(text),
         }
     }
 
@@ -323,7 +323,7 @@ impl Connection {
                 if node.remove_member(id.unwrap_or(node.settings().id)) {
                     Answers::One(Answer::Now(Outcome::Ok))
                 } else {
-                    error_reply("no such node takes part, or it is the last one")
+                    error_reply("ERR no such node takes part, or it is the last one")
                 }
             }
         }
@@ -355,17 +355,9 @@ impl Connection {
     }
 }
 
-/// An error reply. `ERR` is prepended unless `text` begins with an upper-case error code.
-fn error_reply(text: &str) -> Answers {
-    let has_code = text.split(' ').next().is_some_and(|word| {
-        word.len() > 2 && word.bytes().all(|letter| letter.is_ascii_uppercase())
-    });
-    let text = if has_code {
-        text.into()
-    } else {
-        format!("ERR {text}").into()
-    };
-    Answers::One(Answer::Now(Outcome::Error(text)))
+/// An error reply. `text` begins with its code.
+fn error_reply(text: impl Into<Box<str>>) -> Answers {
+    Answers::One(Answer::Now(Outcome::Error(text.into())))
 }
 
 /// Writes the reply to `HELLO`, which presents this node as a standalone Redis.

@@ -8,6 +8,9 @@ use core::str;
 
 use crate::record::{Bytes, Millis};
 
+/// The error for an argument or a value that is no integer.
+pub const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+
 /// What to do with one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation<'a> {
@@ -239,8 +242,7 @@ fn add(held: Held<'_>, step: i64) -> (Outcome, Option<Change>) {
         Some((value, _)) => number(value),
     };
     let Some(number) = number else {
-        let text = "ERR value is not an integer or out of range";
-        return (Outcome::Error(text.into()), None);
+        return (Outcome::Error(NOT_AN_INTEGER.into()), None);
     };
     let Some(sum) = number.checked_add(step) else {
         let text = "ERR increment or decrement would overflow";

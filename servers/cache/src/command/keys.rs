@@ -7,20 +7,20 @@
 use resp::decode::Args;
 
 use super::table::KEY_LEN_MAX;
-use super::{Command, CommandError, ForwardArgs, Gather, Task};
+use super::{Command, ForwardArgs, Gather, Parsed, SYNTAX, Task, argument, printable, wrong_arity};
 use crate::now;
-use crate::operation::{Condition, ExpireCondition, Expiry, Operation, Unit, number};
+use crate::operation::{
+    Condition, ExpireCondition, Expiry, NOT_AN_INTEGER, Operation, Unit, number,
+};
 use crate::record::Millis;
-
-type Parsed<'a> = Result<Command<'a>, CommandError>;
 
 /// A time to live of this many milliseconds or more, about 8,900 years, is refused.
 const TTL_MILLIS_MAX: i64 = 1 << 48;
 
-fn checked_key(key: &[u8]) -> Result<&[u8], CommandError> {
+fn checked_key(key: &[u8]) -> Result<&[u8], String> {
     match key.len() {
         0..=KEY_LEN_MAX => Ok(key),
-        _ => Err(CommandError::KeyLength),
+        _ => Err("ERR the key is too long".into()),
     }
 }
 
@@ -28,7 +28,7 @@ fn checked_key(key: &[u8]) -> Result<&[u8], CommandError> {
 fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
     Ok(Command::One(Task {
         operation,
-        key: checked_key(args.at(1).unwrap_or_default())?,
+        key: checked_key(argument(args, 1))?,
         forward_args: ForwardArgs::All(args),
     }))
 }
@@ -48,7 +48,7 @@ fn multi_key<'a>(
             forward_args: ForwardArgs::One([name, key]),
         })
     });
-    Ok(Command::Many(gather, tasks.collect::<Result<_, _>>()?))
+    Ok(Command::Many(gather, tasks.collect::<Result<_, String>>()?))
 }
 
 pub(super) fn get(args: Args<'_>) -> Parsed<'_> {
@@ -87,11 +87,11 @@ pub(super) fn set(args: Args<'_>) -> Parsed<'_> {
             (b"KEEPTTL", Expiry::Never, _) => expiry = Expiry::Keep,
             (b"EX", Expiry::Never, _) => expiry = parse_expiry(options.next(), 1000, "set")?,
             (b"PX", Expiry::Never, _) => expiry = parse_expiry(options.next(), 1, "set")?,
-            _ => return Err(CommandError::Syntax),
+            _ => return Err(SYNTAX.into()),
         }
     }
 
-    let value = args.at(2).unwrap_or_default();
+    let value = argument(args, 2);
     let operation = Operation::Set {
         value,
         expiry,
@@ -105,7 +105,7 @@ pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
     let mut tasks = Vec::with_capacity(args.len() / 2);
     let mut rest = args.iter().skip(1);
     while let Some(key) = rest.next() {
-        let value = rest.next().ok_or(CommandError::Arity("mset"))?;
+        let value = rest.next().ok_or_else(|| wrong_arity("mset"))?;
         tasks.push(Task {
             operation: Operation::Set {
                 value,
@@ -128,29 +128,34 @@ pub(super) fn set_millis(args: Args<'_>) -> Parsed<'_> {
 }
 
 /// Parses `SETEX` or `PSETEX`. `unit` is in milliseconds, and `name` is for error messages.
-fn set_for<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
+fn set_for<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
     let expiry = parse_expiry(args.at(2), unit, name)?;
     let operation = Operation::Set {
-        value: args.at(3).unwrap_or_default(),
+        value: argument(args, 3),
         expiry,
         condition: Condition::Always,
     };
     single_key(args, operation)
 }
 
+/// The error of the command `name` for an expiry that is not positive, or is too far away.
+fn invalid_time(name: &str) -> String {
+    format!("ERR invalid expire time in '{name}' command")
+}
+
 /// Parses a time to live, which must be positive, in units of `unit` milliseconds.
-fn parse_expiry(arg: Option<&[u8]>, unit: i64, name: &'static str) -> Result<Expiry, CommandError> {
-    let span = number(arg.ok_or(CommandError::Syntax)?).ok_or(CommandError::NotAnInteger)?;
+fn parse_expiry(arg: Option<&[u8]>, unit: i64, name: &str) -> Result<Expiry, String> {
+    let span = number(arg.ok_or(SYNTAX)?).ok_or(NOT_AN_INTEGER)?;
     match span {
         1.. => Ok(Expiry::At(time_from_now(span, unit, name)?)),
-        _ => Err(CommandError::ExpireTime(name)),
+        _ => Err(invalid_time(name)),
     }
 }
 
 /// The time that is `span` units of `unit` milliseconds from now. A negative span is in the past.
-fn time_from_now(span: i64, unit: i64, name: &'static str) -> Result<Millis, CommandError> {
+fn time_from_now(span: i64, unit: i64, name: &str) -> Result<Millis, String> {
     let span = span.checked_mul(unit).filter(|span| *span < TTL_MILLIS_MAX);
-    let span = span.ok_or(CommandError::ExpireTime(name))?;
+    let span = span.ok_or_else(|| invalid_time(name))?;
     Ok(now().saturating_add_signed(span))
 }
 
@@ -164,8 +169,8 @@ pub(super) fn expire_millis(args: Args<'_>) -> Parsed<'_> {
 
 /// Parses `EXPIRE` or `PEXPIRE`, with the options `NX`, `XX`, `GT` and `LT`. `unit` is in
 /// milliseconds, and `name` is for error messages.
-fn expire<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
-    let span = number(args.at(2).unwrap_or_default()).ok_or(CommandError::NotAnInteger)?;
+fn expire<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
+    let span = number(argument(args, 2)).ok_or(NOT_AN_INTEGER)?;
     let at = time_from_now(span, unit, name)?;
 
     let mut condition = ExpireCondition::default();
@@ -175,17 +180,22 @@ fn expire<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
             b"XX" => condition.if_expiring = true,
             b"GT" => condition.if_later = true,
             b"LT" => condition.if_earlier = true,
-            _ => return Err(CommandError::expire_option(option)),
+            _ => return Err(format!("ERR Unsupported option {}", printable(option))),
         }
     }
 
+    let exclusive = |words| {
+        Err(format!(
+            "ERR {words} options at the same time are not compatible"
+        ))
+    };
     if condition.if_persistent
         && (condition.if_expiring || condition.if_later || condition.if_earlier)
     {
-        return Err(CommandError::ExpireOptions("NX and XX, GT or LT"));
+        return exclusive("NX and XX, GT or LT");
     }
     if condition.if_later && condition.if_earlier {
-        return Err(CommandError::ExpireOptions("GT and LT"));
+        return exclusive("GT and LT");
     }
 
     if condition == ExpireCondition::default() {
@@ -218,6 +228,6 @@ pub(super) fn decrement(args: Args<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn increment_by(args: Args<'_>) -> Parsed<'_> {
-    let step = number(args.at(2).unwrap_or_default()).ok_or(CommandError::NotAnInteger)?;
+    let step = number(argument(args, 2)).ok_or(NOT_AN_INTEGER)?;
     single_key(args, Operation::Add(step))
 }

@@ -5,19 +5,18 @@
 //! *record* is a key's value or tombstone with its version. It travels as the two arguments that
 //! [`wire`] encodes: a header and the value.
 
-use core::str;
-
 use resp::decode::Args;
 
-use super::{Command, CommandError, Task, parse};
+use super::{Command, Parsed, SYNTAX, Task, argument, parse, parse_argument};
 use crate::members::Members;
+use crate::operation::NOT_AN_INTEGER;
 use crate::ranges::Ranges;
 use crate::record::Record;
 use crate::wire;
 
 /// A request from another node. It is never forwarded: the receiver answers from its own data,
 /// except for [`Peer::Do`].
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub enum Peer<'a> {
     /// `CACHE.DO command…`: execute a client's command on one key, which the sender forwards.
     Do(Task<'a>),
@@ -67,23 +66,11 @@ pub enum Peer<'a> {
     },
 }
 
-type Parsed<'a> = Result<Command<'a>, CommandError>;
-
-fn argument(args: Args<'_>, index: usize) -> &[u8] {
-    args.at(index).unwrap_or_default()
-}
-
-fn number<T: str::FromStr>(arg: &[u8]) -> Result<T, CommandError> {
-    let text = str::from_utf8(arg).ok();
-    let number = text.and_then(|text| text.parse().ok());
-    number.ok_or(CommandError::NotAnInteger)
-}
-
 /// Parses `CACHE.DO`, whose arguments are a single-key command.
 pub(super) fn forwarded(args: Args<'_>) -> Parsed<'_> {
     match parse(args.skip(1))? {
         Command::One(task) => Ok(Command::Peer(Peer::Do(task))),
-        _ => Err(CommandError::Syntax),
+        _ => Err(SYNTAX.into()),
     }
 }
 
@@ -96,35 +83,33 @@ pub(super) fn touch(args: Args<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn put(args: Args<'_>) -> Parsed<'_> {
-    let (record, idle) =
-        wire::record(argument(args, 2), argument(args, 3)).ok_or(CommandError::Syntax)?;
+    let (record, idle) = wire::record(argument(args, 2), argument(args, 3)).ok_or(SYNTAX)?;
     let key = argument(args, 1);
     Ok(Command::Peer(Peer::Put { key, record, idle }))
 }
 
 pub(super) fn lend(args: Args<'_>) -> Parsed<'_> {
-    let (record, _) =
-        wire::record(argument(args, 2), argument(args, 3)).ok_or(CommandError::Syntax)?;
+    let (record, _) = wire::record(argument(args, 2), argument(args, 3)).ok_or(SYNTAX)?;
     let key = argument(args, 1);
     Ok(Command::Peer(Peer::Lend { key, record }))
 }
 
 pub(super) fn borrow(args: Args<'_>) -> Parsed<'_> {
     let key = argument(args, 1);
-    let by = number(argument(args, 2))?;
+    let by = parse_argument(args, 2).ok_or(NOT_AN_INTEGER)?;
     Ok(Command::Peer(Peer::Borrow { key, by }))
 }
 
 pub(super) fn pull(args: Args<'_>) -> Parsed<'_> {
-    let cursor = number(argument(args, 1))?;
-    let ranges = Ranges::from_bytes(argument(args, 2)).ok_or(CommandError::Syntax)?;
+    let cursor = parse_argument(args, 1).ok_or(NOT_AN_INTEGER)?;
+    let ranges = Ranges::from_bytes(argument(args, 2)).ok_or(SYNTAX)?;
     Ok(Command::Peer(Peer::Pull { cursor, ranges }))
 }
 
 pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
-    let from = number(argument(args, 1))?;
-    let is_heard = number::<u8>(argument(args, 2))? != 0;
-    let members = Members::parse(argument(args, 3)).ok_or(CommandError::Syntax)?;
+    let from = parse_argument(args, 1).ok_or(NOT_AN_INTEGER)?;
+    let is_heard = parse_argument::<u8>(args, 2).ok_or(NOT_AN_INTEGER)? != 0;
+    let members = Members::parse(argument(args, 3)).ok_or(SYNTAX)?;
     Ok(Command::Peer(Peer::Beat {
         from,
         is_heard,
@@ -134,6 +119,6 @@ pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
 
 /// Parses `CACHE.MEET cluster members`, the handshake that begins each connection between nodes.
 pub(super) fn meet(args: Args<'_>) -> Parsed<'_> {
-    let members = Members::parse(argument(args, 2)).ok_or(CommandError::Syntax)?;
+    let members = Members::parse(argument(args, 2)).ok_or(SYNTAX)?;
     Ok(Command::Meet(argument(args, 1), members))
 }

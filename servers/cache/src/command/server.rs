@@ -4,18 +4,27 @@
 //! number of arguments. Argument 0 is the command's name. Several commands are accepted only
 //! because Redis clients send them when they connect.
 
-use core::str;
-
 use resp::Protocol;
 use resp::decode::Args;
 
-use super::{Command, CommandError, Describe, Server, Session};
+use super::{
+    Command, Describe, Parsed, SYNTAX, Server, Session, argument, parse_argument, printable,
+};
 
-type Parsed<'a> = Result<Command<'a>, CommandError>;
+/// The error for `AUTH`, alone or in `HELLO`.
+pub(super) const NO_PASSWORD: &str = "ERR AUTH called without any password configured";
+/// The error for an argument that names no node.
+const NO_NODE: &str = "ERR expected HOST:PORT, or the number of a node";
+
+/// The error for an unknown subcommand in argument 1.
+fn unknown_subcommand(args: Args<'_>) -> String {
+    let name = printable(argument(args, 1));
+    format!("ERR unknown subcommand '{name}'. Try COMMAND.")
+}
 
 /// The argument at `index` in upper case. It is empty if there is no such argument.
 fn keyword(args: Args<'_>, index: usize) -> Vec<u8> {
-    args.at(index).unwrap_or_default().to_ascii_uppercase()
+    argument(args, index).to_ascii_uppercase()
 }
 
 pub(super) fn ping(args: Args<'_>) -> Parsed<'_> {
@@ -23,7 +32,7 @@ pub(super) fn ping(args: Args<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn echo(args: Args<'_>) -> Parsed<'_> {
-    let text = args.at(1).unwrap_or_default();
+    let text = argument(args, 1);
     Ok(Command::Session(Session::Echo(text)))
 }
 
@@ -33,24 +42,24 @@ pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
         None => None,
         Some(b"2") => Some(Protocol::Resp2),
         Some(b"3") => Some(Protocol::Resp3),
-        Some(_) => return Err(CommandError::Protocol),
+        Some(_) => return Err("NOPROTO unsupported protocol version".into()),
     };
     match args.at(2).map(|_| keyword(args, 2)).as_deref() {
         None | Some(b"SETNAME") => Ok(Command::Session(Session::Hello(protocol))),
-        Some(b"AUTH") => Err(CommandError::NoPassword),
-        Some(_) => Err(CommandError::Syntax),
+        Some(b"AUTH") => Err(NO_PASSWORD.into()),
+        Some(_) => Err(SYNTAX.into()),
     }
 }
 
 pub(super) fn auth(_: Args<'_>) -> Parsed<'_> {
-    Err(CommandError::NoPassword)
+    Err(NO_PASSWORD.into())
 }
 
 /// `SELECT`. Database 0 is the only one.
 pub(super) fn select(args: Args<'_>) -> Parsed<'_> {
     match args.at(1) {
         Some(b"0") => Ok(Command::Session(Session::Ignored)),
-        _ => Err(CommandError::Database),
+        _ => Err("ERR DB index is out of range".into()),
     }
 }
 
@@ -64,7 +73,7 @@ pub(super) fn client(args: Args<'_>) -> Parsed<'_> {
         b"SETNAME" | b"SETINFO" | b"NO-EVICT" | b"NO-TOUCH" => Session::Ignored,
         b"GETNAME" => Session::Null,
         b"ID" => Session::Id,
-        _ => return Err(CommandError::subcommand(args.at(1).unwrap_or_default())),
+        _ => return Err(unknown_subcommand(args)),
     };
     Ok(Command::Session(session))
 }
@@ -76,7 +85,7 @@ pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
         (_, b"INFO") => Describe::Rows(args.skip(2)),
         (_, b"DOCS") => Describe::Docs(args.skip(2)),
         (_, b"COUNT") => Describe::Count,
-        _ => return Err(CommandError::subcommand(args.at(1).unwrap_or_default())),
+        _ => return Err(unknown_subcommand(args)),
     };
     Ok(Command::Describe(question))
 }
@@ -85,7 +94,7 @@ pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
 pub(super) fn config(args: Args<'_>) -> Parsed<'_> {
     match keyword(args, 1).as_slice() {
         b"GET" => Ok(Command::Session(Session::Nothing)),
-        _ => Err(CommandError::subcommand(args.at(1).unwrap_or_default())),
+        _ => Err(unknown_subcommand(args)),
     }
 }
 
@@ -108,10 +117,8 @@ pub(super) fn nodes(_: Args<'_>) -> Parsed<'_> {
 
 /// `CACHE.JOIN HOST:PORT`. A host that is not an IP address is resolved later, by the connection.
 pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
-    let text = str::from_utf8(args.at(1).unwrap_or_default()).ok();
-    let text = text
-        .filter(|text| text.contains(':'))
-        .ok_or(CommandError::Node)?;
+    let text = str::from_utf8(argument(args, 1)).ok();
+    let text = text.filter(|text| text.contains(':')).ok_or(NO_NODE)?;
     Ok(match text.parse() {
         Ok(address) => Command::Server(Server::Join(address)),
         Err(_) => Command::JoinNamed(text),
@@ -120,12 +127,6 @@ pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
 
 /// `CACHE.LEAVE [id]`. Without an id, this node leaves.
 pub(super) fn leave(args: Args<'_>) -> Parsed<'_> {
-    let id = match args.at(1) {
-        None => None,
-        Some(arg) => {
-            let id = str::from_utf8(arg).ok().and_then(|text| text.parse().ok());
-            Some(id.ok_or(CommandError::Node)?)
-        }
-    };
-    Ok(Command::Server(Server::Leave(id)))
+    let id = args.at(1).map(|_| parse_argument(args, 1).ok_or(NO_NODE));
+    Ok(Command::Server(Server::Leave(id.transpose()?)))
 }

@@ -6,13 +6,13 @@
 use resp::decode::Args;
 use resp::encode::Encoder;
 
-use super::{Command, CommandError, Describe, keys, peer, server};
+use super::{Describe, Parsed, keys, peer, server};
 
 /// The maximum length of a key, in bytes.
 pub const KEY_LEN_MAX: usize = 4096;
 
 /// The flag that `COMMAND` reports for a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 enum Access {
     Fast,
     ReadOnly,
@@ -48,7 +48,7 @@ pub struct Specification {
     access: Access,
     keys: Keys,
     summary: &'static str,
-    pub(super) parse: for<'a> fn(Args<'a>) -> Result<Command<'a>, CommandError>,
+    pub(super) parse: fn(Args<'_>) -> Parsed<'_>,
 }
 
 impl Specification {

@@ -6,10 +6,7 @@ use super::*;
 use crate::operation::{Condition, Expiry, Unit};
 
 /// Parses `words` as a request, and passes the result to `inspect`.
-fn with_parsed<T>(
-    words: &[&str],
-    inspect: impl FnOnce(Result<Command<'_>, CommandError>) -> T,
-) -> T {
+fn with_parsed<T>(words: &[&str], inspect: impl FnOnce(Parsed<'_>) -> T) -> T {
     let mut bytes = Vec::new();
     encode::request(&mut bytes, words.iter().map(|word| word.as_bytes()));
     let mut decoder = Decoder::new(Limits::TRUSTED);
@@ -28,7 +25,7 @@ fn assert_operation(words: &[&str], expected: Operation<'_>) {
 #[track_caller]
 fn assert_refused(words: &[&str], text: &str) {
     with_parsed(words, |command| {
-        assert_eq!(command.unwrap_err().to_string(), text, "{words:?}");
+        assert_eq!(command.unwrap_err(), text, "{words:?}");
     });
 }
 
