@@ -9,9 +9,7 @@ use resp::decode::Args;
 use super::table::KEY_LEN_MAX;
 use super::{Command, ForwardArgs, Gather, Parsed, SYNTAX, Task, argument, printable, wrong_arity};
 use crate::now;
-use crate::operation::{
-    Condition, ExpireCondition, Expiry, NOT_AN_INTEGER, Operation, Unit, number,
-};
+use crate::operation::{Condition, ExpireCondition, Expiry, NOT_AN_INTEGER, Operation, number};
 use crate::record::Millis;
 
 /// A time to live of this many milliseconds or more, about 8,900 years, is refused.
@@ -25,7 +23,7 @@ fn checked_key(key: &[u8]) -> Result<&[u8], String> {
 }
 
 /// A command whose only key is its first argument.
-fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
+pub(super) fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
     Ok(Command::One(Task {
         operation,
         key: checked_key(argument(args, 1))?,
@@ -35,7 +33,7 @@ fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
 
 /// A command whose arguments are all keys. Each key becomes a task, which is forwarded as the
 /// single-key command `name`.
-fn multi_key<'a>(
+pub(super) fn multi_key<'a>(
     args: Args<'a>,
     gather: Gather,
     name: &'static [u8],
@@ -49,14 +47,6 @@ fn multi_key<'a>(
         })
     });
     Ok(Command::Many(gather, tasks.collect::<Result<_, String>>()?))
-}
-
-pub(super) fn get(args: Args<'_>) -> Parsed<'_> {
-    single_key(args, Operation::Get)
-}
-
-pub(super) fn get_many(args: Args<'_>) -> Parsed<'_> {
-    multi_key(args, Gather::Array, b"GET", Operation::Get)
 }
 
 pub(super) fn delete(args: Args<'_>) -> Parsed<'_> {
@@ -119,16 +109,8 @@ pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
     Ok(Command::Many(Gather::Ok, tasks))
 }
 
-pub(super) fn set_seconds(args: Args<'_>) -> Parsed<'_> {
-    set_for(args, 1000, "setex")
-}
-
-pub(super) fn set_millis(args: Args<'_>) -> Parsed<'_> {
-    set_for(args, 1, "psetex")
-}
-
 /// Parses `SETEX` or `PSETEX`. `unit` is in milliseconds, and `name` is for error messages.
-fn set_for<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
+pub(super) fn set_for<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
     let expiry = parse_expiry(args.at(2), unit, name)?;
     let operation = Operation::Set {
         value: argument(args, 3),
@@ -159,17 +141,9 @@ fn time_from_now(span: i64, unit: i64, name: &str) -> Result<Millis, String> {
     Ok(now().saturating_add_signed(span))
 }
 
-pub(super) fn expire_seconds(args: Args<'_>) -> Parsed<'_> {
-    expire(args, 1000, "expire")
-}
-
-pub(super) fn expire_millis(args: Args<'_>) -> Parsed<'_> {
-    expire(args, 1, "pexpire")
-}
-
 /// Parses `EXPIRE` or `PEXPIRE`, with the options `NX`, `XX`, `GT` and `LT`. `unit` is in
 /// milliseconds, and `name` is for error messages.
-fn expire<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
+pub(super) fn expire<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
     let span = number(argument(args, 2)).ok_or(NOT_AN_INTEGER)?;
     let at = time_from_now(span, unit, name)?;
 
@@ -203,28 +177,6 @@ fn expire<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
     } else {
         single_key(args, Operation::ExpireAtIf(at, condition))
     }
-}
-
-pub(super) fn persist(args: Args<'_>) -> Parsed<'_> {
-    single_key(args, Operation::Persist)
-}
-
-/// Parses `TTL`.
-pub(super) fn lifetime_seconds(args: Args<'_>) -> Parsed<'_> {
-    single_key(args, Operation::Lifetime(Unit::Seconds))
-}
-
-/// Parses `PTTL`.
-pub(super) fn lifetime_millis(args: Args<'_>) -> Parsed<'_> {
-    single_key(args, Operation::Lifetime(Unit::Millis))
-}
-
-pub(super) fn increment(args: Args<'_>) -> Parsed<'_> {
-    single_key(args, Operation::Add(1))
-}
-
-pub(super) fn decrement(args: Args<'_>) -> Parsed<'_> {
-    single_key(args, Operation::Add(-1))
 }
 
 pub(super) fn increment_by(args: Args<'_>) -> Parsed<'_> {

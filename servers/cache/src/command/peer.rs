@@ -74,14 +74,6 @@ pub(super) fn forwarded(args: Args<'_>) -> Parsed<'_> {
     }
 }
 
-pub(super) fn read(args: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Peer(Peer::Read(argument(args, 1))))
-}
-
-pub(super) fn touch(args: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Peer(Peer::Touch(argument(args, 1))))
-}
-
 pub(super) fn put(args: Args<'_>) -> Parsed<'_> {
     let (record, idle) = wire::record(argument(args, 2), argument(args, 3)).ok_or(SYNTAX)?;
     let key = argument(args, 1);

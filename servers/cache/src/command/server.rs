@@ -27,15 +27,6 @@ fn keyword(args: Args<'_>, index: usize) -> Vec<u8> {
     argument(args, index).to_ascii_uppercase()
 }
 
-pub(super) fn ping(args: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Ping(args.at(1))))
-}
-
-pub(super) fn echo(args: Args<'_>) -> Parsed<'_> {
-    let text = argument(args, 1);
-    Ok(Command::Session(Session::Echo(text)))
-}
-
 /// `HELLO [version [SETNAME name]]`. The name is ignored, and `AUTH` is refused.
 pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
     let protocol = match args.at(1) {
@@ -51,20 +42,12 @@ pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
     }
 }
 
-pub(super) fn auth(_: Args<'_>) -> Parsed<'_> {
-    Err(NO_PASSWORD.into())
-}
-
 /// `SELECT`. Database 0 is the only one.
 pub(super) fn select(args: Args<'_>) -> Parsed<'_> {
     match args.at(1) {
         Some(b"0") => Ok(Command::Session(Session::Ignored)),
         _ => Err("ERR DB index is out of range".into()),
     }
-}
-
-pub(super) fn quit(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Quit))
 }
 
 /// `CLIENT`. Names and options are accepted, but not stored.
@@ -96,23 +79,6 @@ pub(super) fn config(args: Args<'_>) -> Parsed<'_> {
         b"GET" => Ok(Command::Session(Session::Nothing)),
         _ => Err(unknown_subcommand(args)),
     }
-}
-
-pub(super) fn info(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::Info))
-}
-
-pub(super) fn database_size(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::DbSize))
-}
-
-/// `FLUSHALL` and `FLUSHDB`. Options are ignored.
-pub(super) fn clear(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::FlushAll))
-}
-
-pub(super) fn nodes(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::Nodes))
 }
 
 /// `CACHE.JOIN HOST:PORT`. A host that is not an IP address is resolved later, by the connection.

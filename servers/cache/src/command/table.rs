@@ -6,7 +6,9 @@
 use resp::decode::Args;
 use resp::encode::Encoder;
 
-use super::{Describe, Parsed, keys, peer, server};
+use super::keys::{self, multi_key, single_key};
+use super::{Command, Describe, Gather, Parsed, Peer, Server, Session, argument, peer, server};
+use crate::operation::{Operation, Unit};
 
 /// The maximum length of a key, in bytes.
 pub const KEY_LEN_MAX: usize = 4096;
@@ -98,7 +100,7 @@ impl Specification {
 }
 
 macro_rules! commands {
-    ($($name:literal $arity:literal $access:ident $keys:ident $parse:path, $summary:literal;)*) => {
+    ($($name:literal $arity:literal $access:ident $keys:ident $summary:literal, $parse:expr;)*) => {
         /// Every command. The lookup is linear, so the most frequent ones come first.
         static COMMANDS: &[Specification] = &[$(Specification {
             name: $name,
@@ -111,50 +113,72 @@ macro_rules! commands {
     };
 }
 
-// Each row has the name, the arity, the flag, the positions of the keys, the parser and a summary.
+// Each row has the name, the arity, the flag, the positions of the keys, a summary and the parser.
 commands! {
-    "get" 2 ReadOnly FIRST keys::get, "Returns the value of a key.";
-    "set" -3 Write FIRST keys::set, "Sets the value of a key.";
-    "cache.do" -3 Admin NONE peer::forwarded, "Internal: executes a forwarded command.";
-    "cache.put" 4 Admin NONE peer::put, "Internal: stores a record.";
-    "cache.read" 2 Admin NONE peer::read, "Internal: returns the local copy of a record.";
-    "cache.touch" 2 Admin NONE peer::touch, "Internal: marks a key as recently used.";
-    "mget" -2 ReadOnly ALL keys::get_many, "Returns the values of keys.";
-    "mset" -3 Write EVERY_OTHER keys::set_many, "Sets several keys, one after the other.";
-    "del" -2 Write ALL keys::delete, "Removes keys.";
-    "unlink" -2 Write ALL keys::delete, "Removes keys.";
-    "exists" -2 ReadOnly ALL keys::exists, "Counts how many of the keys there are.";
-    "setex" 4 Write FIRST keys::set_seconds, "Sets a key with a TTL in seconds.";
-    "psetex" 4 Write FIRST keys::set_millis, "Sets a key with a TTL in milliseconds.";
-    "expire" -3 Write FIRST keys::expire_seconds, "Sets a key's TTL in seconds.";
-    "pexpire" -3 Write FIRST keys::expire_millis, "Sets a key's TTL in milliseconds.";
-    "persist" 2 Write FIRST keys::persist, "Removes a key's TTL.";
-    "ttl" 2 ReadOnly FIRST keys::lifetime_seconds, "Returns a key's TTL in seconds.";
-    "pttl" 2 ReadOnly FIRST keys::lifetime_millis, "Returns a key's TTL in milliseconds.";
-    "incr" 2 Write FIRST keys::increment, "Adds one to the number a key holds.";
-    "decr" 2 Write FIRST keys::decrement, "Subtracts one from the number a key holds.";
-    "incrby" 3 Write FIRST keys::increment_by, "Adds to the number a key holds.";
-    "ping" -1 Fast NONE server::ping, "Answers PONG, or the argument.";
-    "echo" 2 Fast NONE server::echo, "Answers the argument.";
-    "hello" -1 Fast NONE server::hello, "Chooses the protocol version.";
-    "auth" -2 Fast NONE server::auth, "Refused: there are no passwords.";
-    "select" 2 Fast NONE server::select, "Chooses database 0, the only one.";
-    "quit" 1 Fast NONE server::quit, "Closes the connection.";
-    "client" -2 Fast NONE server::client, "Names or identifies the connection.";
-    "command" -1 Fast NONE server::describe, "Describes commands.";
-    "config" -2 Admin NONE server::config, "Reads settings, of which there are none.";
-    "info" -1 Fast NONE server::info, "Returns facts about this node.";
-    "dbsize" 1 ReadOnly NONE server::database_size, "Counts the values on this node, copies included.";
-    "flushall" -1 Write NONE server::clear, "Removes every key from all nodes.";
-    "flushdb" -1 Write NONE server::clear, "Removes every key from all nodes.";
-    "cache.nodes" 1 Admin NONE server::nodes, "Lists the nodes, and which are up.";
-    "cache.join" 2 Admin NONE server::join, "Joins the cluster of the node at HOST:PORT.";
-    "cache.leave" -1 Admin NONE server::leave, "Removes this node, or the one with that id.";
-    "cache.meet" 3 Admin NONE peer::meet, "Internal: checks that both nodes are in one cluster.";
-    "cache.beat" 4 Admin NONE peer::beat, "Internal: exchanges the list of members.";
-    "cache.pull" 3 Admin NONE peer::pull, "Internal: returns records of a range.";
-    "cache.borrow" 3 Admin NONE peer::borrow, "Internal: asks to serve a hot key.";
-    "cache.lend" 4 Admin NONE peer::lend, "Internal: carries the value of a hot key.";
+    "get" 2 ReadOnly FIRST "Returns the value of a key.",
+        |args| single_key(args, Operation::Get);
+    "set" -3 Write FIRST "Sets the value of a key.", keys::set;
+    "cache.do" -3 Admin NONE "Internal: executes a forwarded command.", peer::forwarded;
+    "cache.put" 4 Admin NONE "Internal: stores a record.", peer::put;
+    "cache.read" 2 Admin NONE "Internal: returns the local copy of a record.",
+        |args| Ok(Command::Peer(Peer::Read(argument(args, 1))));
+    "cache.touch" 2 Admin NONE "Internal: marks a key as recently used.",
+        |args| Ok(Command::Peer(Peer::Touch(argument(args, 1))));
+    "mget" -2 ReadOnly ALL "Returns the values of keys.",
+        |args| multi_key(args, Gather::Array, b"GET", Operation::Get);
+    "mset" -3 Write EVERY_OTHER "Sets several keys, one after the other.", keys::set_many;
+    "del" -2 Write ALL "Removes keys.", keys::delete;
+    "unlink" -2 Write ALL "Removes keys.", keys::delete;
+    "exists" -2 ReadOnly ALL "Counts how many of the keys there are.", keys::exists;
+    "setex" 4 Write FIRST "Sets a key with a TTL in seconds.",
+        |args| keys::set_for(args, 1000, "setex");
+    "psetex" 4 Write FIRST "Sets a key with a TTL in milliseconds.",
+        |args| keys::set_for(args, 1, "psetex");
+    "expire" -3 Write FIRST "Sets a key's TTL in seconds.",
+        |args| keys::expire(args, 1000, "expire");
+    "pexpire" -3 Write FIRST "Sets a key's TTL in milliseconds.",
+        |args| keys::expire(args, 1, "pexpire");
+    "persist" 2 Write FIRST "Removes a key's TTL.",
+        |args| single_key(args, Operation::Persist);
+    "ttl" 2 ReadOnly FIRST "Returns a key's TTL in seconds.",
+        |args| single_key(args, Operation::Lifetime(Unit::Seconds));
+    "pttl" 2 ReadOnly FIRST "Returns a key's TTL in milliseconds.",
+        |args| single_key(args, Operation::Lifetime(Unit::Millis));
+    "incr" 2 Write FIRST "Adds one to the number a key holds.",
+        |args| single_key(args, Operation::Add(1));
+    "decr" 2 Write FIRST "Subtracts one from the number a key holds.",
+        |args| single_key(args, Operation::Add(-1));
+    "incrby" 3 Write FIRST "Adds to the number a key holds.", keys::increment_by;
+    "ping" -1 Fast NONE "Answers PONG, or the argument.",
+        |args| Ok(Command::Session(Session::Ping(args.at(1))));
+    "echo" 2 Fast NONE "Answers the argument.",
+        |args| Ok(Command::Session(Session::Echo(argument(args, 1))));
+    "hello" -1 Fast NONE "Chooses the protocol version.", server::hello;
+    "auth" -2 Fast NONE "Refused: there are no passwords.",
+        |_| Err(server::NO_PASSWORD.into());
+    "select" 2 Fast NONE "Chooses database 0, the only one.", server::select;
+    "quit" 1 Fast NONE "Closes the connection.",
+        |_| Ok(Command::Session(Session::Quit));
+    "client" -2 Fast NONE "Names or identifies the connection.", server::client;
+    "command" -1 Fast NONE "Describes commands.", server::describe;
+    "config" -2 Admin NONE "Reads settings, of which there are none.", server::config;
+    "info" -1 Fast NONE "Returns facts about this node.",
+        |_| Ok(Command::Server(Server::Info));
+    "dbsize" 1 ReadOnly NONE "Counts the values on this node, copies included.",
+        |_| Ok(Command::Server(Server::DbSize));
+    "flushall" -1 Write NONE "Removes every key from all nodes.",
+        |_| Ok(Command::Server(Server::FlushAll));
+    "flushdb" -1 Write NONE "Removes every key from all nodes.",
+        |_| Ok(Command::Server(Server::FlushAll));
+    "cache.nodes" 1 Admin NONE "Lists the nodes, and which are up.",
+        |_| Ok(Command::Server(Server::Nodes));
+    "cache.join" 2 Admin NONE "Joins the cluster of the node at HOST:PORT.", server::join;
+    "cache.leave" -1 Admin NONE "Removes this node, or the one with that id.", server::leave;
+    "cache.meet" 3 Admin NONE "Internal: checks that both nodes are in one cluster.", peer::meet;
+    "cache.beat" 4 Admin NONE "Internal: exchanges the list of members.", peer::beat;
+    "cache.pull" 3 Admin NONE "Internal: returns records of a range.", peer::pull;
+    "cache.borrow" 3 Admin NONE "Internal: asks to serve a hot key.", peer::borrow;
+    "cache.lend" 4 Admin NONE "Internal: carries the value of a hot key.", peer::lend;
 }
 
 /// Finds a command by its name, ignoring case.
