@@ -21,12 +21,12 @@ use std::borrow::Cow;
 
 use resp::Protocol;
 use resp::decode::Args;
-use resp::encode;
 
 pub use peer::Peer;
 
 use crate::members::Members;
 use crate::operation::Operation;
+use crate::wire;
 
 /// The name of the command with which nodes forward tasks.
 pub const DO: &[u8] = b"CACHE.DO";
@@ -69,9 +69,7 @@ impl Task<'_> {
             ForwardArgs::One(args) => request_args.extend(args),
             ForwardArgs::Pair(args) => request_args.extend(args),
         }
-        let mut request = Vec::new();
-        encode::request(&mut request, request_args.into_iter());
-        request
+        wire::request(&request_args)
     }
 }
 

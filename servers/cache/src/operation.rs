@@ -117,6 +117,16 @@ pub enum Outcome {
     Array(Vec<Outcome>),
 }
 
+impl Outcome {
+    /// The items of an array. Any other outcome has none.
+    pub fn items(&self) -> &[Self] {
+        match self {
+            Self::Array(items) => items,
+            _ => &[],
+        }
+    }
+}
+
 /// The effect of an operation on its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {

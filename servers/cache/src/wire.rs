@@ -1,4 +1,4 @@
-//! The encoding of records between nodes.
+//! The encoding of requests and records between nodes.
 //!
 //! A record travels as two RESP strings: a header of five decimal numbers that are separated by
 //! spaces, and the value, which is empty for a tombstone. The numbers are:
@@ -17,6 +17,21 @@ use clocks::hybrid::Time;
 
 use crate::operation::Outcome;
 use crate::record::{Bytes, Millis, Record, Version};
+
+/// Encodes a request to another node.
+pub fn request(args: &[&[u8]]) -> Vec<u8> {
+    let len: usize = args.iter().map(|arg| arg.len()).sum();
+    // The extra 100 bytes are for the framing.
+    let mut request = Vec::with_capacity(len + 100);
+    resp::encode::request(&mut request, args.iter().copied());
+    request
+}
+
+/// Encodes `CACHE.PUT` or `CACHE.LEND`, which carry the record of a key.
+pub fn record_request(command: &[u8], key: &[u8], record: &Record) -> Vec<u8> {
+    let value = record.value.as_deref().unwrap_or_default();
+    request(&[command, key, header(record, 0).as_bytes(), value])
+}
 
 /// Encodes a record's header. `idle` is the time since its last use.
 pub fn header(record: &Record, idle: Millis) -> String {
@@ -67,15 +82,10 @@ pub fn encode_record(record: Option<&Record>) -> Outcome {
 /// Decodes the output of [`encode_record`]. Returns `None` if there is no record, or it is
 /// malformed.
 pub fn decode_record(outcome: &Outcome) -> Option<Record> {
-    match outcome {
-        Outcome::Array(items) => match items.as_slice() {
-            [Outcome::Value(header), Outcome::Value(value)] => {
-                record(header, value).map(|(record, _)| record)
-            }
-            _ => None,
-        },
-        _ => None,
-    }
+    let [Outcome::Value(header), Outcome::Value(value)] = outcome.items() else {
+        return None;
+    };
+    Some(record(header, value)?.0)
 }
 
 /// One item of the answer to `CACHE.PULL`: a key, its record, and its idle time.
@@ -96,11 +106,7 @@ pub fn encode_batch(next: u32, moved: &[Moved]) -> Outcome {
 
 /// Decodes the output of [`encode_batch`] into the next cursor and the records.
 pub fn decode_batch(outcome: Outcome) -> Option<(u32, Vec<Moved>)> {
-    let Outcome::Array(items) = outcome else {
-        return None;
-    };
-    let (first, rest) = items.split_first()?;
-    let Outcome::Integer(next) = first else {
+    let [Outcome::Integer(next), rest @ ..] = outcome.items() else {
         return None;
     };
     let (triples, []) = rest.as_chunks::<3>() else {

@@ -14,12 +14,11 @@ use core::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Instant;
 
-use resp::encode;
-
 use super::Node;
 use crate::link::Handshake;
 use crate::members::{MEMBERS_MAX, Members};
 use crate::operation::Outcome;
+use crate::wire;
 
 /// The error code in the reply to a node of another cluster.
 const REFUSED: &str = "WRONGCLUSTER ";
@@ -80,10 +79,7 @@ impl Node {
 impl Handshake for Rc<Node> {
     fn request(&self) -> Vec<u8> {
         let members = self.member_list().text();
-        let mut request = Vec::new();
-        let args = ["CACHE.MEET", &self.cluster, &members];
-        encode::request(&mut request, args.iter().map(|arg| arg.as_bytes()));
-        request
+        wire::request(&[b"CACHE.MEET", self.cluster.as_bytes(), members.as_bytes()])
     }
 
     fn check(&self, address: SocketAddr, reply: &Outcome) -> Result<(), String> {

@@ -18,7 +18,6 @@ use std::time::Instant;
 
 use hashring::Key;
 use hashring::hot::HotKeys;
-use resp::encode;
 use tokio::time::sleep_until;
 
 use super::{Node, count};
@@ -135,10 +134,8 @@ impl Node {
     pub(super) async fn request_lease(&self, owner: u16, name: &[u8]) -> Option<Bytes> {
         // The lease is timed from before the request, so it ends here before it ends at the owner.
         let end = Instant::now() + LEASE_TIME;
-        let mut request = Vec::new();
         let id = self.settings.id.to_string();
-        let args = [b"CACHE.BORROW", name, id.as_bytes()];
-        encode::request(&mut request, args.into_iter());
+        let request = wire::request(&[b"CACHE.BORROW", name, id.as_bytes()]);
 
         let view = self.view();
         let outcome = link::answer(self.ask(owner, &request)).await.ok()?;
@@ -195,11 +192,7 @@ impl Node {
             .filter(|(_, end)| **end > now);
         let end = holders.clone().map(|(_, end)| *end).max()?;
 
-        let header = wire::header(record, 0);
-        let value = record.value.as_deref().unwrap_or_default();
-        let mut request = Vec::new();
-        let args = [b"CACHE.LEND", name, header.as_bytes(), value];
-        encode::request(&mut request, args.into_iter());
+        let request = wire::record_request(b"CACHE.LEND", name, record);
         let answers = holders.map(|(id, _)| self.ask(*id, &request)).collect();
         Some(LeaseUpdates { answers, end })
     }

@@ -13,7 +13,6 @@ use std::rc::Rc;
 
 use hashring::Key;
 use resp::decode::{Decoder, Limits};
-use resp::encode;
 
 use super::{Node, clock_is_wrong, count};
 use crate::answer::Answer;
@@ -109,8 +108,7 @@ impl Node {
     async fn fetch(&self, name: &[u8], sources: &[u16]) {
         let version = |store: &Store| store.peek(name).map(|record| record.version);
         let before = version(&self.store.borrow());
-        let mut request = Vec::new();
-        encode::request(&mut request, [b"CACHE.READ", name].into_iter());
+        let request = wire::request(&[b"CACHE.READ", name]);
         for node in sources {
             let pending = self.ask(*node, &request);
             let Ok(outcome) = link::answer(pending).await else {
@@ -182,8 +180,7 @@ impl Node {
             return;
         }
 
-        let mut request = Vec::new();
-        encode::request(&mut request, [b"CACHE.TOUCH", name].into_iter());
+        let request = wire::request(&[b"CACHE.TOUCH", name]);
         let owners = self.view().owners(key);
         let others = owners
             .as_slice()
@@ -217,7 +214,7 @@ impl Node {
         holders.dedup();
 
         let lease_updates = self.update_lease_holders(name, &record);
-        let put = put_request(name, &record);
+        let put = wire::record_request(b"CACHE.PUT", name, &record);
         let others = holders.iter().filter(|holder| **holder != id);
         let acknowledgements: Vec<_> = others.map(|holder| self.ask(*holder, &put)).collect();
         if owners.contains(id) {
@@ -239,17 +236,6 @@ impl Node {
             outcome
         }))
     }
-}
-
-/// Encodes the `CACHE.PUT` that replicates a record.
-fn put_request(name: &[u8], record: &Record) -> Vec<u8> {
-    let header = wire::header(record, 0);
-    let value = record.value.as_deref().unwrap_or_default();
-    // The extra 100 bytes are for the header and the framing.
-    let mut request = Vec::with_capacity(name.len() + value.len() + 100);
-    let args = [b"CACHE.PUT", name, header.as_bytes(), value];
-    encode::request(&mut request, args.into_iter());
-    request
 }
 
 /// Parses a request that [`Task::request`] has encoded, and passes its task to `run`. Returns

@@ -14,7 +14,6 @@ use std::rc::Rc;
 
 use clocks::WallTime;
 use clocks::hybrid::Time;
-use resp::encode;
 use tokio::time::sleep;
 use tracing::info;
 
@@ -128,10 +127,7 @@ impl Node {
         let ranges = ranges.to_bytes();
         let mut cursor = 0;
         loop {
-            let mut request = Vec::new();
-            let cursor_text = cursor.to_string();
-            let args = [b"CACHE.PULL", cursor_text.as_bytes(), &ranges];
-            encode::request(&mut request, args.into_iter());
+            let request = wire::request(&[b"CACHE.PULL", cursor.to_string().as_bytes(), &ranges]);
             let Ok(outcome) = link::answer(self.ask(source, &request)).await else {
                 return false;
             };

@@ -14,12 +14,12 @@ use core::fmt;
 use core::net::SocketAddr;
 use std::rc::Rc;
 
-use resp::encode;
 use tokio::sync::Notify;
 use tracing::warn;
 
 use super::Node;
 use crate::operation::Outcome;
+use crate::wire;
 
 /// This many displacements in a row prove a running twin. The stale entry of a previous incarnation
 /// does not come back this often.
@@ -123,8 +123,7 @@ impl Node {
 
     /// The reply to `CACHE.NODES` of the node at `address`.
     async fn nodes_at(self: &Rc<Self>, address: SocketAddr) -> Option<String> {
-        let mut request = Vec::new();
-        encode::request(&mut request, [&b"CACHE.NODES"[..]].into_iter());
+        let request = wire::request(&[b"CACHE.NODES"]);
         match self.ask_once(address, &request).await.ok()? {
             Outcome::Value(text) => Some(String::from_utf8_lossy(&text).into_owned()),
             _ => None,

@@ -17,7 +17,6 @@ use std::time::Instant;
 
 use anyhow::Context;
 use hashring::Key;
-use resp::encode;
 use server_kit::parse::choose_address;
 use tokio::net::lookup_host;
 use tokio::task::{JoinHandle, spawn_local};
@@ -27,9 +26,9 @@ use tracing::info;
 use super::{Node, OtherCluster, transfer};
 use crate::link::{self, Link};
 use crate::members::{MEMORY_MAX, Member, Members};
-use crate::now;
 use crate::operation::Outcome;
 use crate::placement::View;
+use crate::{now, wire};
 
 /// A node counts as down after this long without an answer.
 pub const DOWN_AFTER: Duration = Duration::from_secs(2);
@@ -302,10 +301,7 @@ impl Node {
         let is_heard = if is_heard { "1" } else { "0" };
         let id = self.settings.id.to_string();
         let members = self.member_list().text();
-        let args = ["CACHE.BEAT", &id, is_heard, &members];
-        let mut request = Vec::new();
-        encode::request(&mut request, args.iter().map(|arg| arg.as_bytes()));
-        request
+        wire::request(&["CACHE.BEAT", &id, is_heard, &members].map(str::as_bytes))
     }
 
     /// Handles a heartbeat. The reply says whether this node is fetching ranges, and carries its
@@ -386,10 +382,7 @@ impl Node {
 
 /// Parses the reply to a heartbeat: whether the node is fetching ranges, and its member list.
 fn parse_heartbeat_reply(outcome: &Outcome) -> Option<(bool, Members)> {
-    let Outcome::Array(items) = outcome else {
-        return None;
-    };
-    let [Outcome::Integer(moving), Outcome::Value(text)] = items.as_slice() else {
+    let [Outcome::Integer(moving), Outcome::Value(text)] = outcome.items() else {
         return None;
     };
     Some((*moving != 0, Members::parse(text)?))
