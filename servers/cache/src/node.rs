@@ -49,6 +49,7 @@ use crate::store::{Removals, Store};
 
 pub use cluster::OtherCluster;
 use lend::Leases;
+pub(crate) use perform::resume;
 use transfer::Transfer;
 use twin::Displacements;
 pub use twin::Twin;
@@ -276,7 +277,7 @@ impl Node {
                 return no_owner();
             };
             if next == self.settings.id {
-                return self.perform_request(request).await;
+                return resume(request, |task| self.perform(task, key)).await;
             }
             tried.push(next);
             pending = self.forward(next, request);

@@ -14,7 +14,7 @@ use tokio::task::spawn_local;
 
 use crate::answer::Answer;
 use crate::command::Task;
-use crate::node::Node;
+use crate::node::{Node, resume};
 use crate::operation::Outcome;
 
 /// For the hash of each busy key, a channel that closes when its latest task has finished.
@@ -33,7 +33,7 @@ impl Order {
                 let request = task.request();
                 Answer::Later(Box::pin(async move {
                     let _ = previous.await;
-                    node.execute_request(&request).await
+                    resume(&request, |task| node.execute(task)).await
                 }))
             }
         };

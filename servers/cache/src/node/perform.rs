@@ -43,34 +43,8 @@ impl Node {
         let name = task.key.to_vec();
         Answer::Later(Box::pin(async move {
             node.fetch(&name, &sources).await;
-            node.perform_after_fetch(&request).await
+            resume(&request, |task| node.perform_here(task, key)).await
         }))
-    }
-
-    /// Executes or forwards an encoded task, which had to wait for an earlier one on its key.
-    pub(crate) async fn execute_request(self: &Rc<Self>, request: &[u8]) -> Outcome {
-        match with_task(request, |task| self.execute(task)) {
-            Some(answer) => answer.wait().await,
-            None => Outcome::Null,
-        }
-    }
-
-    /// Executes an encoded task locally, after the nodes that it was forwarded to did not answer.
-    pub(super) async fn perform_request(self: &Rc<Self>, request: &[u8]) -> Outcome {
-        let answer = with_task(request, |task| self.perform(task, Key::of(task.key)));
-        match answer {
-            Some(answer) => answer.wait().await,
-            None => Outcome::Null,
-        }
-    }
-
-    /// Executes an encoded task on the local copy, which `fetch` has just brought up to date.
-    async fn perform_after_fetch(self: &Rc<Self>, request: &[u8]) -> Outcome {
-        let answer = with_task(request, |task| self.perform_here(task, Key::of(task.key)));
-        match answer {
-            Some(answer) => answer.wait().await,
-            None => Outcome::Null,
-        }
     }
 
     /// The nodes that may have a later record of the key than this node. Usually there are none.
@@ -238,13 +212,14 @@ impl Node {
     }
 }
 
-/// Parses a request that [`Task::request`] has encoded, and passes its task to `run`. Returns
-/// `None` for any other request.
-fn with_task<T>(request: &[u8], run: impl FnOnce(&Task<'_>) -> T) -> Option<T> {
-    let mut decoder = Decoder::new(Limits::TRUSTED);
-    let request = decoder.decode(request).ok()??;
-    match parse(request.args).ok()? {
-        Command::Peer(Peer::Do(task)) => Some(run(&task)),
-        _ => None,
-    }
+/// Resumes a task that had to wait: parses the `request` that [`Task::request`] has encoded, and
+/// returns the outcome of `run`. It is null for any other request.
+pub(crate) async fn resume(request: &[u8], run: impl FnOnce(&Task<'_>) -> Answer) -> Outcome {
+    let answer = match Decoder::new(Limits::TRUSTED).decode(request) {
+        Ok(Some(request)) if let Ok(Command::Peer(Peer::Do(task))) = parse(request.args) => {
+            run(&task)
+        }
+        _ => return Outcome::Null,
+    };
+    answer.wait().await
 }
