@@ -4,8 +4,6 @@
 //! [`Answer`] for each task, and the [connection](crate::connection) keeps them in [`Answers`],
 //! which combines them into the single reply that the client expects.
 
-use core::fmt;
-use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 
@@ -35,26 +33,13 @@ impl Answer {
     /// Polls a pending answer, and turns it into `Now` once it is ready.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if let Self::Later(future) = self {
-            match future.as_mut().poll(context) {
-                Poll::Ready(outcome) => *self = Self::Now(outcome),
-                Poll::Pending => return Poll::Pending,
-            }
+            *self = Self::Now(ready!(future.as_mut().poll(context)));
         }
         Poll::Ready(())
     }
 }
 
-impl fmt::Debug for Answer {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Now(outcome) => write!(formatter, "Now({outcome:?})"),
-            Self::Later(_) => formatter.write_str("Later"),
-        }
-    }
-}
-
 /// The answers that make up the reply to one request.
-#[derive(Debug)]
 pub enum Answers {
     /// A single answer, which is the reply.
     One(Answer),

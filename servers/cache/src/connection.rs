@@ -50,7 +50,7 @@ const REDIS_VERSION: &str = "7.0.0";
 struct Connection {
     node: Rc<Node>,
     /// The id that `CLIENT ID` and `HELLO` report.
-    number: u64,
+    number: i64,
     /// The remote address.
     from: SocketAddr,
     /// `Some` until the first valid command arrives. Until then the connection may be evicted, and
@@ -76,7 +76,7 @@ struct Connection {
 pub async fn run(
     node: Rc<Node>,
     mut stream: TcpStream,
-    number: u64,
+    number: i64,
     unproven: Unproven,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
@@ -314,13 +314,13 @@ impl Connection {
         match command {
             Server::Info => self.encode(|encoder| encoder.text(&info::text(node))),
             Server::Nodes => self.encode(|encoder| encoder.text(&info::nodes(node))),
-            Server::DbSize => self.after_earlier(|node| {
-                Answer::Now(Outcome::Integer(node.len().try_into().unwrap_or(i64::MAX)))
-            }),
+            Server::DbSize => {
+                self.after_earlier(|node| Answer::Now(Outcome::Integer(node.store().len() as i64)))
+            }
             Server::FlushAll => self.after_earlier(Node::flush),
             Server::Join(address) => self.join(address.to_string()),
             Server::Leave(id) => {
-                if node.remove_member(id.unwrap_or(node.settings().id)) {
+                if node.remove_member(id.unwrap_or(node.settings.id)) {
                     Answers::One(Answer::Now(Outcome::Ok))
                 } else {
                     error_reply("ERR no such node takes part, or it is the last one")
@@ -338,14 +338,10 @@ impl Connection {
             Session::Ignored => self.encode(|encoder| encoder.ok()),
             Session::Nothing => self.encode(|encoder| encoder.map(0)),
             Session::Null => self.encode(|encoder| encoder.null()),
-            Session::Id => {
-                let number = i64::try_from(self.number).unwrap_or(i64::MAX);
-                self.encode(|encoder| encoder.integer(number))
-            }
+            Session::Id => self.encode(|encoder| encoder.integer(self.number)),
             Session::Hello(protocol) => {
                 self.protocol = protocol.unwrap_or(self.protocol);
-                let number = i64::try_from(self.number).unwrap_or(i64::MAX);
-                self.encode(|encoder| hello(encoder, number))
+                self.encode(|encoder| hello(encoder, self.number))
             }
             Session::Quit => {
                 self.is_closing = true;

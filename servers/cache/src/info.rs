@@ -5,26 +5,26 @@
 
 use std::fmt::Write;
 
-use crate::node::{MemberStatus, Node};
+use crate::node::Node;
 
 /// The reply to `INFO`, in Redis's format of one `name:value` per line.
 pub fn text(node: &Node) -> String {
-    let removals = node.removals();
+    let store = node.store();
     let counters = &node.counters;
-    let settings = node.settings();
+    let settings = node.settings;
     let mut text = String::from("# Server\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n");
     // The first field of each section carries the section's heading in its name.
     let fields = [
-        ("# Memory\r\nused_memory", node.bytes() as u64),
+        ("# Memory\r\nused_memory", store.bytes() as u64),
         ("maxmemory", settings.memory as u64),
         ("# Stats\r\nkeyspace_hits", counters.hits.get()),
         ("keyspace_misses", counters.misses.get()),
-        ("expired_keys", removals.expired),
-        ("evicted_keys", removals.evicted),
+        ("expired_keys", store.removals.expired),
+        ("evicted_keys", store.removals.evicted),
         ("# Cache\r\ncache_id", settings.id.into()),
-        ("cache_epoch", node.epoch()),
+        ("cache_epoch", node.members().epoch()),
         ("cache_replicas", settings.replicas as u64),
-        ("cache_keys", node.len() as u64),
+        ("cache_keys", store.len() as u64),
         // Tasks received from clients, and tasks executed here for clients or for other nodes.
         ("cache_asked", counters.asked.get()),
         ("cache_done", counters.done.get()),
@@ -47,19 +47,19 @@ pub fn text(node: &Node) -> String {
 ///
 /// Other nodes parse this text to detect a duplicate id.
 pub fn nodes(node: &Node) -> String {
+    let members = node.members();
     let mut text = format!(
         "epoch {}, seen by node {}\n",
-        node.epoch(),
-        node.settings().id
+        members.epoch(),
+        node.settings.id
     );
-    for status in node.statuses() {
-        let MemberStatus {
-            id,
-            address,
-            memory,
-            state,
-        } = status;
-        let _ = writeln!(text, "{id} {address} {memory}MiB {state}");
+    for (id, member) in members.iter() {
+        let state = match (member.is_in, node.is_up(id)) {
+            (false, _) => "left",
+            (true, true) => "up",
+            (true, false) => "down",
+        };
+        let _ = writeln!(text, "{id} {} {}MiB {state}", member.address, member.memory);
     }
     text
 }

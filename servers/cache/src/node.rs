@@ -25,7 +25,7 @@ mod transfer;
 mod twin;
 mod watch;
 
-use core::cell::{Cell, RefCell};
+use core::cell::{Cell, Ref, RefCell};
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -45,7 +45,7 @@ use crate::now;
 use crate::operation::{Operation, Outcome};
 use crate::placement::View;
 use crate::record::{VERSION_ZERO, Version};
-use crate::store::{Removals, Store};
+use crate::store::Store;
 
 pub use cluster::OtherCluster;
 use lend::Leases;
@@ -53,8 +53,8 @@ pub(crate) use perform::resume;
 use transfer::Transfer;
 use twin::Displacements;
 pub use twin::Twin;
+pub use watch::DOWN_AFTER;
 use watch::Peer;
-pub use watch::{DOWN_AFTER, MemberStatus};
 
 /// The settings of a node.
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +93,8 @@ pub(crate) fn count(counter: &Cell<u64>) {
 
 /// The state of one cache node, which all its connections and background tasks share.
 pub struct Node {
-    settings: Settings,
+    /// The settings that the node was started with.
+    pub settings: Settings,
     /// The name of its cluster, which may be empty.
     cluster: String,
     /// The ids and addresses in the member lists of the nodes that have passed the handshake, the
@@ -167,29 +168,14 @@ impl Node {
         node
     }
 
-    /// The settings that the node was started with.
-    pub fn settings(&self) -> &Settings {
-        &self.settings
+    /// The records of this node, including replicas.
+    pub fn store(&self) -> Ref<'_, Store> {
+        self.store.borrow()
     }
 
-    /// The number of values on this node, including replicas.
-    pub fn len(&self) -> usize {
-        self.store.borrow().len()
-    }
-
-    /// Whether this node holds no value.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// The number of bytes of the memory budget that are in use.
-    pub fn bytes(&self) -> usize {
-        self.store.borrow().bytes()
-    }
-
-    /// The counts of evicted and expired values.
-    pub fn removals(&self) -> Removals {
-        self.store.borrow().removals()
+    /// The member list that this node gossips.
+    pub fn members(&self) -> Ref<'_, Members> {
+        self.members.borrow()
     }
 
     fn view(&self) -> Rc<View> {

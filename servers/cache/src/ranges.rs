@@ -33,11 +33,6 @@ impl Ranges {
         union
     }
 
-    /// Whether there are no ranges.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Whether the key's position is in one of the ranges.
     pub fn contains(&self, key: Key) -> bool {
         let position = key.position();

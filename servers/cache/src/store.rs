@@ -19,7 +19,6 @@ pub const OVERHEAD: usize = 160;
 /// The slot index that marks an end of the LRU list.
 const NONE: u32 = u32::MAX;
 
-#[derive(Debug)]
 struct Slot {
     key: Bytes,
     record: Record,
@@ -31,14 +30,8 @@ struct Slot {
     older: u32,
 }
 
-impl Slot {
-    fn size(&self) -> usize {
-        size(&self.key, &self.record)
-    }
-}
-
 /// The counts of removed records, by cause.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Default)]
 pub struct Removals {
     /// Values that were evicted to make room.
     pub evicted: u64,
@@ -47,7 +40,6 @@ pub struct Removals {
 }
 
 /// The records of one node.
-#[derive(Debug)]
 pub struct Store {
     bytes_max: usize,
     /// The bytes of the budget that are in use. See [`size`].
@@ -66,7 +58,8 @@ pub struct Store {
     /// A record for an unknown key is refused unless it is later than this version. The key may
     /// have been deleted, by a flush or by a tombstone that has been evicted since.
     floor: Version,
-    removals: Removals,
+    /// The counts of evicted and expired records so far.
+    pub removals: Removals,
 }
 
 /// How many bytes of the budget a record takes.
@@ -105,11 +98,6 @@ impl Store {
     /// The number of bytes of the budget that are in use.
     pub fn bytes(&self) -> usize {
         self.bytes
-    }
-
-    /// The counts of evicted and expired records so far.
-    pub fn removals(&self) -> Removals {
-        self.removals
     }
 
     /// The record of a key, even if it is a tombstone or has expired. It does not count as a use.
@@ -177,11 +165,11 @@ impl Store {
 
     /// Removes everything, and from now on refuses records up to `version`.
     pub fn clear(&mut self, version: Version) {
-        let floor = self.floor.max(version);
-        let removals = self.removals;
-        *self = Self::new(self.bytes_max);
-        self.floor = floor;
-        self.removals = removals;
+        *self = Self {
+            floor: self.floor.max(version),
+            removals: self.removals,
+            ..Self::new(self.bytes_max)
+        };
     }
 
     /// Visits the records in up to `count` slots, starting at the slot `cursor`. `visit` gets the
@@ -281,7 +269,7 @@ impl Store {
         let slot = self.slots.get_mut(index as usize)?.take()?;
         self.free.push(index);
         self.indices.remove(&slot.key);
-        self.bytes -= slot.size();
+        self.bytes -= size(&slot.key, &slot.record);
         self.values -= usize::from(slot.record.value.is_some());
         Some(slot)
     }

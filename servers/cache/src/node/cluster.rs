@@ -49,7 +49,7 @@ impl Node {
         let others: Vec<_> = others
             .filter(|(_, address)| Some(*address) != own)
             .collect();
-        let is_other_cluster = |own| self.members.borrow().is_other_cluster(members, own);
+        let is_other_cluster = |own| self.members().is_other_cluster(members, own);
 
         // Without names, the member lists decide. A list that shares a node with one that was
         // admitted before is accepted too, because `self.members` may not have that node's new
@@ -78,7 +78,7 @@ impl Node {
 
 impl Handshake for Rc<Node> {
     fn request(&self) -> Vec<u8> {
-        let members = self.member_list().text();
+        let members = self.members().text();
         wire::request(&[b"CACHE.MEET", self.cluster.as_bytes(), members.as_bytes()])
     }
 

@@ -21,7 +21,7 @@ impl Node {
     pub fn serve(self: &Rc<Self>, request: Peer<'_>) -> Answer {
         let outcome = match request {
             Peer::Do(task) => return self.perform(&task, Key::of(task.key)),
-            Peer::Read(name) => wire::encode_record(self.store.borrow().peek(name)),
+            Peer::Read(name) => wire::encode_record(self.store().peek(name)),
             Peer::Touch(name) => {
                 // The lookup itself marks the key as recently used.
                 self.store.borrow_mut().get(name, now());

@@ -65,11 +65,7 @@ impl Node {
             return Vec::new();
         };
 
-        let written_at = self
-            .store
-            .borrow()
-            .peek(name)
-            .map(|record| record.version.time);
+        let written_at = self.store().peek(name).map(|record| record.version.time);
         match written_at {
             // Written after all nodes knew that this node owns the key, so no other copy is later.
             Some(time) if time >= transfer.since => Vec::new(),
@@ -81,7 +77,7 @@ impl Node {
     /// may be stale and is dropped: a miss is better than a wrong value.
     async fn fetch(&self, name: &[u8], sources: &[u16]) {
         let version = |store: &Store| store.peek(name).map(|record| record.version);
-        let before = version(&self.store.borrow());
+        let before = version(&self.store());
         let request = wire::request(&[b"CACHE.READ", name]);
         for node in sources {
             let pending = self.ask(*node, &request);

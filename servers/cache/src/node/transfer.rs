@@ -52,9 +52,7 @@ impl Node {
     /// updated its view.
     pub fn is_moving(&self) -> bool {
         !self.transfers.borrow().is_empty()
-            || !self
-                .view()
-                .is_current(&self.members.borrow(), |id| self.is_up(id))
+            || !self.view().is_current(&self.members(), |id| self.is_up(id))
     }
 
     /// Fetches all of this node's ranges again, because it may have missed a write.
@@ -107,8 +105,7 @@ impl Node {
         let mut moved = Vec::new();
         let mut bytes = 0;
         let next = self
-            .store
-            .borrow()
+            .store()
             .scan(cursor, BATCH_SLOTS, |name, record, used_at| {
                 if ranges.contains(hashring::Key::of(name)) && !record.is_expired(now) {
                     bytes += crate::store::size(name, record);

@@ -25,7 +25,7 @@ use tracing::info;
 
 use super::{Node, OtherCluster, transfer};
 use crate::link::{self, Link};
-use crate::members::{MEMORY_MAX, Member, Members};
+use crate::members::{MEMORY_MAX, Members};
 use crate::operation::Outcome;
 use crate::placement::View;
 use crate::{now, wire};
@@ -48,7 +48,6 @@ const SWEEP_PARTS: usize = 64;
 const SWEEP_SLOTS_MIN: usize = 1024;
 
 /// The connections to another node, and the tasks that run them.
-#[derive(Debug)]
 pub(super) struct Peer {
     /// For requests that the node answers by itself.
     pub(super) link: Rc<Link>,
@@ -68,19 +67,6 @@ impl Drop for Peer {
     }
 }
 
-/// The status of one node, for display.
-#[derive(Clone, Copy, Debug)]
-pub struct MemberStatus {
-    /// Its id.
-    pub id: u16,
-    /// Where it listens.
-    pub address: SocketAddr,
-    /// Its memory budget in MiB.
-    pub memory: u32,
-    /// `up`, `down` or `left`.
-    pub state: &'static str,
-}
-
 impl Node {
     /// This node's memory budget in MiB, as it appears in the member list.
     fn memory(&self) -> u32 {
@@ -89,36 +75,10 @@ impl Node {
     }
 
     /// Whether `id` is this node, or a peer that has answered within `DOWN_AFTER`.
-    pub(super) fn is_up(&self, id: u16) -> bool {
+    pub fn is_up(&self, id: u16) -> bool {
         let peers = self.peers.borrow();
         let has_answered = |peer: &Peer| peer.link.silence() < DOWN_AFTER;
         id == self.settings.id || peers.get(&id).is_some_and(has_answered)
-    }
-
-    /// The status of each node, as this one sees it.
-    pub fn statuses(&self) -> Vec<MemberStatus> {
-        let members = self.members.borrow();
-        let status = |(id, member): (u16, &Member)| MemberStatus {
-            id,
-            address: member.address,
-            memory: member.memory,
-            state: match (member.is_in, self.is_up(id)) {
-                (false, _) => "left",
-                (true, true) => "up",
-                (true, false) => "down",
-            },
-        };
-        members.iter().map(status).collect()
-    }
-
-    /// The epoch of the member list.
-    pub fn epoch(&self) -> u64 {
-        self.members.borrow().epoch()
-    }
-
-    /// The member list that this node gossips.
-    pub fn member_list(&self) -> Members {
-        self.members.borrow().clone()
     }
 
     /// Merges another node's member list, and applies the resulting flush and change of the view.
@@ -182,7 +142,7 @@ impl Node {
 
     /// This node's own address, from the member list.
     pub(super) fn address(&self) -> Option<SocketAddr> {
-        Some(self.members.borrow().find(self.settings.id)?.address)
+        Some(self.members().find(self.settings.id)?.address)
     }
 
     /// Declares this node a member again, if it has left.
@@ -197,7 +157,7 @@ impl Node {
     /// Clears the store and the held leases, if the member list has a `FLUSHALL` that is new to
     /// this node.
     pub(super) fn apply_flush(&self) {
-        let flushed = self.members.borrow().flushed();
+        let flushed = self.members().flushed();
         // The store refuses versions up to the flush, so the clock must move past it first.
         if flushed > self.flushed.get() && self.observe(flushed) {
             self.flushed.set(flushed);
@@ -219,7 +179,7 @@ impl Node {
         self.keep_links();
         let before = self.view();
         let view = {
-            let members = self.members.borrow();
+            let members = self.members();
             let is_up = |id| self.is_up(id);
             if before.is_current(&members, is_up) {
                 return;
@@ -242,7 +202,7 @@ impl Node {
 
     /// Connects to each node in the member list that is new or has a new address.
     fn keep_links(self: &Rc<Self>) {
-        let members = self.members.borrow();
+        let members = self.members();
         let mut peers = self.peers.borrow_mut();
         for (id, member) in members.iter().filter(|(id, _)| *id != self.settings.id) {
             let is_linked = |peer: &Peer| peer.link.address == member.address;
@@ -300,7 +260,7 @@ impl Node {
     fn encode_heartbeat(&self, is_heard: bool) -> Vec<u8> {
         let is_heard = if is_heard { "1" } else { "0" };
         let id = self.settings.id.to_string();
-        let members = self.member_list().text();
+        let members = self.members().text();
         wire::request(&["CACHE.BEAT", &id, is_heard, &members].map(str::as_bytes))
     }
 
@@ -321,7 +281,7 @@ impl Node {
             self.catch_up();
         }
 
-        let text = self.member_list().text().into_bytes();
+        let text = self.members().text().into_bytes();
         let moving = i64::from(self.is_moving());
         Outcome::Array(vec![Outcome::Integer(moving), Outcome::Value(text.into())])
     }
