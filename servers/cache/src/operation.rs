@@ -31,10 +31,8 @@ pub enum Operation<'a> {
     },
     /// Remove the value.
     Delete,
-    /// Set the value's expiry to this time.
-    ExpireAt(Millis),
     /// Set the value's expiry to this time, if the condition holds.
-    ExpireAtIf(Millis, ExpireCondition),
+    ExpireAt(Millis, ExpireCondition),
     /// Remove the value's expiry.
     Persist,
     /// Add to the value, which must be an integer.
@@ -156,9 +154,10 @@ impl Operation<'_> {
     /// at another node if its answer is lost.
     pub fn is_repeatable(&self) -> bool {
         match self {
-            Self::Get | Self::Exists | Self::Lifetime(_) | Self::ExpireAt(_) => true,
+            Self::Get | Self::Exists | Self::Lifetime(_) => true,
+            Self::ExpireAt(_, condition) => *condition == ExpireCondition::default(),
             Self::Set { condition, .. } => *condition != Condition::IfAbsent,
-            Self::Delete | Self::Persist | Self::ExpireAtIf(..) | Self::Add(_) => false,
+            Self::Delete | Self::Persist | Self::Add(_) => false,
         }
     }
 
@@ -184,20 +183,15 @@ impl Operation<'_> {
                 Outcome::Integer(held.is_some().into()),
                 Some(Change::Deleted),
             ),
-            Self::ExpireAt(at) => match held {
+            Self::ExpireAt(at, condition) => match held {
                 None => (Outcome::Integer(0), None),
+                Some((_, before)) if !condition.allows(before, at) => (Outcome::Integer(0), None),
                 Some(_) if at <= now => (Outcome::Integer(1), Some(Change::Deleted)),
                 Some((value, _)) => (
                     Outcome::Integer(1),
                     Some(Change::Value(value.clone(), Some(at))),
                 ),
             },
-            Self::ExpireAtIf(at, condition) => {
-                // If the condition fails, treat the key as absent, which answers 0 and changes
-                // nothing.
-                let held = held.filter(|(_, before)| condition.allows(*before, at));
-                Self::ExpireAt(at).apply(held, now)
-            }
             Self::Persist => match held {
                 Some((value, Some(_))) => (
                     Outcome::Integer(1),

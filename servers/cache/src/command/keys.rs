@@ -172,11 +172,7 @@ pub(super) fn expire<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
         return exclusive("GT and LT");
     }
 
-    if condition == ExpireCondition::default() {
-        single_key(args, Operation::ExpireAt(at))
-    } else {
-        single_key(args, Operation::ExpireAtIf(at, condition))
-    }
+    single_key(args, Operation::ExpireAt(at, condition))
 }
 
 pub(super) fn increment_by(args: Args<'_>) -> Parsed<'_> {
