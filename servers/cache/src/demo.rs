@@ -7,7 +7,6 @@
 //! [`cluster`] runs the processes and reads their `INFO` counters, called *facts*. [`load`] runs
 //! the clients, and `table` prints the results.
 
-pub mod client;
 pub mod cluster;
 pub mod keys;
 pub mod load;

@@ -13,10 +13,10 @@ use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use cache::demo::client::Client;
 use cache::demo::cluster::Cluster;
 use cache::demo::load::Load;
 use loopback::process::{Process, Signal, signal};
+use server_kit::client::Connection;
 use tokio::runtime::Builder;
 use tokio::task::LocalSet;
 use tokio::time::sleep;
@@ -219,15 +219,16 @@ fn answers_come_in_the_order_of_the_requests() {
     run(async |mut cluster| {
         start(&mut cluster, &[1, 2, 3]).await;
         let address = cluster.addresses(None)[0];
-        let mut client = Client::open(address).await.unwrap();
+        let mut client = Connection::open(address).await.unwrap();
         // More than may wait at once.
         let texts: Vec<String> = (0..2000).map(|number| number.to_string()).collect();
+        let mut push = |args: &[&[u8]]| client.push(args.iter().copied());
         for text in &texts {
-            client.push(&[b"SET", b"key", text.as_bytes()]);
-            client.push(&[b"GET", b"key"]);
-            client.push(&[b"SET", text.as_bytes(), text.as_bytes()]);
-            client.push(&[b"GET", text.as_bytes()]);
-            client.push(&[b"ECHO", text.as_bytes()]);
+            push(&[b"SET", b"key", text.as_bytes()]);
+            push(&[b"GET", b"key"]);
+            push(&[b"SET", text.as_bytes(), text.as_bytes()]);
+            push(&[b"GET", text.as_bytes()]);
+            push(&[b"ECHO", text.as_bytes()]);
         }
         client.send().await.unwrap();
         for text in &texts {

@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use loopback::{Node, Wait};
+use resp::reply::Reply;
+use server_kit::client::Connection;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-use super::client::Client;
 
 /// The timeout for a node to start, and for the cluster to settle.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
@@ -90,14 +91,20 @@ impl Cluster {
         node.kill_async().await.context("cannot kill a node")
     }
 
-    /// Sends a command to a node.
+    /// Sends a command to a node, and returns the text of its answer.
     ///
     /// # Errors
     /// It does not answer, or refuses.
     pub async fn ask(&self, id: u16, words: &[&str]) -> anyhow::Result<String> {
         let (_, address) = self.nodes.get(&id).context("no such node")?;
-        let mut client = Client::open(*address).await?;
-        Ok(client.ask(words).await?)
+        let mut connection = Connection::new(TcpStream::connect(address).await?);
+        let args: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
+        let as_text = |reply: &Reply<'_>| match reply {
+            Reply::Simple(text) | Reply::Bulk(text) => Ok(String::from_utf8_lossy(text).into()),
+            Reply::Error(text) => bail!("{}", String::from_utf8_lossy(text)),
+            other => Ok(format!("{other:?}")),
+        };
+        connection.call(&args, as_text).await?
     }
 
     /// The statistics of each node.

@@ -7,14 +7,13 @@
 use core::cell::{Cell, RefCell};
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::io;
 use std::rc::Rc;
 
 use resp::reply::Reply;
+use server_kit::client::{Connection, Lost};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
-use super::client::Client;
 use super::keys::{Keys, Rng, Verdict};
 
 /// How many requests a client sends before it reads answers.
@@ -27,7 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const HOT_KEY: usize = 777;
 
 /// The counts of the clients' requests, by result.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     /// Requests that were answered.
     pub requests: u64,
@@ -44,6 +43,14 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// Counts a reply as answered or as failed, and returns whether it was answered.
+    fn count(&mut self, reply: &Reply<'_>) -> bool {
+        let is_refused = matches!(reply, Reply::Error(_));
+        self.failed += u64::from(is_refused);
+        self.requests += u64::from(!is_refused);
+        !is_refused
+    }
+
     /// The difference from `before`.
     pub fn since(&self, before: &Self) -> Self {
         Self {
@@ -73,7 +80,7 @@ pub struct Load {
 #[derive(Debug)]
 struct Shared {
     keys: RefCell<Keys>,
-    tally: Cell<Tally>,
+    tally: RefCell<Tally>,
     nodes: RefCell<Vec<SocketAddr>>,
     /// The share of all reads that is directed at `HOT_KEY`.
     hot_share: Cell<f64>,
@@ -89,7 +96,7 @@ impl Load {
     pub fn start(clients: usize, keys: usize, warm_keys: usize, nodes: Vec<SocketAddr>) -> Self {
         let shared = Rc::new(Shared {
             keys: RefCell::new(Keys::new(keys)),
-            tally: Cell::default(),
+            tally: RefCell::default(),
             nodes: RefCell::new(nodes),
             hot_share: Cell::new(0.0),
             clients,
@@ -109,7 +116,7 @@ impl Load {
 
     /// The counts so far.
     pub fn tally(&self) -> Tally {
-        self.shared.tally.get()
+        *self.shared.tally.borrow()
     }
 
     /// Replaces the list of nodes. The clients spread evenly over the new list.
@@ -129,14 +136,6 @@ impl Drop for Load {
     }
 }
 
-impl Shared {
-    fn count(&self, change: impl FnOnce(&mut Tally)) {
-        let mut tally = self.tally.get();
-        change(&mut tally);
-        self.tally.set(tally);
-    }
-}
-
 /// Runs client `number` for ever. It first writes its share of the `warm_keys` most popular keys.
 async fn client(shared: Rc<Shared>, number: usize, warm_keys: usize) {
     let mut rng = Rng::new(number as u64);
@@ -149,7 +148,7 @@ async fn client(shared: Rc<Shared>, number: usize, warm_keys: usize) {
         let nodes = shared.nodes.borrow().clone();
         let node = nodes[turn % nodes.len()];
         turn += 1;
-        if let Ok(mut client) = Client::open(node).await {
+        if let Ok(mut client) = Connection::open(node).await {
             if is_warming {
                 if fill(&shared, &mut client, &mut missing).await.is_err() {
                     continue;
@@ -162,7 +161,7 @@ async fn client(shared: Rc<Shared>, number: usize, warm_keys: usize) {
                 let mut unanswered = 0;
                 let done = batch(&shared, number, &mut rng, &mut client, &mut unanswered).await;
                 if done.is_err() {
-                    shared.count(|tally| tally.failed += unanswered);
+                    shared.tally.borrow_mut().failed += unanswered;
                     break;
                 }
             }
@@ -180,12 +179,15 @@ async fn client(shared: Rc<Shared>, number: usize, warm_keys: usize) {
 
 /// Writes the keys in `missing` to the cache, in batches from the end. A batch leaves the list only
 /// when it has been answered.
-async fn fill(shared: &Shared, client: &mut Client, missing: &mut Vec<usize>) -> io::Result<()> {
+async fn fill(
+    shared: &Shared,
+    client: &mut Connection,
+    missing: &mut Vec<usize>,
+) -> Result<(), Lost> {
     while !missing.is_empty() {
         let (rest, keys) = missing.split_at(missing.len().saturating_sub(BATCH));
         for key in keys {
-            let value = shared.keys.borrow().value(*key);
-            client.push(&[b"SET", Keys::name(*key).as_bytes(), value.as_bytes()]);
+            push_set(client, &shared.keys.borrow(), *key, &[]);
         }
         client.send().await?;
         for _ in keys {
@@ -210,9 +212,9 @@ async fn batch(
     shared: &Shared,
     number: usize,
     rng: &mut Rng,
-    client: &mut Client,
+    client: &mut Connection,
     unanswered: &mut u64,
-) -> io::Result<()> {
+) -> Result<(), Lost> {
     let mut requests = Vec::with_capacity(BATCH);
     for _ in 0..BATCH {
         requests.push(queue_request(shared, number, rng, client));
@@ -235,34 +237,34 @@ async fn batch(
 
     // Use `NX`, so that a newer value that a writer has cached in the meantime is not overwritten.
     for key in &missed {
-        let value = shared.keys.borrow().value(*key);
-        client.push(&[b"SET", Keys::name(*key).as_bytes(), value.as_bytes(), b"NX"]);
+        push_set(client, &shared.keys.borrow(), *key, &[b"NX"]);
     }
     *unanswered = missed.len() as u64;
     client.send().await?;
     for _ in missed {
-        let is_refused = |reply: &Reply<'_>| matches!(reply, Reply::Error(_));
-        let is_refused = client.receive(is_refused).await?;
+        client
+            .receive(|reply| shared.tally.borrow_mut().count(reply))
+            .await?;
         *unanswered -= 1;
-        shared.count(if is_refused {
-            count_refused
-        } else {
-            count_answered
-        });
     }
     Ok(())
 }
 
-fn count_answered(tally: &mut Tally) {
-    tally.requests += 1;
-}
-
-fn count_refused(tally: &mut Tally) {
-    tally.failed += 1;
+/// Queues a `SET` of the value that the database has for `key`.
+fn push_set(client: &mut Connection, keys: &Keys, key: usize, options: &[&[u8]]) {
+    let name = Keys::name(key);
+    let value = keys.value(key);
+    let args = [&[b"SET", name.as_bytes(), value.as_bytes()], options].concat();
+    client.push(args.into_iter());
 }
 
 /// Queues a random read or write for client `number`, and returns which it is.
-fn queue_request(shared: &Shared, number: usize, rng: &mut Rng, client: &mut Client) -> Request {
+fn queue_request(
+    shared: &Shared,
+    number: usize,
+    rng: &mut Rng,
+    client: &mut Connection,
+) -> Request {
     let mut keys = shared.keys.borrow_mut();
     let drawn = keys.draw(rng);
     if rng.next_f64() < WRITE_SHARE {
@@ -271,18 +273,14 @@ fn queue_request(shared: &Shared, number: usize, rng: &mut Rng, client: &mut Cli
         let key = drawn / shared.clients * shared.clients + number;
         if key < keys.len() {
             keys.change(key);
-            client.push(&[
-                b"SET",
-                Keys::name(key).as_bytes(),
-                keys.value(key).as_bytes(),
-            ]);
+            push_set(client, &keys, key, &[]);
             return Request::Write { key };
         }
     }
 
     let is_hot = rng.next_f64() < shared.hot_share.get();
     let key = if is_hot { HOT_KEY } else { drawn };
-    client.push(&[b"GET", Keys::name(key).as_bytes()]);
+    client.push([b"GET", Keys::name(key).as_bytes()].into_iter());
     let oldest = keys.oldest(key);
     Request::Read { key, oldest }
 }
@@ -290,33 +288,22 @@ fn queue_request(shared: &Shared, number: usize, rng: &mut Rng, client: &mut Cli
 /// Checks and counts a reply. Returns whether it was a miss.
 fn check_reply(shared: &Shared, request: &Request, reply: &Reply<'_>) -> bool {
     let mut keys = shared.keys.borrow_mut();
-    match (request, reply) {
-        (_, Reply::Error(_)) => {
-            shared.count(count_refused);
-            false
-        }
-        (Request::Write { key }, _) => {
-            keys.acknowledge(*key);
-            shared.count(count_answered);
-            false
-        }
-        (Request::Read { key, oldest }, Reply::Bulk(value)) => {
-            let verdict = keys.check(*key, *oldest, value);
-            shared.count(|tally| {
-                count_answered(tally);
-                tally.reads += 1;
-                tally.hits += 1;
-                tally.old += u64::from(verdict == Verdict::Old);
-                tally.wrong += u64::from(verdict == Verdict::Wrong);
-            });
-            false
-        }
-        (Request::Read { .. }, _) => {
-            shared.count(|tally| {
-                count_answered(tally);
-                tally.reads += 1;
-            });
-            true
+    let mut tally = shared.tally.borrow_mut();
+    if !tally.count(reply) {
+        return false;
+    }
+    match *request {
+        Request::Write { key } => keys.acknowledge(key),
+        Request::Read { key, oldest } => {
+            tally.reads += 1;
+            let Reply::Bulk(value) = reply else {
+                return true;
+            };
+            let verdict = keys.check(key, oldest, value);
+            tally.hits += 1;
+            tally.old += u64::from(verdict == Verdict::Old);
+            tally.wrong += u64::from(verdict == Verdict::Wrong);
         }
     }
+    false
 }
