@@ -15,7 +15,6 @@ mod peer;
 mod server;
 pub mod table;
 
-use core::net::SocketAddr;
 use core::str::FromStr;
 use std::borrow::Cow;
 
@@ -97,8 +96,8 @@ pub enum Command<'a> {
     Describe(Describe<'a>),
     /// A command about this node or the whole cluster.
     Server(Server),
-    /// `CACHE.JOIN` with a host name, which has to be resolved first.
-    JoinNamed(&'a str),
+    /// `CACHE.JOIN`: join the cluster of the node at this `HOST:PORT`.
+    Join(&'a str),
     /// `CACHE.MEET`, the handshake of another node, with its cluster name and its member list.
     Meet(&'a [u8], Members),
     /// A request from another node.
@@ -148,8 +147,6 @@ pub enum Server {
     FlushAll,
     /// List the members and their status.
     Nodes,
-    /// Join the cluster of the node at this address.
-    Join(SocketAddr),
     /// Remove the given node from the cluster, or by default this one.
     Leave(Option<u16>),
 }

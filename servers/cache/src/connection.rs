@@ -273,7 +273,7 @@ impl Connection {
             }
             Ok(Command::Peer(request)) => Answers::One(self.node.serve(request)),
             Ok(Command::Server(command)) => self.server_command(command),
-            Ok(Command::JoinNamed(name)) => self.join(name.to_owned()),
+            Ok(Command::Join(name)) => self.join(name.to_owned()),
             Ok(Command::Session(command)) => self.session_command(command),
             Ok(Command::Describe(question)) => {
                 self.encode(|encoder| table::answer(question, encoder))
@@ -318,7 +318,6 @@ impl Connection {
                 self.after_earlier(|node| Answer::Now(Outcome::Integer(node.store().len() as i64)))
             }
             Server::FlushAll => self.after_earlier(Node::flush),
-            Server::Join(address) => self.join(address.to_string()),
             Server::Leave(id) => {
                 if node.remove_member(id.unwrap_or(node.settings.id)) {
                     Answers::One(Answer::Now(Outcome::Ok))

@@ -81,14 +81,11 @@ pub(super) fn config(args: Args<'_>) -> Parsed<'_> {
     }
 }
 
-/// `CACHE.JOIN HOST:PORT`. A host that is not an IP address is resolved later, by the connection.
+/// `CACHE.JOIN HOST:PORT`. The host is resolved later, by the node.
 pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
     let text = str::from_utf8(argument(args, 1)).ok();
-    let text = text.filter(|text| text.contains(':')).ok_or(NO_NODE)?;
-    Ok(match text.parse() {
-        Ok(address) => Command::Server(Server::Join(address)),
-        Err(_) => Command::JoinNamed(text),
-    })
+    let text = text.filter(|text| text.contains(':'));
+    Ok(Command::Join(text.ok_or(NO_NODE)?))
 }
 
 /// `CACHE.LEAVE [id]`. Without an id, this node leaves.
