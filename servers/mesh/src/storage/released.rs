@@ -66,16 +66,6 @@ pub(super) fn read(
     Ok(())
 }
 
-/// The header that a batch with these frames has at `position`.
-fn header(position: u64, frames: &[u8]) -> Option<[u8; HEADER_LEN]> {
-    let mut header = [0; HEADER_LEN];
-    header[..4].copy_from_slice(&u32::try_from(frames.len()).ok()?.to_le_bytes());
-    header[4..8].copy_from_slice(&crc32fast::hash(frames).to_le_bytes());
-    let checksum = header_checksum(position, &header[..8]);
-    header[8..].copy_from_slice(&checksum);
-    Some(header)
-}
-
 /// The last field of a header. It covers the position, so that a stored value that looks like a
 /// batch is not taken for one.
 fn header_checksum(position: u64, header: &[u8]) -> [u8; 4] {
@@ -93,5 +83,6 @@ fn batch(file: &[u8], position: usize) -> Option<&[u8]> {
     if len == 0 || len > rest.len() || found[8..] != header_checksum(position as u64, &found[..8]) {
         return None;
     }
-    (header(position as u64, &rest[..len])? == *found).then(|| &rest[..len])
+    let frames = &rest[..len];
+    (found[4..8] == crc32fast::hash(frames).to_le_bytes()).then_some(frames)
 }
