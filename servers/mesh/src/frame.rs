@@ -162,6 +162,13 @@ impl Message<'_> {
     pub fn write(&self, out: &mut Vec<u8>) {
         write(out, &[&[0]], self);
     }
+
+    /// The message's frame.
+    pub fn to_frame(&self) -> Vec<u8> {
+        let mut frame = Vec::new();
+        self.write(&mut frame);
+        frame
+    }
 }
 
 /// Which CRDT a record holds. The discriminant is the frame's tag, and one more than the record's

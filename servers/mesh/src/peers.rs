@@ -337,7 +337,7 @@ pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Resul
             // which no node stops. So accept the connection, and answer with `Expelled` in place of
             // a hello.
             Err(refusal) if refusal.is_final() && protocol(&link) == Protocol::Current => {
-                link.accept(&refusal.frame(Protocol::Current));
+                link.accept(&refusal.frame());
                 spawn_local(async move { drop(timeout(HANDSHAKE_WAIT_MAX, link.receive()).await) });
             }
             Err(refusal) => link.refuse(&refusal.why).await,

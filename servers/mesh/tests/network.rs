@@ -146,7 +146,7 @@ impl Network {
                 Ok(_) if node.sync().is_ok() => node.hello(None, Protocol::Current),
                 Ok(_) => return Err(Refusal::new("it has stopped")),
                 Err(refusal) if name == dialer => return Err(refusal),
-                Err(refusal) => refusal.frame(Protocol::Current),
+                Err(refusal) => refusal.frame(),
             };
         }
         Ok(())

@@ -36,16 +36,14 @@ impl Refusal {
         self.is_final
     }
 
-    /// Encodes the frame that answers the hello. Only the current protocol has `Expelled`, which
-    /// makes the other node stop.
-    pub fn frame(&self, protocol: Protocol) -> Vec<u8> {
-        let mut frame = Vec::new();
-        if self.is_final && protocol == Protocol::Current {
-            Message::Expelled(&self.why).write(&mut frame);
+    /// Encodes the frame that answers the hello of a peer of the current protocol. `Expelled` makes
+    /// that peer stop.
+    pub fn frame(&self) -> Vec<u8> {
+        if self.is_final {
+            Message::Expelled(&self.why).to_frame()
         } else {
-            Message::Refused(&self.why).write(&mut frame);
+            Message::Refused(&self.why).to_frame()
         }
-        frame
     }
 }
 
@@ -99,15 +97,13 @@ fn sanitize(text: &str) -> String {
 impl<D: Directory> Node<D> {
     /// The frame that begins a connection. `to` is the incarnation expected at the other end.
     pub fn hello(&self, to: Option<u64>, protocol: Protocol) -> Vec<u8> {
-        let mut frame = Vec::new();
         Message::Hello {
             version: VERSION,
             from: self.id,
             to,
             roster: protocol.roster(&self.meta.roster),
         }
-        .write(&mut frame);
-        frame
+        .to_frame()
     }
 
     /// Checks the first frame of a connection, merges its roster, and returns the sender. This node

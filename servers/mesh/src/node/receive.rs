@@ -130,9 +130,9 @@ impl<D: Directory> Node<D> {
             // executes it.
             Message::Forward(..) | Message::Scan(..) => {
                 let barrier = self.barrier.request();
-                let mut frame = Vec::new();
-                message.write(&mut frame);
-                self.link(from).requests.push_back((barrier, frame));
+                self.link(from)
+                    .requests
+                    .push_back((barrier, message.to_frame()));
             }
             Message::Answer(number, answer) => self.forwards.handle_answer(number, answer),
             Message::Status(status) => self.on_status(from, *status),

@@ -208,8 +208,7 @@ impl<D: Directory> Node<D> {
         for node in peers {
             let number = self.forwards.next_number();
             let (client, receiver) = oneshot::channel();
-            let mut frame = Vec::new();
-            Message::Scan(number, scan).write(&mut frame);
+            let frame = Message::Scan(number, scan).to_frame();
             if let Some(link) = self.links.get_mut(&node) {
                 link.outbox.extend_from_slice(&frame);
             }
@@ -370,8 +369,7 @@ impl<D: Directory> Node<D> {
         let number = self.forwards.next_number();
         let is_write = operation.is_write();
         let message = Message::Forward(number, Bytes(key), operation);
-        let mut frame = Vec::new();
-        message.write(&mut frame);
+        let frame = message.to_frame();
 
         let link = self.links.get_mut(&node).expect("it was reached");
         if link.repair.rounds > 0 {

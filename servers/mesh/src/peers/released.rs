@@ -70,12 +70,10 @@ impl Legacy for Handshake {
     }
 
     fn answer(&self, own: Result<&Greeting, &str>) -> Vec<u8> {
-        own.map(|greeting| self.hello(greeting))
-            .unwrap_or_else(|why| {
-                let mut bytes = Vec::new();
-                Message::Refused(why).write(&mut bytes);
-                bytes
-            })
+        match own {
+            Ok(greeting) => self.hello(greeting),
+            Err(why) => Message::Refused(why).to_frame(),
+        }
     }
 
     fn read_answer(&self, _: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
