@@ -190,8 +190,7 @@ pub fn restore(options: &Restore) -> anyhow::Result<String> {
 
     // Reserve the ids whose slots now hold data, so that no node joins with one of them.
     let mut roster = Roster(BTreeMap::from([(id, Entry::new("")?)]));
-    let all = (1..).map_while(|number| Id::try_from(number).ok());
-    let reserved: Vec<Id> = all
+    let reserved: Vec<Id> = Id::all()
         .filter(|other| *other != id && slots.contains(other.member()))
         .collect();
     roster
@@ -220,8 +219,7 @@ pub fn restore(options: &Restore) -> anyhow::Result<String> {
         .0
         .close()?;
 
-    let id = id.number();
-    let notes = reserved.iter().map(|other| other.number()).map(|id| {
+    let notes = reserved.iter().map(|id| {
         format!(
             "\nthe id {id} is taken: siblings or large sets are stored under it, so no node can \
              use it"

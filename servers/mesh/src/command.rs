@@ -315,7 +315,7 @@ fn nodes(node: &Node) -> impl Iterator<Item = String> {
         } else {
             &entry.address.1
         };
-        format!("{} {address} {state}{removed}", id.number())
+        format!("{id} {address} {state}{removed}")
     })
 }
 

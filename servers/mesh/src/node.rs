@@ -410,8 +410,7 @@ impl<D: Directory> Node<D> {
 
     /// Stops the node, because `witness` remembers changes of this node that this node has lost.
     fn fail_with_data_loss(&mut self, witness: Id) {
-        let id = self.id.number();
-        let witness = witness.number();
+        let id = self.id;
         self.failure = Some(format!(
             "node {id} has lost changes that node {witness} remembers, so its directory is an \
              older copy or damaged; {REPLACE}"

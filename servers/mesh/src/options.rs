@@ -7,7 +7,6 @@ use core::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::ensure;
-use node_io::NodeId;
 use node_io::peer::Security;
 use node_io::tls::{Files, Tls};
 use server_kit::parse;
@@ -125,7 +124,7 @@ impl Options {
                     key,
                     authority,
                 };
-                Tls::load(files, PROGRAM, NodeId::new(self.id.number().into())).map(Security::Tls)
+                Tls::load(files, PROGRAM, self.id.node_id()).map(Security::Tls)
             }
             _ if self.insecure => Ok(Security::Insecure),
             _ => Ok(Security::Loopback),

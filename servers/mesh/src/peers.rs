@@ -290,7 +290,7 @@ async fn check_hello(server: &Server, link: &Link) -> Result<Id, Refusal> {
     // The certificate proves only the id in the handshake, so the hello must name the same one.
     if frame
         .sender()
-        .is_some_and(|sender| u64::from(sender.number()) != greeting.node().value())
+        .is_some_and(|sender| sender.node_id() != greeting.node())
     {
         return Err(damaged());
     }
@@ -360,10 +360,7 @@ async fn keep_connected(
     task: Rc<Task>,
     mut accepted: mpsc::Receiver<Link>,
 ) {
-    let mut dialer = Dialer::new(
-        &server.peers.shared,
-        Some(NodeId::new(peer.number().into())),
-    );
+    let mut dialer = Dialer::new(&server.peers.shared, Some(peer.node_id()));
     // A connection that the peer has dialled, and that is not paired yet.
     let mut incoming = None;
     let mut pause = Duration::ZERO;
@@ -380,7 +377,7 @@ async fn keep_connected(
         let closed =
             match connect_both_ways(dialing, incoming.take(), &mut accepted, &peer_dialled).await {
                 Ok(pair) => {
-                    info!("node {} is reached", peer.number());
+                    info!("node {peer} is reached");
                     // A new connection from the peer means that it has given up the current pair.
                     let closed = select! {
                         biased;
@@ -389,7 +386,7 @@ async fn keep_connected(
                     };
                     server.node.borrow_mut().disconnect(peer);
                     server.advance();
-                    info!("node {} is lost: {closed}", peer.number());
+                    info!("node {peer} is lost: {closed}");
                     closed
                 }
                 Err(closed) => closed,

@@ -9,11 +9,13 @@
 //! Nodes send their rosters to each other when they connect, and whenever one changes. Release
 //! a278bbd8 is an earlier release, whose nodes may still be in the mesh.
 
+use core::fmt;
 use core::str::FromStr;
 use std::collections::BTreeMap;
 
 use hashring::rendezvous::Rendezvous;
 use hashring::{Key, Placement};
+use node_io::NodeId;
 use replication_core::{Member, MemberSet};
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +30,16 @@ pub const COPIES: usize = 3;
 pub struct Id(u8);
 
 impl Id {
+    /// All ids, in order.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (1..).take(NODES_MAX).map(Self)
+    }
+
+    /// The id as `node-io` knows it.
+    pub fn node_id(self) -> NodeId {
+        NodeId::new(self.0.into())
+    }
+
     /// The id as operators write it.
     pub fn number(self) -> u8 {
         self.0
@@ -36,6 +48,12 @@ impl Id {
     /// The node's index in CRDTs and in sets of owners, which is its number minus one.
     pub fn member(self) -> Member {
         Member::new(usize::from(self.0 - 1)).expect("ids are small")
+    }
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
     }
 }
 

@@ -267,7 +267,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     tracing::info!("listening for nodes at {peer_address}");
     let serving = async {
         peers::wait_for_peers(&server, contact).await?;
-        let id = options.id.number();
+        let id = options.id;
         println!("node {id} serves clients at {client_address} and nodes at {peer_address}");
         let server = Rc::clone(&server);
         let serve = move |stream, _, ticket| {

@@ -15,7 +15,7 @@ mod released;
 use anyhow::{Context, ensure};
 use hashring::Key;
 use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
-use node_io::{ClusterId, Directory, Error, Identity, Journal, NodeId, file};
+use node_io::{ClusterId, Directory, Error, Identity, Journal, file};
 
 use crate::frame::{self, Damaged, Frame, Message, Note};
 use crate::meta::Meta;
@@ -44,7 +44,7 @@ pub fn identity(meta: &Meta) -> Identity {
     Identity {
         program: PROGRAM.into(),
         cluster: meta.cluster.map(ClusterId::new),
-        node: NodeId::new(meta.id.number().into()),
+        node: meta.id.node_id(),
         incarnation: meta.incarnation(),
     }
 }
@@ -116,7 +116,7 @@ impl Contents {
             ensure!(
                 meta.roster.is_alone() && self.store.bytes() == 0,
                 "the directory belongs to node {}; start each node with its own directory",
-                meta.id.number()
+                meta.id
             );
         }
         Ok(())

@@ -117,7 +117,6 @@ impl Barrier {
         let is_late = self.timeout > Duration::ZERO && self.waited > self.timeout;
         for (peer, link) in links.iter_mut() {
             if is_late && link.flush.is_awaited() {
-                let peer = peer.number();
                 link.flush.is_past_repair = true;
                 // A peer that has answered, and is late only with its repair, is not stalled.
                 link.flush.is_stalled = link.flush.complete < link.flush.asked;

@@ -53,7 +53,6 @@ pub(super) fn expulsion(id: Id, entry: &Entry) -> Option<String> {
         return None;
     }
 
-    let id = id.number();
     let cause = if entry.is_conflict() {
         format!("two nodes were given the same id {id}")
     } else if *entry == Entry::RESERVED {
@@ -79,10 +78,9 @@ fn check_expulsions(mesh: &Roster, (node, roster): (Id, &Roster)) -> Result<(), 
     };
     match mesh.0.iter().find(is_missed_expulsion) {
         Some((expelled, _)) if !mesh.0.contains_key(&node) => Err(Refusal::new(format!(
-            "node {} has joined without knowing that node {} is expelled, so it may hold deleted \
-             keys; if this lasts, start it with a new --id, an empty directory and --join",
-            node.number(),
-            expelled.number()
+            "node {node} has joined without knowing that node {expelled} is expelled, so it may \
+             hold deleted keys; if this lasts, start it with a new --id, an empty directory and \
+             --join"
         ))),
         Some(_) | None => Ok(()),
     }
@@ -155,7 +153,7 @@ impl<D: Directory> Node<D> {
         roster: &Roster,
     ) -> Result<(), Refusal> {
         let own = &self.meta.roster;
-        let id = self.id.number();
+        let id = self.id;
         let is_alone = own.is_alone();
         let known_as = roster.0.get(&self.id).map(|entry| entry.incarnation);
 
@@ -167,9 +165,8 @@ impl<D: Directory> Node<D> {
             // may still be running.
             if is_alone && known_as == to && !self.meta.is_restored {
                 self.failure = Some(format!(
-                    "the id {id} is taken: node {} expects an earlier node at this address, so the \
-                     directory of that node was wiped or is not mounted; mount it, or {REPLACE}",
-                    from.number()
+                    "the id {id} is taken: node {from} expects an earlier node at this address, so \
+                     the directory of that node was wiped or is not mounted; mount it, or {REPLACE}"
                 ));
             }
             return Err(Refusal::new(
@@ -210,9 +207,8 @@ impl<D: Directory> Node<D> {
         let taken = taken.filter(|id| *id == from || !is_expelled);
         match taken.or((from == self.id).then_some(from)) {
             Some(id) => Err(Refusal::new(format!(
-                "the id {} is taken, by another process or by a node whose directory was lost; an \
-                 empty directory needs a new id",
-                id.number()
+                "the id {id} is taken, by another process or by a node whose directory was lost; \
+                 an empty directory needs a new id"
             ))),
             None => Ok(()),
         }

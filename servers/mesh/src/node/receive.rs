@@ -219,8 +219,7 @@ impl<D: Directory> Node<D> {
         }
 
         // Remembering the positions of third nodes lets this node detect their losses too.
-        let all_ids = (1..).map_while(|number| Id::try_from(number).ok());
-        for (node, position) in all_ids.zip(status.positions) {
+        for (node, position) in Id::all().zip(status.positions) {
             self.on_position(node, position);
         }
         self.adopt_cluster(status.cluster);

@@ -160,10 +160,7 @@ impl<D: Directory> Node<D> {
         // The earlier release does not know `Message::Scan`.
         let is_old = |(_, link): &(_, &Link)| link.protocol == Protocol::Released;
         if let Some((peer, _)) = self.links.iter().find(is_old) {
-            return Err(format!(
-                "ERR node {} is to be upgraded first",
-                peer.number()
-            ));
+            return Err(format!("ERR node {peer} is to be upgraded first"));
         }
 
         let peers: Vec<Id> = self
@@ -318,7 +315,7 @@ impl<D: Directory> Node<D> {
     /// Executes an operation on this node's own records.
     fn perform_here(&mut self, hash: Key, key: &[u8], operation: &Operation<'_>) -> Answer {
         if self.storage.is_full() && operation.may_grow() {
-            let id = self.id.number();
+            let id = self.id;
             return Answer::Error(format!(
                 "OOM the disk of node {id} is full; free some space"
             ));

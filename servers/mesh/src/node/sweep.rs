@@ -415,7 +415,7 @@ impl<D: Directory> Node<D> {
         if now.saturating_since(blocked_since) >= EXPULSION_DELAY {
             for (id, entry) in &mut self.meta.roster.0 {
                 if missing.contains(id.member()) {
-                    tracing::info!("node {} is removed and away, and is expelled", id.number());
+                    tracing::info!("node {id} is removed and away, and is expelled");
                     entry.expel();
                 }
             }

@@ -6,7 +6,6 @@
 //! The current handshake carries the same frame as its application data, so this module only wraps
 //! and unwraps that frame.
 
-use node_io::NodeId;
 use node_io::peer::{Greeting, Legacy, Parsed};
 
 use crate::frame::{self, Frame, Message};
@@ -38,7 +37,7 @@ fn read(bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
         Ok(Some(Frame::Message(Message::Hello { from, roster, .. })))
             if roster.0.contains_key(&from) =>
         {
-            let node = NodeId::new(from.number().into());
+            let node = from.node_id();
             let mut greeting = Greeting::new(PROGRAM, None, node, roster.0[&from].incarnation);
             greeting.application = bytes[..len].to_vec();
             Parsed::Done(Ok(greeting), len)

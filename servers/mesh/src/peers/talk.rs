@@ -36,7 +36,7 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
             .handle_frames(server.now(), peer, &mut frames);
         server.advance();
         handled
-            .inspect_err(|why| warn!("node {}: {why}", peer.number()))
+            .inspect_err(|why| warn!("node {peer}: {why}"))
             .or(Err(peer::Refusal::Frame))
     };
     // A long frame can delay the answers to the failure detector. Its progress shows that the peer
