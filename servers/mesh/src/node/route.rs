@@ -169,23 +169,15 @@ impl<D: Directory> Node<D> {
             .copied()
             .filter(|peer| self.reaches(*peer))
             .collect();
-        let asked: MemberSet = peers
-            .iter()
-            .chain([&self.id])
-            .map(|peer| peer.member())
-            .collect();
+        let nodes = peers.iter().chain([&self.id]);
+        let asked: MemberSet = nodes.clone().map(|node| node.member()).collect();
 
         // A new node has not received its keys yet, so it cannot stand in for other owners.
         let is_new = |node: &&Id| {
             let (settled, _) = self.progress_of(**node);
             settled.is_empty()
         };
-        let new_nodes: MemberSet = peers
-            .iter()
-            .chain([&self.id])
-            .filter(is_new)
-            .map(|node| node.member())
-            .collect();
+        let new_nodes: MemberSet = nodes.filter(is_new).map(|node| node.member()).collect();
         let members = self.view().members - new_nodes;
 
         // As long as fewer members are missing than a key has owners, every key has an owner among
@@ -255,23 +247,14 @@ impl<D: Directory> Node<D> {
     /// Reroutes the reads that were forwarded to the nodes for which `is_lost` holds. `writes` says
     /// whether the writes at those nodes are abandoned.
     pub(super) fn retry_forwards(&mut self, is_lost: impl Fn(Id) -> bool, writes: Writes) {
-        let is_affected = |pending: &Pending| {
+        let is_affected = |_: &u64, pending: &mut Pending| {
             is_lost(pending.node) && (pending.read.is_some() || writes == Writes::Abandon)
         };
-        let affected = self
-            .forwards
-            .pending
-            .iter()
-            .filter(|(_, pending)| is_affected(pending));
-        for number in Vec::from_iter(affected.map(|(number, _)| *number)) {
+        let affected = Vec::from_iter(self.forwards.pending.extract_if(.., is_affected));
+        for (_, Pending { client, read, .. }) in affected {
             // A write is only removed. That drops its sender, which tells the client that the
             // outcome is uncertain.
-            let Some(Pending {
-                client,
-                read: Some(frame),
-                ..
-            }) = self.forwards.pending.remove(&number)
-            else {
+            let Some(frame) = read else {
                 continue;
             };
             // A part of a scan is not repeated, because the other parts depend on which nodes were
