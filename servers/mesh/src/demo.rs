@@ -133,60 +133,55 @@ async fn run_script(mut subject: Subject, time: Duration) -> anyhow::Result<Repo
     })
 }
 
-/// Formats the reports as a table, with one column for each store.
-fn table(reports: &[Report]) -> String {
-    let mut text = String::from("\n");
-    // Appends one row. `cell` formats that row's value for one store.
-    let mut row = |title: &str, cell: &dyn Fn(&Report) -> String| {
-        let cells: String = reports
-            .iter()
-            .map(|report| format!("{:>12}", cell(report)))
-            .collect();
-        text += format!("{title:<48}{cells}").trim_end();
-        text.push('\n');
-    };
-    let millis = |time: Duration| format!("{} ms", time.as_millis());
+impl Report {
+    /// The title of each row of the table, and this store's cell in it.
+    fn column(&self) -> Vec<(&str, String)> {
+        let millis = |time: Duration| format!("{} ms", time.as_millis());
+        let titles = [
+            "during the cut, on the side with two nodes",
+            "during the cut, on the side with one node",
+        ];
+        let mut rows = vec![("", self.name.into())];
+        for (side, title) in self.sides.iter().zip(titles) {
+            rows.extend([
+                (title, String::new()),
+                ("  writes acknowledged", side.acknowledged.to_string()),
+                ("  writes refused or not answered", side.failed.to_string()),
+                ("  longest time without a write", millis(side.longest_wait)),
+                (
+                    "  reads that missed an acknowledged write",
+                    side.stale_reads.to_string(),
+                ),
+            ]);
+        }
 
-    row("", &|report| report.name.into());
-    for (side, title) in ["on the side with two nodes", "on the side with one node"]
-        .into_iter()
-        .enumerate()
-    {
-        row(&format!("during the cut, {title}"), &|_| String::new());
-        row("  writes acknowledged", &|report| {
-            report.sides[side].acknowledged.to_string()
-        });
-        row("  writes refused or not answered", &|report| {
-            report.sides[side].failed.to_string()
-        });
-        row("  longest time without a write", &|report| {
-            millis(report.sides[side].longest_wait)
-        });
-        row("  reads that missed an acknowledged write", &|report| {
-            report.sides[side].stale_reads.to_string()
-        });
+        let increments: u64 = self.sides.iter().map(|side| side.increments).sum();
+        rows.extend([
+            ("after the cut", String::new()),
+            (
+                "  until all nodes answer the same",
+                millis(self.converged_after),
+            ),
+            ("  increments acknowledged", increments.to_string()),
+            ("  value of the counter", self.audit.counter.to_string()),
+            ("  keys in conflict", self.audit.conflicts.to_string()),
+            ("  acknowledged writes lost", self.audit.lost.to_string()),
+        ]);
+        rows
     }
+}
 
-    row("after the cut", &|_| String::new());
-    row("  until all nodes answer the same", &|report| {
-        millis(report.converged_after)
-    });
-    row("  increments acknowledged", &|report| {
-        report
-            .sides
-            .iter()
-            .map(|side| side.increments)
-            .sum::<u64>()
-            .to_string()
-    });
-    row("  value of the counter", &|report| {
-        report.audit.counter.to_string()
-    });
-    row("  keys in conflict", &|report| {
-        report.audit.conflicts.to_string()
-    });
-    row("  acknowledged writes lost", &|report| {
-        report.audit.lost.to_string()
-    });
+/// Formats one or more reports as a table, with one column for each store.
+fn table(reports: &[Report]) -> String {
+    let columns: Vec<_> = reports.iter().map(Report::column).collect();
+    let mut text = String::from("\n");
+    for (row, (title, _)) in columns[0].iter().enumerate() {
+        let mut line = format!("{title:<48}");
+        for column in &columns {
+            line += &format!("{:>12}", column[row].1);
+        }
+        text += line.trim_end();
+        text.push('\n');
+    }
     text
 }
