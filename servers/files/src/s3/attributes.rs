@@ -6,12 +6,12 @@
 //! is refused.
 
 use s3s::dto::{self, ChecksumType};
-use s3s::{S3Request, S3Response, S3Result};
+use s3s::{S3Request, S3Result};
 
 use super::checksums::{fields, fill};
 use super::lists::{check_bucket, limit, owner};
 use super::objects::find;
-use super::{Reply, etag, name, timestamp, unsupported};
+use super::{etag, name, timestamp, unsupported};
 use crate::metadata::Object;
 use crate::server::Node;
 
@@ -43,7 +43,7 @@ fn parts(object: &Object, after: i32, limit: usize) -> dto::GetObjectAttributesP
 pub(super) async fn get_object_attributes(
     node: &Node,
     request: S3Request<dto::GetObjectAttributesInput>,
-) -> Reply<dto::GetObjectAttributesOutput> {
+) -> S3Result<dto::GetObjectAttributesOutput> {
     let input = request.input;
     let object = find(node, name!(input)).await?.0;
     let limit = limit(input.max_parts)?;
@@ -78,7 +78,7 @@ pub(super) async fn get_object_attributes(
             (other, _) => return Err(unsupported(format_args!("the attribute {other:?}"))),
         }
     }
-    Ok(S3Response::new(output))
+    Ok(output)
 }
 
 /// The grants of the ACL `private`: full control for the owner.
@@ -111,41 +111,40 @@ fn check_private(policy: Option<&dto::AccessControlPolicy>) -> S3Result {
 pub(super) async fn get_bucket_acl(
     node: &Node,
     request: S3Request<dto::GetBucketAclInput>,
-) -> Reply<dto::GetBucketAclOutput> {
+) -> S3Result<dto::GetBucketAclOutput> {
     check_bucket(node, &request.input.bucket).await?;
-    Ok(S3Response::new(dto::GetBucketAclOutput {
+    Ok(dto::GetBucketAclOutput {
         grants: grants(),
         owner: owner(),
-    }))
+    })
 }
 
 pub(super) async fn get_object_acl(
     node: &Node,
     request: S3Request<dto::GetObjectAclInput>,
-) -> Reply<dto::GetObjectAclOutput> {
+) -> S3Result<dto::GetObjectAclOutput> {
     // The lookup only checks that the object exists.
     find(node, name!(request.input)).await?;
-    Ok(S3Response::new(dto::GetObjectAclOutput {
+    Ok(dto::GetObjectAclOutput {
         grants: grants(),
         owner: owner(),
         request_charged: None,
-    }))
+    })
 }
 
 pub(super) async fn put_bucket_acl(
     node: &Node,
     request: S3Request<dto::PutBucketAclInput>,
-) -> Reply<dto::PutBucketAclOutput> {
+) -> S3Result {
     check_private(request.input.access_control_policy.as_ref())?;
-    check_bucket(node, &request.input.bucket).await?;
-    Ok(S3Response::new(Default::default()))
+    check_bucket(node, &request.input.bucket).await
 }
 
 pub(super) async fn put_object_acl(
     node: &Node,
     request: S3Request<dto::PutObjectAclInput>,
-) -> Reply<dto::PutObjectAclOutput> {
+) -> S3Result {
     check_private(request.input.access_control_policy.as_ref())?;
     find(node, name!(request.input)).await?;
-    Ok(S3Response::new(Default::default()))
+    Ok(())
 }

@@ -8,10 +8,10 @@
 
 use base64_simd::URL_SAFE_NO_PAD as TOKEN;
 use s3s::dto::{self, CommonPrefix, EncodingType};
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Request, S3Result, s3_error};
 
 use super::uploads::{format_id, parse_id};
-use super::{Reply, access, etag, timestamp, unsupported};
+use super::{access, etag, timestamp, unsupported};
 use crate::Error;
 use crate::client::encode_path;
 use crate::metadata::{Change, Listing, PAGE_MAX, Page, Query, QueryResult, Setting, Summary};
@@ -35,13 +35,12 @@ async fn objects(node: &Node, listing: Listing) -> S3Result<Page<Summary>> {
 }
 
 /// Fails unless the bucket exists. It asks for an empty page of the bucket's objects.
-pub(super) async fn check_bucket(node: &Node, bucket: &str) -> Reply<()> {
+pub(super) async fn check_bucket(node: &Node, bucket: &str) -> S3Result {
     let listing = Listing {
         bucket: bucket.to_owned(),
         ..Listing::default()
     };
-    objects(node, listing).await?;
-    Ok(S3Response::new(()))
+    objects(node, listing).await.map(drop)
 }
 
 /// Reads a setting of a bucket. Returns `None` if it is not set.
@@ -55,15 +54,15 @@ pub(super) async fn setting(
 }
 
 /// Replaces a setting of a bucket, or removes it if `value` is `None`.
-pub(super) async fn configure<T: Default>(
+pub(super) async fn configure(
     node: &Node,
     bucket: String,
     setting: Setting,
     value: Option<String>,
-) -> Reply<T> {
+) -> S3Result {
     let change = Change::Configure(bucket, setting, value);
     node.agent.change(change).await?;
-    Ok(S3Response::new(T::default()))
+    Ok(())
 }
 
 /// Returns the region to store for a new bucket, if any. Clients read it back and sign their
@@ -80,7 +79,7 @@ fn region(constraint: dto::BucketLocationConstraint) -> Option<String> {
 pub(super) async fn create_bucket(
     node: &Node,
     request: S3Request<dto::CreateBucketInput>,
-) -> Reply<dto::CreateBucketOutput> {
+) -> S3Result<dto::CreateBucketOutput> {
     let input = request.input;
     let configuration = input.create_bucket_configuration.unwrap_or_default();
     if configuration.bucket.is_some() || configuration.location.is_some() {
@@ -108,52 +107,45 @@ pub(super) async fn create_bucket(
             answer => answer?,
         },
     };
-    Ok(S3Response::new(dto::CreateBucketOutput { location }))
+    Ok(dto::CreateBucketOutput { location })
 }
 
 pub(super) async fn delete_bucket(
     node: &Node,
     request: S3Request<dto::DeleteBucketInput>,
-) -> Reply<dto::DeleteBucketOutput> {
+) -> S3Result {
     node.agent
         .change(Change::DeleteBucket(request.input.bucket))
         .await?;
-    Ok(S3Response::new(Default::default()))
+    Ok(())
 }
 
-pub(super) async fn head_bucket(
-    node: &Node,
-    request: S3Request<dto::HeadBucketInput>,
-) -> Reply<dto::HeadBucketOutput> {
-    Ok(check_bucket(node, &request.input.bucket)
-        .await?
-        .map_output(|()| Default::default()))
+pub(super) async fn head_bucket(node: &Node, request: S3Request<dto::HeadBucketInput>) -> S3Result {
+    check_bucket(node, &request.input.bucket).await
 }
 
 pub(super) async fn get_bucket_location(
     node: &Node,
     request: S3Request<dto::GetBucketLocationInput>,
-) -> Reply<dto::GetBucketLocationOutput> {
+) -> S3Result<dto::GetBucketLocationOutput> {
     let location = setting(node, &request.input.bucket, Setting::Location).await?;
-    Ok(S3Response::new(dto::GetBucketLocationOutput {
+    Ok(dto::GetBucketLocationOutput {
         location_constraint: location.map(Into::into),
-    }))
+    })
 }
 
 /// Answers with an empty configuration, which means that versioning was never enabled.
 pub(super) async fn get_bucket_versioning(
     node: &Node,
     request: S3Request<dto::GetBucketVersioningInput>,
-) -> Reply<dto::GetBucketVersioningOutput> {
-    Ok(check_bucket(node, &request.input.bucket)
-        .await?
-        .map_output(|()| Default::default()))
+) -> S3Result {
+    check_bucket(node, &request.input.bucket).await
 }
 
 pub(super) async fn list_buckets(
     node: &Node,
     request: S3Request<dto::ListBucketsInput>,
-) -> Reply<dto::ListBucketsOutput> {
+) -> S3Result<dto::ListBucketsOutput> {
     let rights = access::rights(node, request.credentials.as_ref())?;
     let input = request.input;
     let prefix = input.prefix.as_deref().unwrap_or("");
@@ -179,12 +171,12 @@ pub(super) async fn list_buckets(
         bucket_region: None,
     };
     let buckets = Some(buckets.into_iter().take(limit).map(to_dto).collect());
-    Ok(S3Response::new(dto::ListBucketsOutput {
+    Ok(dto::ListBucketsOutput {
         buckets,
         continuation_token,
         owner: owner(),
         prefix: input.prefix,
-    }))
+    })
 }
 
 /// The size of a page: the requested size, capped at `PAGE_MAX`, which is also the default.
@@ -282,11 +274,11 @@ fn next_marker<T>(page: &Page<T>) -> Option<&(String, Option<T>)> {
 pub(super) async fn list_objects(
     node: &Node,
     request: S3Request<dto::ListObjectsInput>,
-) -> Reply<dto::ListObjectsOutput> {
+) -> S3Result<dto::ListObjectsOutput> {
     let input = request.input;
     let (listing, encoding) = listing!(input, input.marker, input.max_keys);
     let page = objects(node, listing.clone()).await?;
-    Ok(S3Response::new(dto::ListObjectsOutput {
+    Ok(dto::ListObjectsOutput {
         name: Some(input.bucket),
         prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
@@ -298,13 +290,13 @@ pub(super) async fn list_objects(
         common_prefixes: encoding.prefixes(&page),
         contents: encoding.objects(&page, owner()),
         ..Default::default()
-    }))
+    })
 }
 
 pub(super) async fn list_objects_v2(
     node: &Node,
     request: S3Request<dto::ListObjectsV2Input>,
-) -> Reply<dto::ListObjectsV2Output> {
+) -> S3Result<dto::ListObjectsV2Output> {
     let input = request.input;
     let (mut listing, encoding) = listing!(input, input.start_after, input.max_keys);
 
@@ -323,7 +315,7 @@ pub(super) async fn list_objects_v2(
     }
 
     let page = objects(node, listing.clone()).await?;
-    Ok(S3Response::new(dto::ListObjectsV2Output {
+    Ok(dto::ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
@@ -337,18 +329,18 @@ pub(super) async fn list_objects_v2(
         common_prefixes: encoding.prefixes(&page),
         contents: encoding.objects(&page, owner().filter(|_| input.fetch_owner == Some(true))),
         ..Default::default()
-    }))
+    })
 }
 
 /// Lists each object once, with the version `null`, because there is no versioning.
 pub(super) async fn list_object_versions(
     node: &Node,
     request: S3Request<dto::ListObjectVersionsInput>,
-) -> Reply<dto::ListObjectVersionsOutput> {
+) -> S3Result<dto::ListObjectVersionsOutput> {
     let input = request.input;
     let (listing, encoding) = listing!(input, input.key_marker, input.max_keys);
     let page = objects(node, listing.clone()).await?;
-    Ok(S3Response::new(dto::ListObjectVersionsOutput {
+    Ok(dto::ListObjectVersionsOutput {
         name: Some(input.bucket),
         prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
@@ -372,13 +364,13 @@ pub(super) async fn list_object_versions(
             ..Default::default()
         }),
         ..Default::default()
-    }))
+    })
 }
 
 pub(super) async fn list_multipart_uploads(
     node: &Node,
     request: S3Request<dto::ListMultipartUploadsInput>,
-) -> Reply<dto::ListMultipartUploadsOutput> {
+) -> S3Result<dto::ListMultipartUploadsOutput> {
     let input = request.input;
     let (listing, encoding) = listing!(input, input.key_marker, input.max_uploads);
     let after = input
@@ -392,7 +384,7 @@ pub(super) async fn list_multipart_uploads(
 
     let query = Query::Uploads(listing.clone(), after);
     let page = take!(QueryResult::Uploads, node.agent.query(query).await?);
-    Ok(S3Response::new(dto::ListMultipartUploadsOutput {
+    Ok(dto::ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
         prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
@@ -414,5 +406,5 @@ pub(super) async fn list_multipart_uploads(
             ..Default::default()
         }),
         ..Default::default()
-    }))
+    })
 }

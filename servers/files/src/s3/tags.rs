@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
 use s3s::dto;
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Request, S3Result, s3_error};
 
 use super::headers::{pairs, text};
 use super::lists::{configure, setting};
 use super::objects::find;
-use super::{Reply, checksums, name};
+use super::{checksums, name};
 use crate::metadata::{Change, Headers, Setting, TAGS};
 use crate::server::Node;
 
@@ -89,49 +89,49 @@ pub(super) fn stored(headers: &Headers) -> Option<&(String, String)> {
 pub(super) async fn get_object_tagging(
     node: &Node,
     request: S3Request<dto::GetObjectTaggingInput>,
-) -> Reply<dto::GetObjectTaggingOutput> {
+) -> S3Result<dto::GetObjectTaggingOutput> {
     let (object, _) = find(node, name!(request.input)).await?;
-    Ok(S3Response::new(dto::GetObjectTaggingOutput {
+    Ok(dto::GetObjectTaggingOutput {
         tag_set: to_xml(stored(&object.headers).map_or("", |header| &header.1)),
         version_id: None,
-    }))
+    })
 }
 
 pub(super) async fn put_object_tagging(
     node: &Node,
     request: S3Request<dto::PutObjectTaggingInput>,
-) -> Reply<dto::PutObjectTaggingOutput> {
+) -> S3Result {
     // Verify the checksum of the XML.
     checksums::document(&request)?;
     let tags = from_xml(&request.input.tagging, OBJECT_TAGS_MAX)?;
     let change = Change::Tag(name!(request.input), tags);
     node.agent.change(change).await?;
-    Ok(S3Response::new(Default::default()))
+    Ok(())
 }
 
 pub(super) async fn delete_object_tagging(
     node: &Node,
     request: S3Request<dto::DeleteObjectTaggingInput>,
-) -> Reply<dto::DeleteObjectTaggingOutput> {
+) -> S3Result {
     let change = Change::Tag(name!(request.input), None);
     node.agent.change(change).await?;
-    Ok(S3Response::new(Default::default()))
+    Ok(())
 }
 
 pub(super) async fn get_bucket_tagging(
     node: &Node,
     request: S3Request<dto::GetBucketTaggingInput>,
-) -> Reply<dto::GetBucketTaggingOutput> {
+) -> S3Result<dto::GetBucketTaggingOutput> {
     let tags = setting(node, &request.input.bucket, Setting::Tags).await?;
     let tags = tags.ok_or_else(|| s3_error!(NoSuchTagSet, "the bucket has no tags"))?;
     let tag_set = to_xml(&tags);
-    Ok(S3Response::new(dto::GetBucketTaggingOutput { tag_set }))
+    Ok(dto::GetBucketTaggingOutput { tag_set })
 }
 
 pub(super) async fn put_bucket_tagging(
     node: &Node,
     request: S3Request<dto::PutBucketTaggingInput>,
-) -> Reply<dto::PutBucketTaggingOutput> {
+) -> S3Result {
     // Verify the checksum of the XML.
     checksums::document(&request)?;
     let tags = from_xml(&request.input.tagging, BUCKET_TAGS_MAX)?;
@@ -141,6 +141,6 @@ pub(super) async fn put_bucket_tagging(
 pub(super) async fn delete_bucket_tagging(
     node: &Node,
     request: S3Request<dto::DeleteBucketTaggingInput>,
-) -> Reply<dto::DeleteBucketTaggingOutput> {
+) -> S3Result {
     configure(node, request.input.bucket, Setting::Tags, None).await
 }
