@@ -19,8 +19,9 @@ use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use s3s::Body;
 use server_kit::port::{Port, Ticket};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
+use tokio::net::tcp::WriteHalf;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -94,7 +95,8 @@ impl Server {
         let mut closing = self.closing.subscribe();
         let signed = Signed::default();
         let stall = StallTimer::new(self.client_timeout);
-        let stream = TimeoutSocket { stream, stall };
+        let (reader, writer) = stream.split();
+        let stream = tokio::io::join(reader, TimeoutWriter { writer, stall });
         let socket: Box<dyn Socket + '_> = match &self.tls {
             Some(tls) => Box::new(timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??),
             None => Box::new(stream),
@@ -126,23 +128,13 @@ impl Server {
     }
 }
 
-/// A socket whose writes time out if the client stops reading.
-struct TimeoutSocket<'a> {
-    stream: &'a mut TcpStream,
+/// The sending half of a socket, whose writes time out if the client stops reading.
+struct TimeoutWriter<'a> {
+    writer: WriteHalf<'a>,
     stall: StallTimer,
 }
 
-impl AsyncRead for TimeoutSocket<'_> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, into)
-    }
-}
-
-impl AsyncWrite for TimeoutSocket<'_> {
+impl AsyncWrite for TimeoutWriter<'_> {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -156,12 +148,12 @@ impl AsyncWrite for TimeoutSocket<'_> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        let written = Pin::new(&mut self.writer).poll_write_vectored(context, slices);
         // Linux reports a socket as writable only once a third of its send buffer is free, which
         // may take a slow client longer than the timeout. So after a timeout, try a direct write:
         // only that shows whether the client has read anything.
         self.stall.watch(context, written).map(|written| {
-            written.unwrap_or_else(|| match rustix::io::writev(&*self.stream, slices) {
+            written.unwrap_or_else(|| match rustix::io::writev(self.writer.as_ref(), slices) {
                 Err(rustix::io::Errno::AGAIN) => Err(io::ErrorKind::TimedOut.into()),
                 written => Ok(written?),
             })
@@ -173,10 +165,10 @@ impl AsyncWrite for TimeoutSocket<'_> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        Pin::new(&mut self.writer).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+        Pin::new(&mut self.writer).poll_shutdown(context)
     }
 }
