@@ -472,10 +472,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         let _ = timeout(DRAIN_TIMEOUT, server.closing.closed()).await;
     }
     if let Some(raft) = node.io.raft().filter(|raft| raft.status().stop.is_none()) {
-        node.ok_or_log(
-            "stop cleanly",
-            raft.shutdown().await.map_err(Error::unavailable),
-        );
+        node.ok_or_log("stop cleanly", raft.shutdown().await);
     }
     ended
 }

@@ -40,6 +40,13 @@ pub(crate) struct Io {
     pub(crate) has_compared: tokio::sync::watch::Sender<bool>,
 }
 
+/// A call to the Raft group that has failed may succeed later.
+impl From<raft_driver::server::Error> for Error {
+    fn from(error: raft_driver::server::Error) -> Self {
+        Self::unavailable(error)
+    }
+}
+
 /// Runs `work` with a timeout, which becomes `Error::Unavailable`.
 pub(crate) async fn within<T>(time: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
     let ended = tokio::time::timeout(time, work).await;
@@ -89,10 +96,7 @@ impl Io {
 
     /// A linearizable snapshot of the metadata. It is cheap, because the large maps are shared.
     pub(crate) async fn metadata(&self) -> Result<Metadata> {
-        self.member()?
-            .read(Metadata::clone)
-            .await
-            .map_err(Error::unavailable)
+        Ok(self.member()?.read(Metadata::clone).await?)
     }
 
     /// Fails unless every member of the Raft group can apply commands of this version. The group
@@ -106,7 +110,7 @@ impl Io {
         let reached = async {
             let mut status = raft.status();
             while status.common_version < version {
-                status = raft.changed(&status).await.map_err(Error::unavailable)?;
+                status = raft.changed(&status).await?;
             }
             Ok(())
         };
@@ -114,7 +118,7 @@ impl Io {
         let Ok(reached) = tokio::time::timeout(METADATA_TIMEOUT / 2, reached).await else {
             // Without a majority the version is unknown. This read then fails with `Unavailable`,
             // so that the caller retries instead of being told to upgrade.
-            raft.read(|_| ()).await.map_err(Error::unavailable)?;
+            raft.read(|_| ()).await?;
             let why =
                 "first upgrade every server that holds the names, or drain those that are lost";
             return (raft.status().common_version >= version)
@@ -133,8 +137,7 @@ impl Io {
 
         // The comparison needs a majority. Without one, this read gives a better error than a
         // timeout.
-        let read = self.member()?.read(|_| ());
-        read.await.map_err(Error::unavailable)?;
+        self.member()?.read(|_| ()).await?;
 
         let compared = async {
             let compared = has_compared.wait_for(|has| *has).await;
@@ -150,12 +153,11 @@ impl Io {
             Request::Execute(command) => {
                 self.await_comparison().await?;
                 self.require_version(command.version()).await?;
-                let answer = self.member()?.execute(&command).await;
-                Reply::Answer(answer.map_err(Error::unavailable)??)
+                Reply::Answer(self.member()?.execute(&command).await??)
             }
             Request::Query(query) => {
                 let found = self.member()?.read(move |metadata| metadata.query(&query));
-                Reply::Found(found.await.map_err(Error::unavailable)??)
+                Reply::Found(found.await??)
             }
             Request::Store(file) => self.disk.store(file, data).await.map(|()| Reply::Done)?,
             Request::Read(file, range) => {

@@ -30,7 +30,7 @@ pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) ->
         // A server that stores only chunks is not in the Raft group.
         Ok(()) | Err(RaftError::Refused(Refusal::NotAMember(_))) => {}
         Err(RaftError::NotOkToStop(why)) => return Err(Error::Refused(why)),
-        Err(error) => return Err(Error::unavailable(error)),
+        Err(error) => return Err(error.into()),
     }
 
     // The recorded health may be out of date, so ping the other servers now.

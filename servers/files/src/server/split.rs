@@ -29,7 +29,7 @@ use super::{Node, Options, TICK};
 use crate::chunk::{ServerId, SessionId};
 use crate::metadata::Metadata;
 use crate::wire::Request;
-use crate::{Error, Result, lock};
+use crate::{Result, lock};
 
 /// How many ticks to wait before stopping. If there were two recoveries, the Raft handshake may
 /// decide for the one with the lower last session. It gets time to act first, so that the two
@@ -90,7 +90,7 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
             metadata.view.servers.clone(),
         )
     };
-    let (own, cluster, servers) = raft.read(extract).await.map_err(Error::unavailable)?;
+    let (own, cluster, servers) = raft.read(extract).await?;
     // Publish our last session for pings, but only if the metadata is this cluster's. A folder that
     // was copied here from another cluster by mistake must not stop the other servers.
     *lock(&node.last_session) = (cluster == Some(node.cluster)).then_some(own);
@@ -107,7 +107,7 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
     };
 
     // Our own group may have opened write sessions since the first read, so read again.
-    let (own, ..) = raft.read(extract).await.map_err(Error::unavailable)?;
+    let (own, ..) = raft.read(extract).await?;
     Ok((highest > own).then_some(id))
 }
 
