@@ -9,14 +9,12 @@ use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::future::{join, join_all};
 use s3s::Body;
 use s3s::dto::StreamingBlob;
 use serde::{Deserialize, Serialize};
 use server_kit::health::Outage;
 
-use super::io::within;
 use super::metrics::Report;
 use super::{Node, TICK, blocking, ok_to_stop};
 use crate::chunk::ServerId;
@@ -25,7 +23,7 @@ use crate::metadata::{
     QueryResult, Servers,
 };
 use crate::plan::{Census, plan};
-use crate::wire::{Request, take};
+use crate::wire::take;
 use crate::{Error, Result};
 
 /// A request of an administrator.
@@ -217,11 +215,8 @@ async fn reports(node: &Node) -> BTreeMap<ServerId, Report> {
         .servers
         .iter()
         .filter(|(id, server)| **id != node.agent.id && server.answers());
-    let asked = others.map(|(&id, _)| async move {
-        let ping = node.io.network.call(id, Request::Ping, Bytes::new());
-        let (_, data) = within(2 * TICK, ping).await.ok()?;
-        Some((id, serde_json::from_slice(&data).ok()?))
-    });
+    let asked =
+        others.map(|(&id, _)| async move { Some((id, Report::ask(node, id, 2 * TICK).await?)) });
     let others = join_all(asked).await.into_iter().flatten();
     others.chain([(node.agent.id, Report::of(node))]).collect()
 }

@@ -99,6 +99,11 @@ impl Io {
         Ok(self.member()?.read(Metadata::clone).await?)
     }
 
+    /// Pings a server, which may be this one, and waits at most `time` for its reply.
+    pub(crate) async fn ping(&self, to: ServerId, time: Duration) -> Result<(Reply, Bytes)> {
+        within(time, self.call(to, Request::Ping, Bytes::new())).await
+    }
+
     /// Fails unless every member of the Raft group can apply commands of this version. The group
     /// commits its common version shortly after it starts, so this waits a little.
     pub(crate) async fn require_version(&self, version: u8) -> Result<()> {

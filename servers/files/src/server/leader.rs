@@ -22,7 +22,6 @@ use raft_driver::server::{Handle, Status};
 use tokio::sync::Notify;
 use tokio::time::{sleep, sleep_until};
 
-use super::io::within;
 use super::metrics::PlanSummary;
 use super::{Node, TICK, blocking};
 use crate::agent::Host as _;
@@ -94,9 +93,7 @@ async fn keep_monitoring(node: &Node) {
     };
     loop {
         if let Ok(view) = node.refresh().await {
-            let ping = |id: &ServerId| {
-                within(PING_TIMEOUT, node.io.call(*id, Request::Ping, Bytes::new()))
-            };
+            let ping = |id: &ServerId| node.io.ping(*id, PING_TIMEOUT);
 
             // All replies count as of the round's start, so that a pause of this process makes no
             // server a suspect.
@@ -297,16 +294,15 @@ async fn execute_steps(node: &Node, repairs: &Repairs) {
 
 async fn execute_step(node: &Node, step: Step) -> Result<(), Error> {
     match step {
-        // A local `Io::call` refuses repairs, so this goes to the handler for peers directly.
-        Step::Copy { chunk, to, len } if to == node.agent.id => node
-            .answer(Request::Repair(chunk, len), Bytes::new())
-            .await
-            .map(drop),
-        Step::Copy { chunk, to, len } => node
-            .io
-            .call(to, Request::Repair(chunk, len), Bytes::new())
-            .await
-            .map(drop),
+        Step::Copy { chunk, to, len } => {
+            let request = Request::Repair(chunk, len);
+            if to == node.agent.id {
+                // A local `Io::call` refuses repairs, so this goes to the handler for peers.
+                node.answer(request, Bytes::new()).await.map(drop)
+            } else {
+                node.io.call(to, request, Bytes::new()).await.map(drop)
+            }
+        }
         Step::Unlist(chunk, server) => node
             .agent
             .change(Change::Unlist(chunk, server))

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode, Uri};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::space::Space;
 use super::{Node, ok_to_stop};
-use crate::chunk::SessionId;
+use crate::chunk::{ServerId, SessionId};
 use crate::lock;
 use crate::metadata::{COPIES_MIN, Health, Server, Servers};
 use crate::plan::Census;
@@ -82,6 +82,12 @@ impl Report {
             last_session: *lock(&node.last_session),
             release: Some(server_kit::RELEASE),
         }
+    }
+
+    /// Pings another server. Returns `None` if it sends no report within `time`.
+    pub(super) async fn ask(node: &Node, id: ServerId, time: Duration) -> Option<Self> {
+        let (_, data) = node.io.ping(id, time).await.ok()?;
+        serde_json::from_slice(&data).ok()
     }
 }
 

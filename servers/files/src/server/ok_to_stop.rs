@@ -11,15 +11,13 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use futures::future::join_all;
 use raft_driver::server::{Error as RaftError, Refusal, SmallGroups};
 
-use super::io::within;
 use super::{Node, TICK, blocking};
 use crate::chunk::ServerId;
 use crate::metadata::{COPIES_MIN, Chunk, Health, Metadata};
-use crate::wire::{Reply, Request};
+use crate::wire::Reply;
 use crate::{Error, Result};
 
 /// Returns `Ok` if server `id` may be stopped. Any error means no. Only a server that holds the
@@ -44,8 +42,8 @@ pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) ->
         if other == node.agent.id {
             return node.io.disk.is_writable().then_some(other);
         }
-        let ping = node.io.network.call(other, Request::Ping, Bytes::new());
-        matches!(within(2 * TICK, ping).await, Ok((Reply::Pong(true), _))).then_some(other)
+        let pong = node.io.ping(other, 2 * TICK).await;
+        matches!(pong, Ok((Reply::Pong(true), _))).then_some(other)
     });
     let live = join_all(pings).await.into_iter().flatten().collect();
 

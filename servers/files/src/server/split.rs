@@ -18,17 +18,14 @@
 //! - A member executes no command before its first comparison.
 
 use anyhow::anyhow;
-use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::sleep;
 
-use super::io::within;
 use super::leader::PING_TIMEOUT;
 use super::metrics::Report;
 use super::{Node, Options, TICK};
-use crate::chunk::{ServerId, SessionId};
+use crate::chunk::ServerId;
 use crate::metadata::Metadata;
-use crate::wire::Request;
 use crate::{Result, lock};
 
 /// How many ticks to wait before stopping. If there were two recoveries, the Raft handshake may
@@ -96,7 +93,9 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
     *lock(&node.last_session) = (cluster == Some(node.cluster)).then_some(own);
 
     let others = servers.into_keys().filter(|id| *id != node.agent.id);
-    let reported = join_all(others.map(|id| ask(node, id))).await;
+    let ask =
+        |id| async move { Some((Report::ask(node, id, PING_TIMEOUT).await?.last_session?, id)) };
+    let reported = join_all(others.map(ask)).await;
     let Some((highest, id)) = reported
         .into_iter()
         .flatten()
@@ -109,13 +108,4 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
     // Our own group may have opened write sessions since the first read, so read again.
     let (own, ..) = raft.read(extract).await?;
     Ok((highest > own).then_some(id))
-}
-
-/// Pings a server, and returns its last session and its id. Returns `None` if it reports none in
-/// time.
-async fn ask(node: &Node, id: ServerId) -> Option<(SessionId, ServerId)> {
-    let ping = node.io.network.call(id, Request::Ping, Bytes::new());
-    let (_, data) = within(PING_TIMEOUT, ping).await.ok()?;
-    let report = serde_json::from_slice::<Report>(&data).ok()?;
-    Some((report.last_session?, id))
 }
