@@ -28,7 +28,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, Either, select};
 
 use crate::chunk::{ChunkId, File, FileId, ServerId};
-use crate::metadata::{Answer, Change, Command, Query, QueryResult, View};
+use crate::metadata::{Answer, Change, Command, Located, Query, QueryResult, View};
 use crate::wire::{Reply, Request, take};
 use crate::{Error, Result, lock};
 pub use read::{Reader, SEGMENT_BYTES};
@@ -102,6 +102,14 @@ impl Agent {
         Ok(take!(Reply::Found, self.host.ask_metadata(request).await?))
     }
 
+    /// Looks up the copies of these chunks.
+    async fn locate(&self, ids: Vec<ChunkId>) -> Result<Located> {
+        Ok(take!(
+            QueryResult::Chunks,
+            self.query(Query::Chunks(ids)).await?
+        ))
+    }
+
     /// Sends a command once. A change that must be retried goes through [`commit`](Self::commit).
     pub async fn execute(&self, command: Command) -> Result<Answer> {
         let request = Request::Execute(Box::new(command));
@@ -118,10 +126,7 @@ impl Agent {
     /// `late` is an unlisted file of that chunk on this disk: the original write may have succeeded
     /// without waiting for it. If that file is intact, the chunk need not be fetched.
     pub async fn repair(&self, id: ChunkId, late: Option<FileId>) -> Result<()> {
-        let located = take!(
-            QueryResult::Chunks,
-            self.query(Query::Chunks(vec![id])).await?
-        );
+        let located = self.locate(vec![id]).await?;
         let Some((_, chunk)) = located.first().cloned() else {
             // The chunk has been removed since the repair was planned.
             return Ok(());

@@ -97,6 +97,11 @@ impl Cluster {
             .filter(|server| server.process.is_started())
     }
 
+    /// The running server with the lowest id.
+    pub fn first_running(&self) -> Result<&Server> {
+        self.running().next().context("no server runs")
+    }
+
     /// Runs `files` with the arguments in `line`, and returns its standard output. The command runs
     /// in the cluster's folder, with the first running server as its endpoint.
     pub async fn run(&self, line: &str) -> Result<String> {
@@ -201,7 +206,7 @@ impl Cluster {
 
     /// Asks the first running server for the status, and retries until it answers.
     pub async fn status(&self) -> Result<Status> {
-        let server = self.running().next().context("no server runs")?;
+        let server = self.first_running()?;
         self.until(async || server.client.order(&AdminRequest::Status).await)
             .await
     }

@@ -14,8 +14,8 @@ use futures::stream::FuturesUnordered;
 
 use super::Agent;
 use crate::chunk::{BLOCK_BYTES, ChunkId, ServerId};
-use crate::metadata::{LOCATED_MAX, Located, Query, QueryResult};
-use crate::wire::{Request, take};
+use crate::metadata::{LOCATED_MAX, Located};
+use crate::wire::Request;
 use crate::{Error, Result};
 
 /// The most bytes that one step of a reader returns.
@@ -104,7 +104,7 @@ impl Reader {
             .take(LOCATED_MAX)
             .map(|(id, _)| *id)
             .collect();
-        self.located = take!(QueryResult::Chunks, agent.query(Query::Chunks(ids)).await?);
+        self.located = agent.locate(ids).await?;
         Ok(())
     }
 

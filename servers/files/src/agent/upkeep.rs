@@ -45,10 +45,7 @@ impl Agent {
     /// Reports a copy that could not be read, unless it has been unlisted or reported meanwhile.
     /// Returns whether it was reported.
     pub async fn report(&self, server: ServerId, file: FileId) -> Result<bool> {
-        let located = take!(
-            QueryResult::Chunks,
-            self.query(Query::Chunks(vec![file.0])).await?
-        );
+        let located = self.locate(vec![file.0]).await?;
         let copy = located.first().and_then(|(_, chunk)| chunk.copy_on(server));
         let is_listed_as_good = copy.is_some_and(|copy| copy.session == file.1 && copy.is_good);
         if is_listed_as_good {

@@ -76,11 +76,9 @@ impl Agent {
                 return Ok((id, chunk));
             }
 
-            let is_up = |server: &&Server| server.health == Health::Up && !server.is_draining;
-            let up = self.view().servers.values().filter(is_up).count();
             // The timer starts at the first failure, and is only polled, never awaited.
             let retry_timer = retry_timer.get_or_insert_with(|| self.host.sleep(RETRY_TIME));
-            let advice = if up < COPIES_MIN {
+            let advice = if !self.view().takes_chunks() {
                 "start or join more"
             } else if retry_timer.now_or_never().is_some() {
                 "enough are up, so check their disks and the network"

@@ -101,7 +101,7 @@ async fn for_each(
 
 /// Reads every object back, and fails if one differs from its file.
 async fn compare(cluster: &Cluster, files: &[File]) -> Result<()> {
-    let client = &cluster.running().next().context("no server runs")?.client;
+    let client = &cluster.first_running()?.client;
     let compare = async |(path, bytes): &File| {
         let found = cluster
             .until(async || client.call(&format!("GET {path}"), &[], "").await)
@@ -143,7 +143,7 @@ async fn break_and_repair(cluster: &mut Cluster, files: &[File]) -> Result<()> {
         .until(async || cluster.run(&format!("drain {leader}")).await)
         .await?;
 
-    let client = &cluster.running().next().context("no server runs")?.client;
+    let client = &cluster.first_running()?.client;
     let mut last_printed = u64::MAX;
     let has_bar = !progress("", 0).is_hidden();
     let count_left = |status: &Status| {
@@ -166,7 +166,7 @@ impl Demo {
     pub(super) async fn run(self) -> Result<()> {
         let cluster = unless_interrupted(self.run_steps()).await?;
         if self.keep {
-            let server = cluster.running().next().context("no server runs")?;
+            let server = cluster.first_running()?;
             say!("\nThe bucket is `demo`. Ctrl-C stops the cluster and deletes its data.\n");
             say!(
                 "{}\nexport AWS_DEFAULT_REGION=us-east-1",

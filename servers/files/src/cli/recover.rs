@@ -409,12 +409,7 @@ async fn check_and_recover(
 ) -> Result<(Metadata, Recovery)> {
     let metadata = raft.read(Metadata::clone).await?;
     let contacts = &directory.contacts;
-    let saved = metadata
-        .view
-        .servers
-        .values()
-        .map(|server| server.profile.clone());
-    let saved: Vec<_> = saved.collect();
+    let saved = metadata.view.profiles();
     let (seen, has_chunk) = scan_disk(directory, &metadata).await?;
 
     match metadata.cluster {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, Map};
+use super::{Answer, COPIES_MIN, Map};
 use crate::Result;
 use crate::chunk::{ChunkId, File, FileId, ServerId, SessionId};
 
@@ -223,6 +223,11 @@ impl Server {
     pub fn answers(&self) -> bool {
         matches!(self.health, Health::Up | Health::ReadOnly)
     }
+
+    /// Whether the server can be given new chunks.
+    pub fn takes_chunks(&self) -> bool {
+        self.health == Health::Up && !self.is_draining
+    }
 }
 
 pub type Servers = BTreeMap<ServerId, Server>;
@@ -303,6 +308,22 @@ pub struct View {
     pub is_restored: bool,
     /// The servers that have not compared their files with the restored metadata yet.
     pub unswept: Vec<ServerId>,
+}
+
+impl View {
+    /// Whether enough servers take chunks for a write to succeed.
+    pub fn takes_chunks(&self) -> bool {
+        let writable = self.servers.values().filter(|server| server.takes_chunks());
+        writable.count() >= COPIES_MIN
+    }
+
+    /// The profiles of all servers.
+    pub fn profiles(&self) -> Vec<Profile> {
+        self.servers
+            .values()
+            .map(|server| server.profile.clone())
+            .collect()
+    }
 }
 
 impl std::fmt::Display for Health {

@@ -352,11 +352,18 @@ impl Metadata {
     }
 
     /// Removes an entry from the trash and returns its object, whose chunks are still listed.
-    pub(super) fn take_from_trash(&mut self, entry: u64) -> Option<Arc<Object>> {
+    fn take_from_trash(&mut self, entry: u64) -> Option<Arc<Object>> {
         let trashed = self.trash.get(&entry)?.clone();
         self.trash.remove_mut(&entry);
         self.trash_by_name.remove_mut(&(trashed.name, entry));
         Some(trashed.object)
+    }
+
+    /// Drops an entry of the trash for good. Returns the work that counts towards `EXPIRED_MAX`.
+    pub(super) fn drop_from_trash(&mut self, entry: u64) -> usize {
+        let object = self.take_from_trash(entry).unwrap_or_default();
+        self.unlist_chunks(&object.content);
+        1 + object.content.chunks.len()
     }
 
     /// Brings back the given trash entry of this name, or else the newest one.
@@ -405,9 +412,7 @@ impl Metadata {
             if work >= EXPIRED_MAX {
                 return Ok(Answer::HasMore(true));
             }
-            let object = self.take_from_trash(*entry).unwrap_or_default();
-            work += 1 + object.content.chunks.len();
-            self.unlist_chunks(&object.content);
+            work += self.drop_from_trash(*entry);
             self.view.purged = self.view.index;
         }
 
@@ -427,9 +432,7 @@ impl Metadata {
             if work >= EXPIRED_MAX {
                 return true;
             }
-            let object = self.take_from_trash(entry).unwrap_or_default();
-            work += 1 + object.content.chunks.len();
-            self.unlist_chunks(&object.content);
+            work += self.drop_from_trash(entry);
         }
         false
     }

@@ -138,8 +138,7 @@ impl Metadata {
             return refused("the names were restored, so dropping the trash would free nothing");
         }
         for entry in entries {
-            let object = self.take_from_trash(*entry).unwrap_or_default();
-            self.unlist_chunks(&object.content);
+            self.drop_from_trash(*entry);
         }
         // Even with no entries, this makes the servers begin new write sessions.
         self.view.purged = self.view.index;

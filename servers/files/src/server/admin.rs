@@ -133,13 +133,7 @@ pub(crate) async fn answer(node: &Node, request: AdminRequest) -> Result<Body> {
         }
         AdminRequest::Join(profile) => {
             agent.execute(Command::Join(profile)).await?;
-            let view = node.refresh().await?;
-            let profiles: Vec<_> = view
-                .servers
-                .values()
-                .map(|server| &server.profile)
-                .collect();
-            return json(&(node.cluster, profiles));
+            return json(&(node.cluster, node.refresh().await?.profiles()));
         }
         AdminRequest::Keys => {
             let view = node.refresh().await?;

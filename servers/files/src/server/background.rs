@@ -107,11 +107,7 @@ async fn follow_view(node: &Node, mut contacts: Contacts) {
             node.io
                 .network
                 .forget_non_members(|id| view.servers.contains_key(&id));
-            let all: Vec<_> = view
-                .servers
-                .values()
-                .map(|server| server.profile.clone())
-                .collect();
+            let all = view.profiles();
             if all != contacts.all || !is_saved {
                 contacts.all = all;
                 node.io.set_servers(&contacts.to_dial());

@@ -17,7 +17,7 @@ use super::space::Space;
 use super::{Node, ok_to_stop};
 use crate::chunk::{ServerId, SessionId};
 use crate::lock;
-use crate::metadata::{COPIES_MIN, Health, Server, Servers};
+use crate::metadata::{COPIES_MIN, Server};
 use crate::plan::Census;
 
 /// The statistics that the other tasks of a server update.
@@ -122,14 +122,6 @@ async fn ask_ok_to_stop(node: &Node, query: Option<&str>) -> Result<(), String> 
     answer.map_err(|error| error.to_string())
 }
 
-/// Whether enough servers are writable for a write to succeed.
-fn takes_chunks(servers: &Servers) -> bool {
-    let writable = servers
-        .values()
-        .filter(|server| server.health == Health::Up && !server.is_draining);
-    writable.count() >= COPIES_MIN
-}
-
 /// The reason why this server is not ready for clients, if there is one.
 fn why_not_ready(node: &Node) -> Option<String> {
     if let Some(waiting) = node.io.raft().and_then(|raft| raft.status().waiting) {
@@ -145,7 +137,7 @@ fn why_not_ready(node: &Node) -> Option<String> {
     {
         return Some("it is being drained".into());
     }
-    (!takes_chunks(&view.servers)).then(|| format!("fewer than {COPIES_MIN} servers take chunks"))
+    (!view.takes_chunks()).then(|| format!("fewer than {COPIES_MIN} servers take chunks"))
 }
 
 /// Renders all metrics in the text format of Prometheus.
@@ -155,7 +147,7 @@ fn metrics(node: &Node) -> String {
     // the group as healthy.
     if let Some(status) = status
         .as_mut()
-        .filter(|_| !takes_chunks(&node.agent.view().servers))
+        .filter(|_| !node.agent.view().takes_chunks())
     {
         status.health = Default::default();
     }

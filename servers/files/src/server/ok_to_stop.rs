@@ -16,7 +16,7 @@ use raft_driver::server::{Error as RaftError, Refusal, SmallGroups};
 
 use super::{Node, TICK, blocking};
 use crate::chunk::ServerId;
-use crate::metadata::{COPIES_MIN, Chunk, Health, Metadata};
+use crate::metadata::{COPIES_MIN, Chunk, Metadata, Server};
 use crate::wire::Reply;
 use crate::{Error, Result};
 
@@ -69,11 +69,7 @@ fn check_chunks(
         return Ok(());
     }
 
-    let takes_chunks = |other: &&ServerId| {
-        servers
-            .get(other)
-            .is_some_and(|server| server.health == Health::Up && !server.is_draining)
-    };
+    let takes_chunks = |other: &&ServerId| servers.get(other).is_some_and(Server::takes_chunks);
     if live.iter().filter(takes_chunks).count() < COPIES_MIN {
         return Err(format!(
             "fewer than {COPIES_MIN} other servers take chunks; see `files status`"
