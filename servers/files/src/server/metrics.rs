@@ -228,72 +228,72 @@ fn metrics(node: &Node) -> String {
     let age = |since: Option<Instant>| since.map_or(0, |since| since.elapsed().as_secs());
     let space = report.space;
     let plan_summary = counters.plan_summary;
-    // A gauge whose value is unknown has no sample.
-    let mut gauge = |name, help, value: Option<u64>| {
+    let bytes = space.map(|space| space.bytes);
+    let inodes = space.and_then(|space| space.inodes);
+    let security = &node.io.network.peers.settings().security;
+    let seconds = |at: SystemTime| Some(at.duration_since(UNIX_EPOCH).ok()?.as_secs());
+
+    // The gauges that have no sample while their value is unknown.
+    for (name, help, value) in [
+        (
+            "disk_bytes",
+            "The size of this disk.",
+            bytes.map(|supply| supply.total),
+        ),
+        (
+            "disk_free_bytes",
+            "What is free of it.",
+            bytes.map(|supply| supply.free),
+        ),
+        (
+            "disk_inodes",
+            "Its inodes, if limited.",
+            inodes.map(|supply| supply.total),
+        ),
+        (
+            "disk_free_inodes",
+            "Its free inodes.",
+            inodes.map(|supply| supply.free),
+        ),
+        (
+            "scrub_age_seconds",
+            "Since the last pass ended.",
+            Some(report.scrub_age_seconds),
+        ),
+        (
+            "sweep_age_seconds",
+            "Since the last sweep ended.",
+            Some(age(counters.swept)),
+        ),
+        (
+            "repair_age_seconds",
+            "At the leader: the longest wait.",
+            plan_summary.map(|summary| age(summary.oldest_step)),
+        ),
+        (
+            "trash_bytes",
+            "At the leader: the size of the trash.",
+            plan_summary.map(|summary| summary.trash_bytes),
+        ),
+        (
+            "certificate_expiry_timestamp_seconds",
+            "When the first certificate in use expires.",
+            security.certificate_expiry().and_then(seconds),
+        ),
+        (
+            "s3_certificate_expiry_timestamp_seconds",
+            "When the certificate of the S3 port expires.",
+            node.certificate
+                .as_ref()
+                .and_then(|certificate| seconds(certificate.expiry())),
+        ),
+    ] {
         add(
             name,
             help,
             Vec::from_iter(value.map(|value| (String::new(), value))),
         );
-    };
-    let bytes = space.map(|space| space.bytes);
-    let inodes = space.and_then(|space| space.inodes);
-    gauge(
-        "disk_bytes",
-        "The size of this disk.",
-        bytes.map(|supply| supply.total),
-    );
-    gauge(
-        "disk_free_bytes",
-        "What is free of it.",
-        bytes.map(|supply| supply.free),
-    );
-    gauge(
-        "disk_inodes",
-        "Its inodes, if limited.",
-        inodes.map(|supply| supply.total),
-    );
-    gauge(
-        "disk_free_inodes",
-        "Its free inodes.",
-        inodes.map(|supply| supply.free),
-    );
-    let scrub = Some(report.scrub_age_seconds);
-    let sweep = Some(age(counters.swept));
-    gauge("scrub_age_seconds", "Since the last pass ended.", scrub);
-    gauge("sweep_age_seconds", "Since the last sweep ended.", sweep);
-    let (repair, trash) = plan_summary
-        .map(|summary| (age(summary.oldest_step), summary.trash_bytes))
-        .unzip();
-    gauge(
-        "repair_age_seconds",
-        "At the leader: the longest wait.",
-        repair,
-    );
-    gauge(
-        "trash_bytes",
-        "At the leader: the size of the trash.",
-        trash,
-    );
-
-    let security = &node.io.network.peers.settings().security;
-    let expiry = security
-        .certificate_expiry()
-        .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-    add(
-        "certificate_expiry_timestamp_seconds",
-        "When the first certificate in use expires.",
-        Vec::from_iter(expiry.map(|at| (String::new(), at.as_secs()))),
-    );
-    let expiry = node
-        .certificate
-        .iter()
-        .flat_map(|certificate| certificate.expiry().duration_since(UNIX_EPOCH));
-    add(
-        "s3_certificate_expiry_timestamp_seconds",
-        "When the certificate of the S3 port expires.",
-        expiry.map(|at| (String::new(), at.as_secs())).collect(),
-    );
+    }
 
     // The metrics with labels.
     let label = |name: &str, value: u64| format!("{{{name}=\"{value}\"}}");
