@@ -263,7 +263,7 @@ async fn sweep(node: &Node) -> Result<u64> {
         while files.len() >= PAGE_MAX || (folder == FOLDERS && !files.is_empty()) {
             let page = files.split_off(files.len().saturating_sub(PAGE_MAX));
             seen += page.len() as u64;
-            disk.delete(node.agent.sweep(page).await?).await?;
+            disk.delete(node.agent.sweep(page).await?).await;
         }
     }
 

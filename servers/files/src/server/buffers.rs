@@ -45,7 +45,6 @@ impl Pool {
 }
 
 /// The pools of one server.
-#[derive(Clone)]
 pub(crate) struct Buffers {
     /// The bodies of S3 writes above `s3::bodies::SMALL_BYTES`.
     pub(crate) large_writes: Pool,

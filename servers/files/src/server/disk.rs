@@ -383,7 +383,7 @@ impl Disk {
 
     /// Deletes files, except those of another cluster. Failures are only logged, and remembered for
     /// `can_delete`.
-    pub(crate) async fn delete(self: &Arc<Self>, files: Vec<FileId>) -> Result<()> {
+    pub(crate) async fn delete(self: &Arc<Self>, files: Vec<FileId>) {
         let delete = |disk: &Self, id| {
             let path = disk.path(id);
             let mut label = [0; LABEL_BYTES];
@@ -408,7 +408,6 @@ impl Disk {
         if count > 0 {
             lock(&self.state).has_failed_delete = failures.len() == count;
         }
-        Ok(())
     }
 
     /// Returns `false` if all deletions of the last batch failed, as on a file system that has

@@ -174,7 +174,7 @@ async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
             for (id, address) in wanted {
                 // Add a server only once it can be reached, and has announced its address since the
                 // last recovery.
-                let is_reachable = id == node.agent.id || node.io.network.is_reachable(id);
+                let is_reachable = id == node.agent.id || node.io.network.reachable().contains(&id);
                 if is_reachable && !view.servers[&id].profile.peer.is_empty() {
                     node.ok_or_log("add a member", raft.add(id, address).await);
                 }

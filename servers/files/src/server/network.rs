@@ -166,13 +166,6 @@ impl Network {
         reachable.map(|(id, _)| *id).collect()
     }
 
-    pub(crate) fn is_reachable(&self, to: ServerId) -> bool {
-        lock(&self.state)
-            .routes
-            .get(&to)
-            .is_some_and(|route| route.failure.is_none())
-    }
-
     /// How much of the large messages to this server has been sent.
     pub(crate) fn sent_bytes(&self, to: ServerId) -> u64 {
         lock(&self.state)
