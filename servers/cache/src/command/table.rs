@@ -13,25 +13,12 @@ use crate::operation::{Operation, Unit};
 /// The maximum length of a key, in bytes.
 pub const KEY_LEN_MAX: usize = 4096;
 
-/// The flag that `COMMAND` reports for a command.
-#[derive(Clone, Copy)]
-enum Access {
-    Fast,
-    ReadOnly,
-    Write,
-    Admin,
-}
-
-impl Access {
-    const fn flag(self) -> &'static str {
-        match self {
-            Self::Fast => "fast",
-            Self::ReadOnly => "readonly",
-            Self::Write => "write",
-            Self::Admin => "admin",
-        }
-    }
-}
+/// The flag that `COMMAND` reports for a command, and its group in `COMMAND DOCS`.
+type Access = (&'static str, &'static str);
+const FAST: Access = ("fast", "connection");
+const READ_ONLY: Access = ("readonly", "string");
+const WRITE: Access = ("write", "string");
+const ADMIN: Access = ("admin", "server");
 
 /// The positions of a command's keys among its arguments: the first, the last (counted from the end
 /// if negative), and the step between them.
@@ -66,12 +53,13 @@ impl Specification {
     /// Writes the row for `COMMAND INFO`: six columns, and four empty ones that newer clients
     /// expect.
     fn describe(&self, encoder: &mut Encoder<'_>) {
+        let (flag, _) = self.access;
         let (first, last, step) = self.keys;
         encoder.array(10);
         encoder.bulk(self.name.as_bytes());
         encoder.integer(self.arity);
         encoder.set(1);
-        encoder.simple(self.access.flag());
+        encoder.simple(flag);
         encoder.integer(first);
         encoder.integer(last);
         encoder.integer(step);
@@ -84,18 +72,12 @@ impl Specification {
 
     /// Writes the command's entry for `COMMAND DOCS`.
     fn document(&self, encoder: &mut Encoder<'_>) {
+        let (_, group) = self.access;
         encoder.bulk(self.name.as_bytes());
         encoder.map(3);
-        encoder.bulk(b"summary");
-        encoder.bulk(self.summary.as_bytes());
-        encoder.bulk(b"since");
-        encoder.bulk(b"1.0.0");
-        encoder.bulk(b"group");
-        encoder.bulk(match self.access {
-            Access::ReadOnly | Access::Write => b"string",
-            Access::Fast => b"connection",
-            Access::Admin => b"server",
-        });
+        for word in ["summary", self.summary, "since", "1.0.0", "group", group] {
+            encoder.bulk(word.as_bytes());
+        }
     }
 }
 
@@ -105,7 +87,7 @@ macro_rules! commands {
         static COMMANDS: &[Specification] = &[$(Specification {
             name: $name,
             arity: $arity,
-            access: Access::$access,
+            access: $access,
             keys: $keys,
             summary: $summary,
             parse: $parse,
@@ -115,70 +97,70 @@ macro_rules! commands {
 
 // Each row has the name, the arity, the flag, the positions of the keys, a summary and the parser.
 commands! {
-    "get" 2 ReadOnly FIRST "Returns the value of a key.",
+    "get" 2 READ_ONLY FIRST "Returns the value of a key.",
         |args| single_key(args, Operation::Get);
-    "set" -3 Write FIRST "Sets the value of a key.", keys::set;
-    "cache.do" -3 Admin NONE "Internal: executes a forwarded command.", peer::forwarded;
-    "cache.put" 4 Admin NONE "Internal: stores a record.", peer::put;
-    "cache.read" 2 Admin NONE "Internal: returns the local copy of a record.",
+    "set" -3 WRITE FIRST "Sets the value of a key.", keys::set;
+    "cache.do" -3 ADMIN NONE "Internal: executes a forwarded command.", peer::forwarded;
+    "cache.put" 4 ADMIN NONE "Internal: stores a record.", peer::put;
+    "cache.read" 2 ADMIN NONE "Internal: returns the local copy of a record.",
         |args| Ok(Command::Peer(Peer::Read(argument(args, 1))));
-    "cache.touch" 2 Admin NONE "Internal: marks a key as recently used.",
+    "cache.touch" 2 ADMIN NONE "Internal: marks a key as recently used.",
         |args| Ok(Command::Peer(Peer::Touch(argument(args, 1))));
-    "mget" -2 ReadOnly ALL "Returns the values of keys.",
+    "mget" -2 READ_ONLY ALL "Returns the values of keys.",
         |args| multi_key(args, Gather::Array, b"GET", Operation::Get);
-    "mset" -3 Write EVERY_OTHER "Sets several keys, one after the other.", keys::set_many;
-    "del" -2 Write ALL "Removes keys.", keys::delete;
-    "unlink" -2 Write ALL "Removes keys.", keys::delete;
-    "exists" -2 ReadOnly ALL "Counts how many of the keys there are.", keys::exists;
-    "setex" 4 Write FIRST "Sets a key with a TTL in seconds.",
+    "mset" -3 WRITE EVERY_OTHER "Sets several keys, one after the other.", keys::set_many;
+    "del" -2 WRITE ALL "Removes keys.", keys::delete;
+    "unlink" -2 WRITE ALL "Removes keys.", keys::delete;
+    "exists" -2 READ_ONLY ALL "Counts how many of the keys there are.", keys::exists;
+    "setex" 4 WRITE FIRST "Sets a key with a TTL in seconds.",
         |args| keys::set_for(args, 1000, "setex");
-    "psetex" 4 Write FIRST "Sets a key with a TTL in milliseconds.",
+    "psetex" 4 WRITE FIRST "Sets a key with a TTL in milliseconds.",
         |args| keys::set_for(args, 1, "psetex");
-    "expire" -3 Write FIRST "Sets a key's TTL in seconds.",
+    "expire" -3 WRITE FIRST "Sets a key's TTL in seconds.",
         |args| keys::expire(args, 1000, "expire");
-    "pexpire" -3 Write FIRST "Sets a key's TTL in milliseconds.",
+    "pexpire" -3 WRITE FIRST "Sets a key's TTL in milliseconds.",
         |args| keys::expire(args, 1, "pexpire");
-    "persist" 2 Write FIRST "Removes a key's TTL.",
+    "persist" 2 WRITE FIRST "Removes a key's TTL.",
         |args| single_key(args, Operation::Persist);
-    "ttl" 2 ReadOnly FIRST "Returns a key's TTL in seconds.",
+    "ttl" 2 READ_ONLY FIRST "Returns a key's TTL in seconds.",
         |args| single_key(args, Operation::Lifetime(Unit::Seconds));
-    "pttl" 2 ReadOnly FIRST "Returns a key's TTL in milliseconds.",
+    "pttl" 2 READ_ONLY FIRST "Returns a key's TTL in milliseconds.",
         |args| single_key(args, Operation::Lifetime(Unit::Millis));
-    "incr" 2 Write FIRST "Adds one to the number a key holds.",
+    "incr" 2 WRITE FIRST "Adds one to the number a key holds.",
         |args| single_key(args, Operation::Add(1));
-    "decr" 2 Write FIRST "Subtracts one from the number a key holds.",
+    "decr" 2 WRITE FIRST "Subtracts one from the number a key holds.",
         |args| single_key(args, Operation::Add(-1));
-    "incrby" 3 Write FIRST "Adds to the number a key holds.", keys::increment_by;
-    "ping" -1 Fast NONE "Answers PONG, or the argument.",
+    "incrby" 3 WRITE FIRST "Adds to the number a key holds.", keys::increment_by;
+    "ping" -1 FAST NONE "Answers PONG, or the argument.",
         |args| Ok(Command::Session(Session::Ping(args.at(1))));
-    "echo" 2 Fast NONE "Answers the argument.",
+    "echo" 2 FAST NONE "Answers the argument.",
         |args| Ok(Command::Session(Session::Echo(argument(args, 1))));
-    "hello" -1 Fast NONE "Chooses the protocol version.", server::hello;
-    "auth" -2 Fast NONE "Refused: there are no passwords.",
+    "hello" -1 FAST NONE "Chooses the protocol version.", server::hello;
+    "auth" -2 FAST NONE "Refused: there are no passwords.",
         |_| Err(server::NO_PASSWORD.into());
-    "select" 2 Fast NONE "Chooses database 0, the only one.", server::select;
-    "quit" 1 Fast NONE "Closes the connection.",
+    "select" 2 FAST NONE "Chooses database 0, the only one.", server::select;
+    "quit" 1 FAST NONE "Closes the connection.",
         |_| Ok(Command::Session(Session::Quit));
-    "client" -2 Fast NONE "Names or identifies the connection.", server::client;
-    "command" -1 Fast NONE "Describes commands.", server::describe;
-    "config" -2 Admin NONE "Reads settings, of which there are none.", server::config;
-    "info" -1 Fast NONE "Returns facts about this node.",
+    "client" -2 FAST NONE "Names or identifies the connection.", server::client;
+    "command" -1 FAST NONE "Describes commands.", server::describe;
+    "config" -2 ADMIN NONE "Reads settings, of which there are none.", server::config;
+    "info" -1 FAST NONE "Returns facts about this node.",
         |_| Ok(Command::Server(Server::Info));
-    "dbsize" 1 ReadOnly NONE "Counts the values on this node, copies included.",
+    "dbsize" 1 READ_ONLY NONE "Counts the values on this node, copies included.",
         |_| Ok(Command::Server(Server::DbSize));
-    "flushall" -1 Write NONE "Removes every key from all nodes.",
+    "flushall" -1 WRITE NONE "Removes every key from all nodes.",
         |_| Ok(Command::Server(Server::FlushAll));
-    "flushdb" -1 Write NONE "Removes every key from all nodes.",
+    "flushdb" -1 WRITE NONE "Removes every key from all nodes.",
         |_| Ok(Command::Server(Server::FlushAll));
-    "cache.nodes" 1 Admin NONE "Lists the nodes, and which are up.",
+    "cache.nodes" 1 ADMIN NONE "Lists the nodes, and which are up.",
         |_| Ok(Command::Server(Server::Nodes));
-    "cache.join" 2 Admin NONE "Joins the cluster of the node at HOST:PORT.", server::join;
-    "cache.leave" -1 Admin NONE "Removes this node, or the one with that id.", server::leave;
-    "cache.meet" 3 Admin NONE "Internal: checks that both nodes are in one cluster.", peer::meet;
-    "cache.beat" 4 Admin NONE "Internal: exchanges the list of members.", peer::beat;
-    "cache.pull" 3 Admin NONE "Internal: returns records of a range.", peer::pull;
-    "cache.borrow" 3 Admin NONE "Internal: asks to serve a hot key.", peer::borrow;
-    "cache.lend" 4 Admin NONE "Internal: carries the value of a hot key.", peer::lend;
+    "cache.join" 2 ADMIN NONE "Joins the cluster of the node at HOST:PORT.", server::join;
+    "cache.leave" -1 ADMIN NONE "Removes this node, or the one with that id.", server::leave;
+    "cache.meet" 3 ADMIN NONE "Internal: checks that both nodes are in one cluster.", peer::meet;
+    "cache.beat" 4 ADMIN NONE "Internal: exchanges the list of members.", peer::beat;
+    "cache.pull" 3 ADMIN NONE "Internal: returns records of a range.", peer::pull;
+    "cache.borrow" 3 ADMIN NONE "Internal: asks to serve a hot key.", peer::borrow;
+    "cache.lend" 4 ADMIN NONE "Internal: carries the value of a hot key.", peer::lend;
 }
 
 /// Finds a command by its name, ignoring case.
