@@ -57,7 +57,7 @@ pub use watch::DOWN_AFTER;
 use watch::Peer;
 
 /// The settings of a node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Settings {
     /// Its id, which is unique in the cluster.
     pub id: u16,
@@ -70,7 +70,7 @@ pub struct Settings {
 }
 
 /// A node's statistics since it started.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Counters {
     /// Tasks that this node received from its clients.
     pub asked: Cell<u64>,

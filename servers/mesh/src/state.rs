@@ -164,7 +164,6 @@ impl<'a> State<'a> for Set<'a> {
 }
 
 /// The outcome of joining a peer's record.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Joined {
     /// The states were merged normally.
     Plain,

@@ -50,7 +50,6 @@ pub fn identity(meta: &Meta) -> Identity {
 }
 
 /// The state that is recovered from a directory.
-#[derive(Debug)]
 pub struct Contents {
     /// Whether the directory has no journal of any release.
     pub is_new: bool,

@@ -304,7 +304,6 @@ impl Store {
 
 /// A view of the records that two nodes both own, which [`Store::shared`] returns. It holds the
 /// store and the set of those two nodes.
-#[derive(Debug)]
 pub struct Shared<'a>(&'a Store, MemberSet);
 
 impl reconcile::Store for Shared<'_> {

@@ -124,7 +124,6 @@ impl Change {
 }
 
 /// The context of an operation: one key on one node. The changed records are appended to `out`.
-#[derive(Debug)]
 pub struct KeyContext<'a> {
     /// The node that executes the operation.
     pub me: Member,

@@ -18,7 +18,6 @@ const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// All running nodes, by id, with the addresses at which they listen.
-#[derive(Debug)]
 pub struct Cluster {
     program: PathBuf,
     memory: String,
@@ -26,7 +25,7 @@ pub struct Cluster {
 }
 
 /// A node's statistics: the numbers in `INFO`.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug)]
 pub struct Facts(BTreeMap<String, u64>);
 
 impl Facts {

@@ -26,7 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const HOT_KEY: usize = 777;
 
 /// The counts of the clients' requests, by result.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Default)]
 pub struct Tally {
     /// Requests that were answered.
     pub requests: u64,
@@ -70,14 +70,12 @@ impl Tally {
 }
 
 /// The running clients, which stop when this is dropped.
-#[derive(Debug)]
 pub struct Load {
     shared: Rc<Shared>,
     clients: Vec<JoinHandle<()>>,
 }
 
 /// The state that all clients and the demo share.
-#[derive(Debug)]
 struct Shared {
     keys: RefCell<Keys>,
     tally: RefCell<Tally>,

@@ -8,7 +8,6 @@ use std::io::{self, Write as _, stdout};
 use super::load::Tally;
 
 /// The measurements of one phase of the scenario.
-#[derive(Clone, Debug)]
 pub(super) struct Row {
     pub(super) name: &'static str,
     /// The duration of the phase.

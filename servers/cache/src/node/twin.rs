@@ -48,7 +48,7 @@ impl fmt::Display for Twin {
 impl Error for Twin {}
 
 /// Tracks how often this node's entry in the member list was replaced by one with another address.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Displacements {
     /// The latest suspected twin, and how many times in a row it has displaced this node.
     latest: Cell<Option<(Twin, u8)>>,
