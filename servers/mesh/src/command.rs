@@ -30,7 +30,7 @@ const KEYED: &str = "SET GET INCR DEL SADD SREM MSET MGET DECR INCRBY DECRBY TYP
 const UNKEYED: &str = "PING ECHO SELECT READONLY READWRITE DBSIZE MESH.NODES MESH.REMOVE";
 
 /// How the answers to a command's operations are combined into its reply.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ReplyShape {
     /// A single answer.
     One,

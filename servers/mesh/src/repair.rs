@@ -26,7 +26,6 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The state of anti-entropy with one peer.
-#[derive(Debug)]
 pub struct Repair {
     me: Member,
     peer: Member,
@@ -51,7 +50,7 @@ pub struct Repair {
     stale_answers: u32,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// Between two rounds.
     Resting,

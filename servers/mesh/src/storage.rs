@@ -132,7 +132,6 @@ fn append_records(frames: &mut Vec<u8>, store: &Store, cursor: u64, limit: usize
 }
 
 /// A compaction in progress.
-#[derive(Debug)]
 struct Compaction {
     /// Where [`Store::walk`] continues.
     cursor: u64,
@@ -141,7 +140,6 @@ struct Compaction {
 }
 
 /// The open journal of a node.
-#[derive(Debug)]
 pub struct Storage<D> {
     journal: Journal<D>,
     /// The frames of the next batch.

@@ -27,7 +27,6 @@ const BUCKETS: usize = 1 << 16;
 const CURSOR_SHIFT: u32 = 16;
 
 /// A stored record, with its cached hash, digest and owners.
-#[derive(Debug)]
 pub struct Entry {
     /// The hash of the key.
     hash: u64,
@@ -52,7 +51,6 @@ impl Entry {
 }
 
 /// All records of one node.
-#[derive(Debug)]
 pub struct Store {
     /// Each bucket is sorted by hash.
     buckets: Vec<Vec<Entry>>,
@@ -60,7 +58,6 @@ pub struct Store {
 }
 
 /// Sums over all entries, which are updated with each change.
-#[derive(Debug)]
 struct Totals {
     me: Member,
     /// For each node and segment, the summary of the keys that both this node and that node own. A

@@ -95,7 +95,7 @@ impl Operation<'_> {
 }
 
 /// The new state of a key after an operation or a join.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Change {
     /// The frames of the new records. The record of a set comes last.
     pub records: Vec<u8>,

@@ -29,7 +29,7 @@ const WAIT: Wait = Wait::new(WAIT_TIME_MAX, Duration::from_millis(20));
 
 /// The state of the network, which the proxies share. Nodes are given by index, which is the id
 /// less one.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Wiring {
     /// Where each running node listens for peers.
     listens: Vec<Option<SocketAddr>>,
@@ -49,7 +49,6 @@ impl Wiring {
     }
 }
 
-#[derive(Debug)]
 struct Node {
     /// The address of the node's proxy.
     announced: SocketAddr,
@@ -58,7 +57,6 @@ struct Node {
 }
 
 /// The node processes, their proxies, and the temporary directory with their data.
-#[derive(Debug)]
 pub struct Cluster {
     program: PathBuf,
     options: Vec<String>,

@@ -45,7 +45,7 @@ const CONGESTED_BYTES: usize = 64 << 10;
 const TRANSFER_GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// The set of frames that a peer understands.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
     /// Only the frames of the earlier release a278bbd8.
     Released,
@@ -54,7 +54,6 @@ pub enum Protocol {
 }
 
 /// The connection with one peer.
-#[derive(Debug)]
 pub struct Link {
     /// Frames that may be sent.
     pub outbox: Vec<u8>,
