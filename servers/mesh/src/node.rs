@@ -209,7 +209,7 @@ impl<D: Directory> Node<D> {
         }
 
         for (peer, link) in &mut self.links {
-            link.advance(now, &self.store, self.owners.view);
+            link.advance(now, &self.store, peer.member(), self.owners.view);
             if link.is_stuck(now) {
                 lost.push(*peer);
             }
@@ -233,7 +233,7 @@ impl<D: Directory> Node<D> {
     /// earlier connection.
     pub fn handle_connected(&mut self, now: Instant, peer: Id, protocol: Protocol) {
         self.disconnect(peer);
-        let mut link = Link::new((self.id, peer), protocol);
+        let mut link = Link::new(protocol);
         link.send_status(&self.status());
         // The roster may have changed since the hello.
         link.announce_roster(&self.meta.roster);

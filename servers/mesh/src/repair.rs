@@ -26,9 +26,8 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The state of anti-entropy with one peer.
+#[derive(Default)]
 pub struct Repair {
-    me: Member,
-    peer: Member,
     /// Bit `n` is set while the strays in segment `n` have not been sent.
     strays: u64,
     /// Bit `n` is set while segment `n` differs and its walk has not begun.
@@ -50,9 +49,10 @@ pub struct Repair {
     stale_answers: u32,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Default, PartialEq)]
 enum Phase {
     /// Between two rounds.
+    #[default]
     Resting,
     /// The summaries are sent, and their answer is awaited.
     Comparing,
@@ -62,20 +62,11 @@ enum Phase {
 
 impl Repair {
     /// The state for a new connection, whose first round is due at once.
-    pub fn new(me: Member, peer: Member, protocol: Protocol) -> Self {
+    pub fn new(protocol: Protocol) -> Self {
         Self {
-            me,
-            peer,
             strays: u64::MAX,
-            differing: 0,
-            session: None,
-            next: Instant::ZERO,
-            asked: None,
-            is_in_sync: false,
-            rounds: 0,
             protocol,
-            phase: Phase::Resting,
-            stale_answers: 0,
+            ..Self::default()
         }
     }
 
@@ -87,7 +78,7 @@ impl Repair {
             self.protocol == Protocol::Current && self.phase == Phase::Comparing;
         *self = Self {
             stale_answers: self.stale_answers + u32::from(is_answer_pending),
-            ..Self::new(self.me, self.peer, self.protocol)
+            ..Self::new(self.protocol)
         };
     }
 
@@ -115,19 +106,23 @@ impl Repair {
         session.handle_frame(frame).map_err(|_| Damaged)
     }
 
-    /// Appends the frames that are due, until `out` has reached `limit` bytes.
-    pub fn advance(&mut self, now: Instant, store: &Store, out: &mut Vec<u8>, limit: usize) {
+    /// Appends the frames that are due for `peer`, until `out` has reached `limit` bytes.
+    pub fn advance(
+        &mut self,
+        now: Instant,
+        store: &Store,
+        peer: Member,
+        out: &mut Vec<u8>,
+        limit: usize,
+    ) {
         while out.len() < limit {
             // In order of priority: send strays, continue the current walk, begin the next walk,
             // end the round, and begin the next round.
             if let Some(segment) = pop_lowest(&mut self.strays) {
-                let entries = store.segment(segment);
-                let strays = entries.filter(|entry| {
-                    entry.owners.contains(self.peer) && !entry.owners.contains(self.me)
-                });
+                let strays = store.strays_for(peer, segment);
                 strays.for_each(|entry| out.extend_from_slice(&entry.frame));
             } else if self.session.is_some() {
-                if !self.walk(now, store, out) {
+                if !self.walk(now, store, peer, out) {
                     return;
                 }
             } else if let Some(segment) = pop_lowest(&mut self.differing) {
@@ -150,7 +145,7 @@ impl Repair {
                 let may_ask = self.phase == Phase::Resting || self.protocol == Protocol::Released;
                 if may_ask && now >= self.next {
                     self.phase = Phase::Comparing;
-                    Message::Compare(store.summaries(self.peer).to_vec()).write(out);
+                    Message::Compare(store.summaries(peer).to_vec()).write(out);
                     self.next = now.saturating_add(RETRY_TIMEOUT);
                     self.asked.get_or_insert(now);
                 }
@@ -161,13 +156,13 @@ impl Repair {
 
     /// Takes one step of the session. Returns `false` if it has to wait for the peer.
     #[inline(never)]
-    fn walk(&mut self, now: Instant, store: &Store, out: &mut Vec<u8>) -> bool {
+    fn walk(&mut self, now: Instant, store: &Store, peer: Member, out: &mut Vec<u8>) -> bool {
         let Some(session) = &mut self.session else {
             return false;
         };
         session.handle_timeout(now);
         let mut buffer = [0; FRAME_LEN];
-        let step = session.poll_step(now, store.shared(self.peer), &mut buffer);
+        let step = session.poll_step(now, store.shared(peer), &mut buffer);
         match step.expect("hashes are sorted and have 8 bytes") {
             Some(Step::Ask(question)) => {
                 Message::Reconcile(Bytes(question)).write(out);

@@ -262,10 +262,13 @@ impl Store {
         None
     }
 
-    /// The entries of a segment.
-    pub fn segment(&self, segment: usize) -> impl Iterator<Item = &Entry> {
+    /// The entries of a segment that `peer` owns, and this node does not.
+    pub fn strays_for(&self, peer: Member, segment: usize) -> impl Iterator<Item = &Entry> {
         let buckets = self.buckets.chunks(BUCKETS / SEGMENTS).nth(segment);
-        buckets.into_iter().flatten().flatten()
+        let entries = buckets.into_iter().flatten().flatten();
+        entries.filter(move |entry| {
+            entry.owners.contains(peer) && !entry.owners.contains(self.totals.me)
+        })
     }
 
     /// For each segment, the summary of the keys that this node and `peer` both own.

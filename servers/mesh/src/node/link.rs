@@ -16,12 +16,12 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use hashring::Key;
-use replication_core::{Duration, Instant};
+use replication_core::{Duration, Instant, Member};
 
 use super::barrier::Flush;
 use crate::frame::{Message, Status};
 use crate::repair::Repair;
-use crate::roster::{Id, Roster, View};
+use crate::roster::{Roster, View};
 use crate::store::Store;
 use crate::value::Change;
 
@@ -45,15 +45,17 @@ const CONGESTED_BYTES: usize = 64 << 10;
 const TRANSFER_GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// The set of frames that a peer understands.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub enum Protocol {
     /// Only the frames of the earlier release a278bbd8.
     Released,
     /// All frames.
+    #[default]
     Current,
 }
 
 /// The connection with one peer.
+#[derive(Default)]
 pub struct Link {
     /// Frames that may be sent.
     pub outbox: Vec<u8>,
@@ -100,27 +102,11 @@ pub struct Link {
 }
 
 impl Link {
-    pub(super) fn new((me, peer): (Id, Id), protocol: Protocol) -> Self {
+    pub(super) fn new(protocol: Protocol) -> Self {
         Self {
-            outbox: Vec::new(),
-            urgent: Vec::new(),
-            in_transit: 0,
-            progressed_at: None,
-            repair: Repair::new(me.member(), peer.member(), protocol),
+            repair: Repair::new(protocol),
             protocol,
-            status: None,
-            caught_up: None,
-            flush: Flush::default(),
-            requests: VecDeque::new(),
-            sent_ahead: BTreeSet::new(),
-            staged: Vec::new(),
-            held: Vec::new(),
-            answers: Vec::new(),
-            is_staged_awaited: false,
-            is_held_awaited: false,
-            changed_sets: BTreeSet::new(),
-            sent_status: None,
-            repair_credit: 0,
+            ..Self::default()
         }
     }
 
@@ -256,7 +242,7 @@ impl Link {
     }
 
     /// Lets the repair add as many frames as the backlog of the link allows.
-    pub(super) fn advance(&mut self, now: Instant, store: &Store, view: View) {
+    pub(super) fn advance(&mut self, now: Instant, store: &Store, peer: Member, view: View) {
         if !self.is_open() {
             return;
         }
@@ -265,11 +251,12 @@ impl Link {
         let rounds_before = self.repair.rounds;
         if self.backlog() <= REPAIR_BACKLOG_MAX {
             self.repair
-                .advance(now, store, &mut self.staged, REPAIR_BACKLOG_MAX);
+                .advance(now, store, peer, &mut self.staged, REPAIR_BACKLOG_MAX);
         } else if let Ok(credit) = usize::try_from(self.repair_credit) {
             // The link is backlogged, so the repair may spend only its credit.
             let limit = len_before + credit / COPY_BYTES_PER_REPAIR_BYTE;
-            self.repair.advance(now, store, &mut self.staged, limit);
+            self.repair
+                .advance(now, store, peer, &mut self.staged, limit);
             let spent = (self.staged.len() - len_before) * COPY_BYTES_PER_REPAIR_BYTE;
             self.repair_credit = self.repair_credit.saturating_sub_unsigned(spent);
         }
