@@ -247,14 +247,14 @@ impl<D: Directory> Node<D> {
         joined.expect("there is room for every other id");
     }
 
-    /// Drops the link to a peer. The repair on the next connection makes up for the records that
-    /// were not sent.
+    /// Drops the link to a peer, if there is one. The repair on the next connection makes up for
+    /// the records that were not sent.
     pub fn disconnect(&mut self, peer: Id) {
         if self.links.remove(&peer).is_some() {
             // A node that has lost its last peer misses writes from now on.
             self.is_current &= !self.links.is_empty();
             self.sweep.abandon();
-            self.retry_forwards(|owner| owner == peer, route::Writes::Abandon);
+            self.retry_forwards(|pending| pending.node == peer);
         }
     }
 
@@ -320,8 +320,7 @@ impl<D: Directory> Node<D> {
             tracing::info!("the disk has room again");
             self.next_disk_check = None;
             // New connections start with a repair, which brings the discarded records.
-            let peers: Vec<Id> = self.links.keys().copied().collect();
-            peers.into_iter().for_each(|peer| self.disconnect(peer));
+            Id::all().for_each(|peer| self.disconnect(peer));
         }
     }
 
@@ -396,12 +395,8 @@ impl<D: Directory> Node<D> {
         self.is_dirty = true;
         self.sweep.abandon();
 
-        let expelled = self
-            .links
-            .keys()
-            .filter(|peer| !view.admitted.contains(peer.member()));
-        let expelled: Vec<Id> = expelled.copied().collect();
-        expelled.into_iter().for_each(|peer| self.disconnect(peer));
+        let expelled = Id::all().filter(|peer| !view.admitted.contains(peer.member()));
+        expelled.for_each(|peer| self.disconnect(peer));
         for link in self.links.values_mut() {
             link.announce_roster(&self.meta.roster);
         }

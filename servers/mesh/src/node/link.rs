@@ -219,13 +219,9 @@ impl Link {
 
     /// Sends this node's status if a field other than the positions has changed.
     pub(super) fn send_status(&mut self, status: &Status) {
-        let essentials = |status: &Status| {
-            (
-                status.cluster,
-                status.settled,
-                status.is_current,
-                status.totals_floor,
-            )
+        let essentials = |status: &Status| Status {
+            positions: Default::default(),
+            ..*status
         };
         if self.protocol == Protocol::Current
             && self.sent_status.as_ref().map(essentials) != Some(essentials(status))

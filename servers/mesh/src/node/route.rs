@@ -63,22 +63,13 @@ pub(super) struct Forwards {
 }
 
 /// An operation that was forwarded to `node`.
-struct Pending {
-    node: Id,
+pub(super) struct Pending {
+    pub(super) node: Id,
     /// Takes the answer to the task of the client's connection.
     client: oneshot::Sender<Answer>,
     /// The frame of a read or a scan, kept so that a read can be repeated at another node. `None`
     /// for a write.
     read: Option<Vec<u8>>,
-}
-
-/// What happens to the writes that were forwarded to a node that does not answer.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Writes {
-    /// They keep waiting, because the node is still connected.
-    Await,
-    /// They fail with an uncertain outcome.
-    Abandon,
 }
 
 /// How well a node can answer for a key, from best to worst.
@@ -237,18 +228,20 @@ impl<D: Directory> Node<D> {
         let silent: MemberSet = silent.map(|peer| peer.member()).collect();
         // A new node may have no other node to ask, so it waits until the connection ends.
         if !self.is_new() {
-            self.retry_forwards(|node| silent.contains(node.member()), Writes::Await);
+            // Writes keep waiting, because their node is still connected.
+            self.retry_forwards(|pending| {
+                pending.read.is_some() && silent.contains(pending.node.member())
+            });
         }
     }
 
-    /// Reroutes the reads that were forwarded to the nodes for which `is_lost` holds. `writes` says
-    /// whether the writes at those nodes are abandoned.
-    pub(super) fn retry_forwards(&mut self, is_lost: impl Fn(Id) -> bool, writes: Writes) {
-        let is_affected = |_: &u64, pending: &mut Pending| {
-            is_lost(pending.node) && (pending.read.is_some() || writes == Writes::Abandon)
-        };
-        let affected = Vec::from_iter(self.forwards.pending.extract_if(.., is_affected));
-        for (_, Pending { client, read, .. }) in affected {
+    /// Reroutes the reads for which `is_lost` holds, and abandons such writes.
+    pub(super) fn retry_forwards(&mut self, is_lost: impl Fn(&Pending) -> bool) {
+        let lost = self
+            .forwards
+            .pending
+            .extract_if(.., |_, pending| is_lost(pending));
+        for (_, Pending { client, read, .. }) in Vec::from_iter(lost) {
             // A write is only removed. That drops its sender, which tells the client that the
             // outcome is uncertain.
             let Some(frame) = read else {
