@@ -48,6 +48,12 @@ impl Entry {
     pub fn record(&self) -> Record<'_> {
         Record::read(&self.frame).expect("checked when it was stored")
     }
+
+    /// Whether this is the record of this kind and key. `hash` is the hash of `key`.
+    fn is(&self, hash: u64, kind: Kind, key: &[u8]) -> bool {
+        let is_same = |record: Record<'_>| record.kind == kind && record.key == key;
+        self.hash == hash && is_same(self.record())
+    }
 }
 
 /// All records of one node.
@@ -85,38 +91,31 @@ impl Totals {
         }
     }
 
-    /// Adds `by` to the summaries for all owners of an entry, if this node is one of them.
-    fn change(&mut self, entry: &Entry, by: Summary) {
-        if entry.owners.contains(self.me) {
+    /// Counts an entry that is added if `by` is 1, and one that is removed if it is -1.
+    fn count(&mut self, entry: &Entry, by: isize) {
+        let is_owner = entry.owners.contains(self.me);
+        if is_owner {
+            let change = Summary::of(&entry.hash.to_be_bytes(), entry.digest);
             for owner in entry.owners {
                 let summary = &mut self.summaries[owner.index()][segment_of(entry.hash)];
-                *summary = summary.plus(by);
+                *summary = if by > 0 {
+                    summary.plus(change)
+                } else {
+                    summary.minus(change)
+                };
             }
         }
-    }
+        self.bytes = self
+            .bytes
+            .wrapping_add_signed(by * entry.frame.len().cast_signed());
 
-    fn add(&mut self, entry: &Entry) {
-        self.change(entry, Summary::of(&entry.hash.to_be_bytes(), entry.digest));
-        self.bytes += entry.frame.len();
-        self.count(entry, 1);
-    }
-
-    fn remove(&mut self, entry: &Entry) {
-        let summary = Summary::of(&entry.hash.to_be_bytes(), entry.digest);
-        self.change(entry, Summary::EMPTY.minus(summary));
-        self.bytes -= entry.frame.len();
-        self.count(entry, -1);
-    }
-
-    /// Adds `by` to the counts that include this entry.
-    fn count(&mut self, entry: &Entry, by: isize) {
         let count = match entry.record().presence {
             Presence::Live => &mut self.live,
             Presence::Tombstone => &mut self.tombstones,
             Presence::Residue => return,
         };
         *count = count.wrapping_add_signed(by);
-        if !entry.owners.contains(self.me) {
+        if !is_owner {
             self.strays = self.strays.wrapping_add_signed(by);
         }
     }
@@ -170,12 +169,11 @@ impl Store {
         };
 
         let bucket = &mut self.buckets[bucket_of(hash)];
-        let is_same = |stored: Record<'_>| stored.kind == record.kind && stored.key == record.key;
         if let Some(entry) = bucket
             .iter_mut()
-            .find(|entry| entry.hash == hash && is_same(entry.record()))
+            .find(|entry| entry.is(hash, record.kind, record.key))
         {
-            self.totals.remove(entry);
+            self.totals.count(entry, -1);
             // Reuse the allocation if the size is unchanged.
             if entry.frame.len() == record.frame.len() {
                 entry.frame.copy_from_slice(record.frame);
@@ -184,7 +182,7 @@ impl Store {
             }
             entry.digest = digest;
             entry.owners = owners;
-            return self.totals.add(entry);
+            return self.totals.count(entry, 1);
         }
 
         let frame = record.frame.into();
@@ -194,17 +192,18 @@ impl Store {
             owners,
             frame,
         };
-        self.totals.add(&entry);
+        self.totals.count(&entry, 1);
         bucket.insert(bucket.partition_point(|entry| entry.hash < hash), entry);
     }
 
     /// Removes a record, and frees its memory.
     pub fn remove(&mut self, hash: Key, kind: Kind, key: &[u8]) {
         let bucket = &mut self.buckets[bucket_of(hash.hash())];
-        let is_same = |record: Record<'_>| record.kind == kind && record.key == key;
-        let is_match = |entry: &Entry| entry.hash == hash.hash() && is_same(entry.record());
-        if let Some(index) = bucket.iter().position(is_match) {
-            self.totals.remove(&bucket.remove(index));
+        if let Some(index) = bucket
+            .iter()
+            .position(|entry| entry.is(hash.hash(), kind, key))
+        {
+            self.totals.count(&bucket.remove(index), -1);
             if bucket.len() <= bucket.capacity() / 4 {
                 bucket.shrink_to_fit();
             }
@@ -218,7 +217,7 @@ impl Store {
             if entry.record().presence != Presence::Residue {
                 entry.owners = owners.of(Key::new(entry.hash));
             }
-            self.totals.add(entry);
+            self.totals.count(entry, 1);
         }
     }
 
