@@ -49,20 +49,16 @@ impl Wiring {
     }
 }
 
-struct Node {
-    /// The address of the node's proxy.
-    announced: SocketAddr,
-    /// Where it serves clients, while it runs.
-    clients: Option<SocketAddr>,
-}
-
 /// The node processes, their proxies, and the temporary directory with their data.
 pub struct Cluster {
-    program: PathBuf,
+    /// The program for the nodes that are added or restarted from now on.
+    pub program: PathBuf,
     options: Vec<String>,
     processes: loopback::Cluster<TempDir>,
-    nodes: Vec<Node>,
+    /// Where each running node serves clients.
+    clients: Vec<Option<SocketAddr>>,
     wiring: Arc<Mutex<Wiring>>,
+    /// The proxy of each node, whose address the node announces.
     proxies: Vec<Proxy>,
 }
 
@@ -83,7 +79,7 @@ impl Cluster {
         let mut cluster = Self {
             program: program.into(),
             options: options.iter().map(|option| option.to_string()).collect(),
-            nodes: Vec::new(),
+            clients: Vec::new(),
             wiring: Arc::default(),
             proxies: Vec::new(),
             processes: loopback::Cluster::new(directory),
@@ -98,33 +94,24 @@ impl Cluster {
     /// Waits until each node has caught up with all others, and so executes requests for its own
     /// keys instead of forwarding them.
     pub async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
-        let is_in_sync = |nodes: &str| nodes.matches("level").count() == self.nodes.len() - 1;
+        let is_in_sync = |nodes: &str| nodes.matches("level").count() == self.clients.len() - 1;
         // A node of release 14c6d6c0 can report `level` too early, so check `INFO` too. A node of
         // release a278bbd8 has no such field there.
         let has_caught_up = |info: &str| !info.contains("mesh_caught_up:0");
-        for index in 0..self.nodes.len() {
+        for index in 0..self.clients.len() {
             self.wait(index, &["MESH.NODES"], is_in_sync).await?;
             self.wait(index, &["INFO"], has_caught_up).await?;
         }
         Ok(())
     }
 
-    /// Sets the program for the nodes that are added or restarted from now on.
-    pub fn set_program(&mut self, program: &Path) {
-        self.program = program.into();
-    }
-
     /// Starts one more node.
     pub async fn add(&mut self) -> anyhow::Result<()> {
-        let index = self.nodes.len();
+        let index = self.clients.len();
         let wiring = Arc::clone(&self.wiring);
         let router = move |dialer: &TcpStream| route(dialer, index, &wiring);
         let proxy = Proxy::with_router((Ipv4Addr::LOCALHOST, 0).into(), router)?;
-        let announced = proxy.address();
-        self.nodes.push(Node {
-            announced,
-            clients: None,
-        });
+        self.clients.push(None);
         self.processes.add();
         lock(&self.wiring).listens.push(None);
         self.proxies.push(proxy);
@@ -149,9 +136,12 @@ impl Cluster {
         command
             .args(["--id", &(index + 1).to_string(), "--dir"])
             .arg(self.directory(index));
-        command.args(["--peer-announce", &self.nodes[index].announced.to_string()]);
+        command.args([
+            "--peer-announce",
+            &self.proxies[index].address().to_string(),
+        ]);
         // For the first node this is its own address, which makes it bootstrap.
-        command.args(["--join", &self.nodes[0].announced.to_string()]);
+        command.args(["--join", &self.proxies[0].address().to_string()]);
         command.args(&self.options);
 
         let line = select! {
@@ -170,7 +160,7 @@ impl Cluster {
             bail!("node {} does not start: {}", index + 1, process.log());
         };
         lock(&self.wiring).listens[index] = Some(nodes);
-        self.nodes[index].clients = Some(clients);
+        self.clients[index] = Some(clients);
         Ok(())
     }
 
@@ -193,13 +183,13 @@ impl Cluster {
     /// Kills a node with SIGKILL, and waits until it is gone.
     pub async fn kill(&mut self, index: usize) -> anyhow::Result<()> {
         lock(&self.wiring).listens[index] = None;
-        self.nodes[index].clients = None;
+        self.clients[index] = None;
         Ok(self.processes[index].kill_async().await?)
     }
 
     /// Waits until a node ends by itself, and returns its log.
     pub async fn ended(&mut self, index: usize) -> anyhow::Result<String> {
-        self.nodes[index].clients = None;
+        self.clients[index] = None;
         let process = &self.processes[index];
         let exit = async || process.exit_status().context("the node does not end");
         WAIT.retry(exit).await?;
@@ -215,7 +205,7 @@ impl Cluster {
 
     /// Where a running node serves clients.
     pub fn address(&self, index: usize) -> SocketAddr {
-        self.nodes[index].clients.expect("the node runs")
+        self.clients[index].expect("the node runs")
     }
 
     /// The data directory of a node.

@@ -128,14 +128,14 @@ async fn refuse_rollback(cluster: &mut Cluster, index: usize, [released, today]:
     };
     cluster.kill(index).await.unwrap();
     let before = files();
-    cluster.set_program(released);
+    cluster.program = released.into();
     let refused = cluster.restart(index).await.unwrap_err().to_string();
     assert!(refused.contains("no journal of this version"), "{refused}");
     assert!(
         files() == before,
         "the released program has changed the directory"
     );
-    cluster.set_program(today);
+    cluster.program = today.into();
     cluster.restart(index).await.unwrap();
 }
 
@@ -146,9 +146,9 @@ async fn both_releases_join_a_mixed_cluster_and_forward_to_each_other() {
     let (released, today) = (Path::new(&released), Path::new(PROGRAM));
     let (mut cluster, mut reads) = (Cluster::start(released, 2).await.unwrap(), String::new());
     converge(&cluster, 2, "before", &mut reads).await;
-    cluster.set_program(today);
+    cluster.program = today.into();
     cluster.add().await.unwrap();
-    cluster.set_program(released);
+    cluster.program = released.into();
     add_and_forward(&mut cluster, &mut reads).await;
     if is_migrated() {
         talk(&cluster, 2, "SCAN 0 -> -ERR node 1 is to be upgraded first").await;
@@ -180,7 +180,7 @@ async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
                 usize::from(digit - b'1'),
                 format!("upgrade{}", char::from(digit)),
             );
-            cluster.set_program(today);
+            cluster.program = today.into();
             replace(&mut cluster, index, &name, &mut reads).await;
             converge(&cluster, NODES, &name, &mut reads).await;
             if is_migrated() {
