@@ -14,7 +14,6 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::crypto::ring;
 
 /// A connection, encrypted or not.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
@@ -114,9 +113,8 @@ impl Member {
         let Some(authority) = &self.tls_ca else {
             return Ok(Box::new(stream));
         };
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-        let config = config.with_safe_default_protocol_versions()?;
-        let config = config.with_root_certificates(node_io::tls::authority(authority)?);
+        let config =
+            ClientConfig::builder().with_root_certificates(node_io::tls::authority(authority)?);
         let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
 
         // The certificate must name the host, without the port and the brackets of an IPv6 address.

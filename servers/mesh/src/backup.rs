@@ -10,7 +10,7 @@
 //! several concurrent values (*siblings*), need more than one slot. They take the slots of the
 //! highest ids, which no node can use afterwards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
@@ -110,11 +110,11 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
 async fn copy(
     node: &mut Connection<impl AsyncRead + AsyncWrite + Unpin>,
     mut write: impl FnMut(&[u8]) -> anyhow::Result<()>,
-) -> anyhow::Result<(usize, Vec<String>)> {
+) -> anyhow::Result<(usize, BTreeSet<String>)> {
     write(MAGIC)?;
     let mut cursor = b"0".to_vec();
     let mut count = 0;
-    let mut missing = Vec::new();
+    let mut missing = BTreeSet::new();
     loop {
         // Ask before every step, because a node may become unreachable during the backup.
         let nodes = node
@@ -128,8 +128,6 @@ async fn copy(
             .filter(is_away)
             .filter_map(|line| line.split(' ').next());
         missing.extend(away.map(String::from));
-        missing.sort();
-        missing.dedup();
 
         let (next, records) = node.call(&[b"MESH.DUMP", &cursor], join_copies).await??;
         let mut last = None;

@@ -129,7 +129,7 @@ impl<D: Directory> Node<D> {
             store,
             storage,
             links: BTreeMap::new(),
-            barrier: Barrier::default(),
+            barrier: Barrier::new(Duration::from_secs(1)),
             owners,
             is_dirty: false,
             is_unsealed: false,

@@ -334,7 +334,7 @@ pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Resul
             // The peer is expelled and has to stop, but a refusal in the handshake is only text, on
             // which no node stops. So accept the connection, and answer with `Expelled` in place of
             // a hello.
-            Err(refusal) if refusal.is_final() && protocol(&link) == Protocol::Current => {
+            Err(refusal) if refusal.is_final && protocol(&link) == Protocol::Current => {
                 link.accept(&refusal.frame());
                 spawn_local(async move { drop(timeout(HANDSHAKE_WAIT_MAX, link.receive()).await) });
             }

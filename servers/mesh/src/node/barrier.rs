@@ -32,6 +32,7 @@ const STEP_MAX: Duration = Duration::from_millis(100);
 const IDLE_MAX: Duration = Duration::from_millis(200);
 
 /// The barriers of a node. They are numbered, and one is in flight at a time.
+#[derive(Default)]
 pub struct Barrier {
     /// How long a barrier waits for a peer. With zero, requests do not wait at all.
     pub timeout: Duration,
@@ -65,20 +66,14 @@ pub(super) struct Flush {
     is_past_repair: bool,
 }
 
-impl Default for Barrier {
-    fn default() -> Self {
+impl Barrier {
+    pub(super) fn new(timeout: Duration) -> Self {
         Self {
-            timeout: Duration::from_secs(1),
-            issued: 0,
-            passed: 0,
-            is_wanted: false,
-            waited: Duration::ZERO,
-            last_call: Instant::ZERO,
+            timeout,
+            ..Self::default()
         }
     }
-}
 
-impl Barrier {
     /// Requests a barrier for the requests that have arrived so far, and returns its number. If
     /// waiting is switched off, returns 0, which always counts as passed.
     pub fn request(&mut self) -> u64 {

@@ -18,8 +18,8 @@ use crate::roster::{Entry, Id, Roster};
 pub struct Refusal {
     /// The cause and the remedy, for the operator.
     pub why: String,
-    /// Whether the other node is expelled, so that retrying cannot help.
-    is_final: bool,
+    /// Whether the other node is expelled, so that retrying cannot help, and it has to stop.
+    pub is_final: bool,
 }
 
 impl Refusal {
@@ -29,11 +29,6 @@ impl Refusal {
             why: why.into(),
             is_final: false,
         }
-    }
-
-    /// Whether the other node can never be a member again, and has to stop.
-    pub fn is_final(&self) -> bool {
-        self.is_final
     }
 
     /// Encodes the frame that answers the hello of a peer of the current protocol. `Expelled` makes

@@ -67,7 +67,7 @@ fn a_node_that_joins_at_a_member_that_has_not_heard_of_an_expulsion_is_admitted(
     entry.unwrap().expel();
     network.node(1).remove(id(3)).unwrap();
     network.join(4, 4, 2);
-    assert!(!network.greet(4, 1).unwrap_err().is_final());
+    assert!(!network.greet(4, 1).unwrap_err().is_final);
     network.cut(&[]);
     network.calm();
     assert!(network.node(4).is_caught_up());
