@@ -20,7 +20,7 @@ use hashring::{Key, Weighted};
 use serde::{Deserialize, Serialize};
 
 use crate::chunk::{ChunkId, ServerId};
-use crate::metadata::{COPIES, Chunk, Health, Metadata, Server, Servers};
+use crate::metadata::{COPIES, Chunk, Health, Metadata, Server, Servers, View};
 pub use queue::Queue;
 
 /// The most steps in one plan for each target server and number of live copies. The rest wait for
@@ -97,19 +97,10 @@ impl Census {
     }
 }
 
-/// The number of a chunk's good copies on servers that answer.
-pub fn live_copies(servers: &Servers, chunk: &Chunk) -> usize {
-    let answers = |id| servers.get(&id).is_some_and(Server::answers);
-    chunk
-        .copies
-        .iter()
-        .filter(|copy| copy.is_good && answers(copy.server))
-        .count()
-}
-
 /// Examines every chunk, and returns the steps to take and a census. Chunks with the fewest live
 /// copies come first, except that those with none come last.
 pub fn plan(metadata: &Metadata) -> (Vec<Step>, Census) {
+    let view = &metadata.view;
     // Indexed by the chunk's number of live copies.
     let mut steps = [const { Vec::new() }; COPIES + 1];
     let mut census = Census::default();
@@ -117,19 +108,19 @@ pub fn plan(metadata: &Metadata) -> (Vec<Step>, Census) {
     let mut counts = BTreeMap::new();
 
     for (id, chunk) in &metadata.chunks {
-        let live = live_copies(&metadata.view.servers, chunk).min(COPIES);
+        let live = view.live_copies(chunk).min(COPIES);
         census.by_copies[live] += 1;
-        if let Some(step) = step(&metadata.view.servers, *id, chunk, live) {
+        if let Some(step) = step(view, *id, chunk, live) {
             census.pending += 1;
             // After a restore of the metadata, a server that is still comparing its files with it
             // may have an unlisted copy of the chunk, or lack a listed one. So the step has to
             // wait.
             let must_wait = match step {
-                Step::Copy { to, .. } => metadata.view.is_sweeping(to),
+                Step::Copy { to, .. } => view.is_sweeping(to),
                 Step::Unlist(..) => chunk
                     .copies
                     .iter()
-                    .any(|copy| metadata.view.is_sweeping(copy.server)),
+                    .any(|copy| view.is_sweeping(copy.server)),
             };
             let count = counts.entry((live, step.target())).or_insert(0);
             if !must_wait && *count < STEPS_MAX {
@@ -146,10 +137,9 @@ pub fn plan(metadata: &Metadata) -> (Vec<Step>, Census) {
 }
 
 /// The next step for a chunk with `live` live copies, if one is needed and can be taken now.
-fn step(servers: &Servers, id: ChunkId, chunk: &Chunk, live: usize) -> Option<Step> {
+fn step(view: &View, id: ChunkId, chunk: &Chunk, live: usize) -> Option<Step> {
     let holds = |server| chunk.copy_on(server).is_some_and(|copy| copy.is_good);
-    let answers = |server: &ServerId| servers.get(server).is_some_and(Server::answers);
-    let wanted = preferred(servers, id, |server| match server.health {
+    let wanted = preferred(&view.servers, id, |server| match server.health {
         Health::Up => true,
         // The server can keep its copy, but cannot take a new one.
         Health::ReadOnly => holds(server.profile.id),
@@ -162,7 +152,7 @@ fn step(servers: &Servers, id: ChunkId, chunk: &Chunk, live: usize) -> Option<St
     if let Some(&to) = wanted.iter().find(|server| !holds(**server)) {
         // Any copy on a server that answers can be a source: a damaged one may have good blocks.
         return holders
-            .any(|holder| answers(&holder))
+            .any(|holder| view.answers(holder))
             .then_some(Step::Copy {
                 chunk: id,
                 to,
@@ -172,5 +162,6 @@ fn step(servers: &Servers, id: ChunkId, chunk: &Chunk, live: usize) -> Option<St
 
     // Every wanted server has a good copy. Unlist another one only if three of them answer.
     let extra = holders.find(|holder| !wanted.contains(holder))?;
-    (wanted.len() == COPIES && wanted.iter().all(answers)).then_some(Step::Unlist(id, extra))
+    (wanted.len() == COPIES && wanted.iter().all(|server| view.answers(*server)))
+        .then_some(Step::Unlist(id, extra))
 }

@@ -120,13 +120,9 @@ impl Reader {
         let zone = |id| view.servers.get(&id).map(|server| &server.profile.zone);
         chunk.copies.sort_by_key(|copy| {
             let server = copy.server;
-            let is_silent = view
-                .servers
-                .get(&server)
-                .is_none_or(|known| !known.answers());
             let distance = (
                 server != agent.id,
-                is_silent,
+                !view.answers(server),
                 zone(server) != zone(agent.id),
             );
             // The last term is an arbitrary tie-breaker that varies with the chunk's number. It

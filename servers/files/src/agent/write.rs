@@ -50,13 +50,7 @@ impl Agent {
     /// Storing a file is idempotent, so it is retried after a lost connection.
     pub async fn store(&self, lease: &Lease, data: Bytes) -> Result<(ChunkId, Chunk)> {
         // If the cached view has too few servers, it may predate those that have just joined.
-        let staying = self
-            .view()
-            .servers
-            .values()
-            .filter(|server| !server.is_draining)
-            .count();
-        if staying < COPIES {
+        if self.view().staying().count() < COPIES {
             self.refresh().await?;
         }
 

@@ -33,9 +33,8 @@ impl Metadata {
     /// The servers other than `id` that are not draining.
     fn staying_besides(&self, id: ServerId) -> impl Iterator<Item = &Server> {
         self.view
-            .servers
-            .values()
-            .filter(move |server| !server.is_draining && server.profile.id != id)
+            .staying()
+            .filter(move |server| server.profile.id != id)
     }
 
     /// Adds a server, or updates a known one. Every server sends this each time it starts.
@@ -271,9 +270,8 @@ impl Metadata {
         };
 
         // The plan that asked for this may be stale, so count the other copies again.
-        let answers = |id| self.view.servers.get(&id).is_some_and(Server::answers);
         let others = chunk.copies.iter().filter(|copy| copy.server != server);
-        let live = others.filter(|copy| copy.is_good && answers(copy.server));
+        let live = others.filter(|copy| copy.is_good && self.view.answers(copy.server));
         if live.count() < COPIES {
             return refused("too few good copies would remain");
         }

@@ -311,6 +311,32 @@ pub struct View {
 }
 
 impl View {
+    /// Whether this server is known and answers.
+    pub fn answers(&self, id: ServerId) -> bool {
+        self.servers.get(&id).is_some_and(Server::answers)
+    }
+
+    /// The number of a chunk's good copies on servers that answer.
+    pub fn live_copies(&self, chunk: &Chunk) -> usize {
+        chunk
+            .copies
+            .iter()
+            .filter(|copy| copy.is_good && self.answers(copy.server))
+            .count()
+    }
+
+    /// The servers that are not draining.
+    pub fn staying(&self) -> impl Iterator<Item = &Server> {
+        self.servers.values().filter(|server| !server.is_draining)
+    }
+
+    /// Whether this server is draining, or has been removed.
+    pub fn is_leaving(&self, id: ServerId) -> bool {
+        self.servers
+            .get(&id)
+            .is_none_or(|server| server.is_draining)
+    }
+
     /// Whether enough servers take chunks for a write to succeed.
     pub fn takes_chunks(&self) -> bool {
         let writable = self.servers.values().filter(|server| server.takes_chunks());

@@ -394,7 +394,7 @@ impl Metadata {
             .chunks
             .iter()
             .filter_map(|(id, _)| self.chunks.get(id));
-        if chunks.any(|chunk| crate::plan::live_copies(&self.view.servers, chunk) == 0) {
+        if chunks.any(|chunk| self.view.live_copies(chunk) == 0) {
             return refused("no server that answers has all its data; see `files status`");
         }
 

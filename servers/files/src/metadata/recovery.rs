@@ -22,7 +22,6 @@ use serde::{Deserialize, Serialize};
 use super::{Chunk, Health, Metadata, Name, Profile, Server, View, refused};
 use crate::Result;
 use crate::chunk::{FileId, ServerId, SessionId};
-use crate::plan::live_copies;
 
 /// The facts that a recovery takes from the directory of the first surviving server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -49,14 +48,14 @@ impl View {
 
     /// Whether this server answers, and is still comparing its files with the restored metadata.
     pub fn is_sweeping(&self, id: ServerId) -> bool {
-        self.unswept.contains(&id) && self.servers.get(&id).is_some_and(Server::answers)
+        self.unswept.contains(&id) && self.answers(id)
     }
 
     /// The number of good copies on servers that answer and have swept.
     pub(super) fn confirmed_copies(&self, chunk: &Chunk) -> usize {
         let unconfirmed = chunk.copies.iter().filter(|copy| copy.is_good);
         let unconfirmed = unconfirmed.filter(|copy| self.is_sweeping(copy.server));
-        live_copies(&self.servers, chunk) - unconfirmed.count()
+        self.live_copies(chunk) - unconfirmed.count()
     }
 
     /// Fails while a server is silent or has not swept, and so may have copies that are not
@@ -159,7 +158,7 @@ impl Metadata {
     pub fn unreadable(&self, after: &Name) -> impl Iterator<Item = Name> {
         let is_gone = |id| {
             let chunk = self.chunks.get(id);
-            chunk.is_none_or(|chunk| live_copies(&self.view.servers, chunk) == 0)
+            chunk.is_none_or(|chunk| self.view.live_copies(chunk) == 0)
         };
 
         let first = Included(after.bucket.clone());

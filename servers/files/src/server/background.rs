@@ -187,12 +187,8 @@ async fn evict(node: &Node) -> Result<bool> {
             .map(|space| space.shortage())
             .unwrap_or_default()
     };
-    let is_leaving = view
-        .servers
-        .get(&agent.id)
-        .is_none_or(|server| server.is_draining);
     // In these cases dropping trash would free no space here, or the space is not needed.
-    let is_useless = view.is_restored || is_leaving || !disk.can_delete();
+    let is_useless = view.is_restored || view.is_leaving(agent.id) || !disk.can_delete();
     if is_useless || agent.oldest_trash(shortage(), |_| true).await?.is_empty() {
         return Ok(false);
     }

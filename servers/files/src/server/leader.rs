@@ -151,13 +151,10 @@ async fn keep_expiring(node: &Node) {
 async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
     loop {
         if let Ok(view) = node.refresh().await {
-            let staying = view
-                .servers
-                .iter()
-                .filter(|(_, server)| !server.is_draining);
-            let mut wanted: BTreeMap<_, _> = staying
-                .filter_map(|(id, server)| Some((*id, server.profile.raft.as_ref()?)))
-                .collect();
+            let wanted = view
+                .staying()
+                .filter_map(|server| Some((server.profile.id, server.profile.raft.as_ref()?)));
+            let mut wanted: BTreeMap<_, _> = wanted.collect();
 
             // Afterwards `wanted` has only the servers that are missing, or have a new address.
             for member in raft.status().members {

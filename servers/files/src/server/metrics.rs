@@ -130,11 +130,7 @@ fn why_not_ready(node: &Node) -> Option<String> {
     let Some(view) = node.recent_view() else {
         return Some("it cannot read the names".into());
     };
-    if view
-        .servers
-        .get(&node.agent.id)
-        .is_none_or(|server| server.is_draining)
-    {
+    if view.is_leaving(node.agent.id) {
         return Some("it is being drained".into());
     }
     (!view.takes_chunks()).then(|| format!("fewer than {COPIES_MIN} servers take chunks"))

@@ -83,8 +83,10 @@ async fn rejoin(node: &Node, own: &Profile) -> anyhow::Result<()> {
     let Ok(view) = node.refresh().await else {
         return Ok(());
     };
-    let staying = view.servers.values().filter(|server| !server.is_draining);
-    let staying: Vec<_> = staying.map(|server| server.profile.clone()).collect();
+    let staying: Vec<_> = view
+        .staying()
+        .map(|server| server.profile.clone())
+        .collect();
     if staying.iter().all(|server| server.id != own.id) {
         return Ok(());
     }
