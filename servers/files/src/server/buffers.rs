@@ -89,14 +89,14 @@ impl Buffers {
     }
 }
 
-/// Attaches a permit to `bytes`. The permit returns to its pool when the last clone or slice of the
-/// result is dropped.
-pub(crate) fn with_permit(bytes: impl Into<Bytes>, permit: Permit) -> Bytes {
-    struct Charged {
+/// Attaches a permit, or another guard, to `bytes`. It is dropped with the last clone or slice of
+/// the result.
+pub(crate) fn with_permit(bytes: impl Into<Bytes>, permit: impl Send + 'static) -> Bytes {
+    struct Charged<T> {
         bytes: Bytes,
-        _permit: Permit,
+        _permit: T,
     }
-    impl AsRef<[u8]> for Charged {
+    impl<T> AsRef<[u8]> for Charged<T> {
         fn as_ref(&self) -> &[u8] {
             &self.bytes
         }

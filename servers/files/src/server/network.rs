@@ -44,6 +44,7 @@ pub(crate) struct Network {
     state: Mutex<State>,
 }
 
+#[derive(Default)]
 struct State {
     routes: BTreeMap<ServerId, Route>,
     /// The number of the last request. It starts at a random value, so that a reply to an earlier
@@ -86,31 +87,18 @@ struct PartialMessage {
     message: Message,
     /// The announced length of the data.
     len: usize,
-    data: Data,
-    permit: Permit,
-}
-
-/// Received data. Its chunk counts as arriving until this is dropped, which happens after the disk
-/// write, or when the connection is lost.
-struct Data {
-    bytes: Vec<u8>,
-    _arrival: Option<Arc<ChunkId>>,
-}
-
-impl AsRef<[u8]> for Data {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
+    data: Vec<u8>,
+    /// The data's share of the buffers, and the chunk of a `Store`. That chunk counts as arriving
+    /// until this is dropped, which happens after the disk write, or when the connection is lost.
+    guards: (Permit, Option<Arc<ChunkId>>),
 }
 
 impl Network {
     pub(crate) fn new(peers: Peers, buffers: Pool) -> anyhow::Result<Arc<Self>> {
         let state = State {
-            routes: BTreeMap::new(),
             // Halving leaves room to count up without overflow.
             last_call: node_io::random()? / 2,
-            calls: BTreeMap::new(),
-            arrivals: Vec::new(),
+            ..State::default()
         };
         Ok(Arc::new(Self {
             peers,
@@ -166,18 +154,14 @@ impl Network {
         reachable.map(|(id, _)| *id).collect()
     }
 
-    /// How much of the large messages to this server has been sent.
-    pub(crate) fn sent_bytes(&self, to: ServerId) -> u64 {
-        lock(&self.state)
-            .routes
-            .get(&to)
-            .map_or(0, |route| route.sent_bytes)
+    /// Calls `visit` with the route to a server, if there is one.
+    fn with_route<T>(&self, to: ServerId, visit: impl FnOnce(&mut Route) -> T) -> Option<T> {
+        lock(&self.state).routes.get_mut(&to).map(visit)
     }
 
-    fn note_sent(&self, to: ServerId, bytes: usize) {
-        if let Some(route) = lock(&self.state).routes.get_mut(&to) {
-            route.sent_bytes += bytes as u64;
-        }
+    /// How much of the large messages to this server has been sent.
+    pub(crate) fn sent_bytes(&self, to: ServerId) -> u64 {
+        self.with_route(to, |route| route.sent_bytes).unwrap_or(0)
     }
 
     /// Whether this chunk is arriving, or an earlier chunk of its write session, behind which it
@@ -191,10 +175,7 @@ impl Network {
     /// Sends a request and waits for the reply, retrying while the receiver is `Busy`. The caller
     /// must apply a timeout.
     pub(crate) async fn call(&self, to: ServerId, request: Request, data: Bytes) -> CallResult {
-        let window = lock(&self.state)
-            .routes
-            .get(&to)
-            .map(|route| route.window.clone());
+        let window = self.with_route(to, |route| route.window.clone());
         // Large data first waits for room in the route's window.
         let _permit = match window {
             Some(window) if data.len() > BLOCK_BYTES => Some(window.take(data.len()).await),
@@ -254,12 +235,6 @@ impl Network {
             .map_err(|_| Error::unavailable("too many requests wait for it"))
     }
 
-    fn set_failure(&self, to: ServerId, failure: Option<Closed>) {
-        if let Some(route) = lock(&self.state).routes.get_mut(&to) {
-            route.failure = failure;
-        }
-    }
-
     /// Fails all calls that wait for this server, by dropping their reply channels.
     fn fail_calls(&self, to: ServerId) {
         lock(&self.state).calls.retain(|call, _| call.0 != to);
@@ -277,15 +252,17 @@ impl Network {
         loop {
             let closed = match dial(&mut dialer, &address, PROTOCOL).await {
                 Ok(mut link) => {
-                    self.set_failure(to, None);
-                    send_queued(&mut link, &mut queues, |bytes| self.note_sent(to, bytes)).await
+                    self.with_route(to, |route| route.failure = None);
+                    let note_sent =
+                        |bytes| _ = self.with_route(to, |route| route.sent_bytes += bytes as u64);
+                    send_queued(&mut link, &mut queues, note_sent).await
                 }
                 Err(closed) => closed,
             };
 
             // Fail the waiting calls at once, and discard their queued messages.
             let pause = dialer.handle_closed(&closed);
-            self.set_failure(to, Some(closed));
+            self.with_route(to, |route| route.failure = Some(closed));
             self.fail_calls(to);
             for queue in &mut queues {
                 while queue.try_recv().is_ok() {}
@@ -369,28 +346,23 @@ impl Network {
         // The slot is empty if the message was not admitted, and its pieces are then skipped. Data
         // beyond the announced length is invalid.
         if let Some(partial) = slot {
-            partial
-                .len
-                .checked_sub(partial.data.bytes.len() + piece.len())?;
-            partial.data.bytes.extend_from_slice(piece);
+            partial.len.checked_sub(partial.data.len() + piece.len())?;
+            partial.data.extend_from_slice(piece);
         }
         if let Some(PartialMessage {
             message,
             data,
-            permit,
+            guards,
             ..
-        }) = slot.take_if(|partial| partial.data.bytes.len() == partial.len)
+        }) = slot.take_if(|partial| partial.data.len() == partial.len)
         {
             match message {
-                Message::Request(number, request) => handler(
-                    from,
-                    number,
-                    request,
-                    with_permit(Bytes::from_owner(data), permit),
-                ),
+                Message::Request(number, request) => {
+                    handler(from, number, request, with_permit(data, guards))
+                }
                 Message::Reply(number, reply) => {
                     if let Some(call) = lock(&self.state).calls.remove(&(from, number)) {
-                        let _ = call.send(reply.map(|reply| (reply, data.bytes.into())));
+                        let _ = call.send(reply.map(|reply| (reply, data.into())));
                     }
                 }
             }
@@ -421,11 +393,8 @@ impl Network {
         Some(PartialMessage {
             message,
             len,
-            data: Data {
-                bytes: Vec::with_capacity(len),
-                _arrival: arrival,
-            },
-            permit,
+            data: Vec::with_capacity(len),
+            guards: (permit, arrival),
         })
     }
 }
