@@ -448,15 +448,14 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
             Security::Tls(tls) => Some(tls.for_clients().into()),
             _ => None,
         };
-        tokio::task::spawn_local(server.serve(port, move |request| {
-            let node = Arc::clone(&node);
-            async move { metrics::answer(&node, request.uri()).await }
-        }));
+        let answer =
+            async move |request: hyper::Request<_>| metrics::answer(&node, request.uri()).await;
+        tokio::task::spawn_local(server.serve(port, answer));
     }
 
     let s3_handler = crate::s3::S3Handler::new(&node);
     let ended = tokio::select! {
-        () = server.clone().serve(s3_port, move |request| s3_handler.clone().answer(request)) => Ok(()),
+        () = server.clone().serve(s3_port, async move |request| s3_handler.answer(request).await) => Ok(()),
         () = leader::run(&node) => Ok(()),
         ended = background::run(&node, contacts.clone()) => ended,
         stop = node.serve_peers(listener) => Err(stop.into()),

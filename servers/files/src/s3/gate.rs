@@ -89,7 +89,7 @@ impl S3Handler {
     }
 
     /// Answers one request. Every failure becomes an error response.
-    pub(crate) async fn answer(self, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         let (head, body) = request.into_parts();
         let request_body = RequestBody::new(&self.node, &head, body);
         let method = head.method.clone();

@@ -53,13 +53,11 @@ pub(super) struct Server {
 
 impl Server {
     /// Accepts connections, and passes each request to `answer`.
-    pub(super) async fn serve<F>(
+    pub(super) async fn serve(
         self,
         port: Port,
-        answer: impl Fn(Request<Incoming>) -> F + Clone + 'static,
-    ) where
-        F: Future<Output = Response<Body>> + 'static,
-    {
+        answer: impl AsyncFn(Request<Incoming>) -> Response<Body> + Clone + 'static,
+    ) {
         let serve = move |mut stream: TcpStream, _, ticket| {
             let server = self.clone();
             let answer = answer.clone();
@@ -82,15 +80,12 @@ impl Server {
 
     /// Serves one connection until it ends. While `ticket` is `Some`, the connection counts as
     /// unauthenticated, and may be closed to make room for a new one.
-    async fn handle_connection<F>(
+    async fn handle_connection(
         &self,
         stream: &mut TcpStream,
         ticket: &Cell<Option<Ticket>>,
-        answer: impl Fn(Request<Incoming>) -> F,
-    ) -> anyhow::Result<()>
-    where
-        F: Future<Output = Response<Body>>,
-    {
+        answer: impl AsyncFn(Request<Incoming>) -> Response<Body>,
+    ) -> anyhow::Result<()> {
         stream.set_nodelay(true)?;
         let mut closing = self.closing.subscribe();
         let signed = Signed::default();
