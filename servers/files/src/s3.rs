@@ -22,6 +22,7 @@ mod support;
 mod tags;
 mod uploads;
 
+use std::convert::identity;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -42,16 +43,21 @@ type Reply<T> = S3Result<S3Response<T>>;
 struct Api(Arc<Node>);
 
 /// Routes each operation to the handler of its name. `s3s` answers all others with 501. Each group
-/// begins with the function that turns the results of its handlers into responses.
+/// begins with two functions: one takes from a request what its handlers need, and the other turns
+/// their results into responses.
 macro_rules! operations {
-    ($($respond:path { $($module:ident::$name:ident($input:ident) -> $output:ident;)* })*) => {
+    ($($take:path, $respond:path { $($module:ident::$name:ident($input:ident) -> $output:ident;)* })*) => {
         #[async_trait::async_trait]
         impl s3s::S3 for Api {
             $($(async fn $name(&self, request: S3Request<dto::$input>) -> Reply<dto::$output> {
-                $module::$name(&self.0, request).await.map($respond)
+                $module::$name(&self.0, $take(request)).await.map($respond)
             })*)*
         }
     };
+}
+
+fn input<T>(request: S3Request<T>) -> T {
+    request.input
 }
 
 fn empty_response<T: Default>((): ()) -> S3Response<T> {
@@ -60,47 +66,51 @@ fn empty_response<T: Default>((): ()) -> S3Response<T> {
 
 operations! {
     // These return the output.
-    S3Response::new {
+    input, S3Response::new {
         attributes::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
         attributes::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
         attributes::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
         cors::get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput;
         lists::create_bucket(CreateBucketInput) -> CreateBucketOutput;
         lists::get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
-        lists::list_buckets(ListBucketsInput) -> ListBucketsOutput;
         lists::list_objects(ListObjectsInput) -> ListObjectsOutput;
         lists::list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output;
         lists::list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput;
         lists::list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput;
+        tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
+        tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
+        uploads::list_parts(ListPartsInput) -> ListPartsOutput;
+    }
+    identity, S3Response::new {
+        lists::list_buckets(ListBucketsInput) -> ListBucketsOutput;
         objects::put_object(PutObjectInput) -> PutObjectOutput;
         objects::copy_object(CopyObjectInput) -> CopyObjectOutput;
         objects::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
-        tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
-        tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
         uploads::create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput;
         uploads::upload_part(UploadPartInput) -> UploadPartOutput;
         uploads::upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput;
         uploads::complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput;
-        uploads::list_parts(ListPartsInput) -> ListPartsOutput;
     }
     // These return `()`, because their output has nothing to say.
-    empty_response {
+    input, empty_response {
         attributes::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
         attributes::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
-        cors::put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput;
         cors::delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput;
         lists::head_bucket(HeadBucketInput) -> HeadBucketOutput;
         lists::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
         lists::get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
-        objects::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
-        tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
         tags::delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput;
-        tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
         tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
         uploads::abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput;
     }
+    identity, empty_response {
+        cors::put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput;
+        objects::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
+        tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
+        tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
+    }
     // These return the whole response, because it has headers of its own.
-    std::convert::identity {
+    identity, identity {
         objects::get_object(GetObjectInput) -> GetObjectOutput;
         objects::head_object(HeadObjectInput) -> HeadObjectOutput;
     }

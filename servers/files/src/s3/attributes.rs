@@ -5,8 +5,8 @@
 //! `private`. A request to set that ACL succeeds and changes nothing, and a request to grant more
 //! is refused.
 
+use s3s::S3Result;
 use s3s::dto::{self, ChecksumType};
-use s3s::{S3Request, S3Result};
 
 use super::checksums::{fields, fill};
 use super::lists::{check_bucket, limit, owner};
@@ -42,9 +42,8 @@ fn parts(object: &Object, after: i32, limit: usize) -> dto::GetObjectAttributesP
 
 pub(super) async fn get_object_attributes(
     node: &Node,
-    request: S3Request<dto::GetObjectAttributesInput>,
+    input: dto::GetObjectAttributesInput,
 ) -> S3Result<dto::GetObjectAttributesOutput> {
-    let input = request.input;
     let object = find(node, name!(input)).await?.0;
     let limit = limit(input.max_parts)?;
     let content = &object.content;
@@ -110,9 +109,9 @@ fn check_private(policy: Option<&dto::AccessControlPolicy>) -> S3Result {
 
 pub(super) async fn get_bucket_acl(
     node: &Node,
-    request: S3Request<dto::GetBucketAclInput>,
+    input: dto::GetBucketAclInput,
 ) -> S3Result<dto::GetBucketAclOutput> {
-    check_bucket(node, &request.input.bucket).await?;
+    check_bucket(node, &input.bucket).await?;
     Ok(dto::GetBucketAclOutput {
         grants: grants(),
         owner: owner(),
@@ -121,10 +120,10 @@ pub(super) async fn get_bucket_acl(
 
 pub(super) async fn get_object_acl(
     node: &Node,
-    request: S3Request<dto::GetObjectAclInput>,
+    input: dto::GetObjectAclInput,
 ) -> S3Result<dto::GetObjectAclOutput> {
     // The lookup only checks that the object exists.
-    find(node, name!(request.input)).await?;
+    find(node, name!(input)).await?;
     Ok(dto::GetObjectAclOutput {
         grants: grants(),
         owner: owner(),
@@ -132,19 +131,13 @@ pub(super) async fn get_object_acl(
     })
 }
 
-pub(super) async fn put_bucket_acl(
-    node: &Node,
-    request: S3Request<dto::PutBucketAclInput>,
-) -> S3Result {
-    check_private(request.input.access_control_policy.as_ref())?;
-    check_bucket(node, &request.input.bucket).await
+pub(super) async fn put_bucket_acl(node: &Node, input: dto::PutBucketAclInput) -> S3Result {
+    check_private(input.access_control_policy.as_ref())?;
+    check_bucket(node, &input.bucket).await
 }
 
-pub(super) async fn put_object_acl(
-    node: &Node,
-    request: S3Request<dto::PutObjectAclInput>,
-) -> S3Result {
-    check_private(request.input.access_control_policy.as_ref())?;
-    find(node, name!(request.input)).await?;
+pub(super) async fn put_object_acl(node: &Node, input: dto::PutObjectAclInput) -> S3Result {
+    check_private(input.access_control_policy.as_ref())?;
+    find(node, name!(input)).await?;
     Ok(())
 }

@@ -74,20 +74,17 @@ pub(super) async fn put_bucket_cors(
 
 pub(super) async fn get_bucket_cors(
     node: &Node,
-    request: S3Request<dto::GetBucketCorsInput>,
+    input: dto::GetBucketCorsInput,
 ) -> S3Result<dto::GetBucketCorsOutput> {
-    let document = setting(node, &request.input.bucket, Setting::Cors).await?;
+    let document = setting(node, &input.bucket, Setting::Cors).await?;
     let document = document
         .ok_or_else(|| s3_error!(NoSuchCORSConfiguration, "the bucket has no CORS rules"))?;
     let cors_rules = Some(parse(&document)?);
     Ok(dto::GetBucketCorsOutput { cors_rules })
 }
 
-pub(super) async fn delete_bucket_cors(
-    node: &Node,
-    request: S3Request<dto::DeleteBucketCorsInput>,
-) -> S3Result {
-    configure(node, request.input.bucket, Setting::Cors, None).await
+pub(super) async fn delete_bucket_cors(node: &Node, input: dto::DeleteBucketCorsInput) -> S3Result {
+    configure(node, input.bucket, Setting::Cors, None).await
 }
 
 /// Whether `text` matches a pattern with at most one `*`.

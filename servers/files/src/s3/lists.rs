@@ -78,9 +78,8 @@ fn region(constraint: dto::BucketLocationConstraint) -> Option<String> {
 /// stored, and has no effect on where the data is.
 pub(super) async fn create_bucket(
     node: &Node,
-    request: S3Request<dto::CreateBucketInput>,
+    input: dto::CreateBucketInput,
 ) -> S3Result<dto::CreateBucketOutput> {
-    let input = request.input;
     let configuration = input.create_bucket_configuration.unwrap_or_default();
     if configuration.bucket.is_some() || configuration.location.is_some() {
         return Err(unsupported("a directory bucket"));
@@ -110,25 +109,22 @@ pub(super) async fn create_bucket(
     Ok(dto::CreateBucketOutput { location })
 }
 
-pub(super) async fn delete_bucket(
-    node: &Node,
-    request: S3Request<dto::DeleteBucketInput>,
-) -> S3Result {
+pub(super) async fn delete_bucket(node: &Node, input: dto::DeleteBucketInput) -> S3Result {
     node.agent
-        .change(Change::DeleteBucket(request.input.bucket))
+        .change(Change::DeleteBucket(input.bucket))
         .await?;
     Ok(())
 }
 
-pub(super) async fn head_bucket(node: &Node, request: S3Request<dto::HeadBucketInput>) -> S3Result {
-    check_bucket(node, &request.input.bucket).await
+pub(super) async fn head_bucket(node: &Node, input: dto::HeadBucketInput) -> S3Result {
+    check_bucket(node, &input.bucket).await
 }
 
 pub(super) async fn get_bucket_location(
     node: &Node,
-    request: S3Request<dto::GetBucketLocationInput>,
+    input: dto::GetBucketLocationInput,
 ) -> S3Result<dto::GetBucketLocationOutput> {
-    let location = setting(node, &request.input.bucket, Setting::Location).await?;
+    let location = setting(node, &input.bucket, Setting::Location).await?;
     Ok(dto::GetBucketLocationOutput {
         location_constraint: location.map(Into::into),
     })
@@ -137,9 +133,9 @@ pub(super) async fn get_bucket_location(
 /// Answers with an empty configuration, which means that versioning was never enabled.
 pub(super) async fn get_bucket_versioning(
     node: &Node,
-    request: S3Request<dto::GetBucketVersioningInput>,
+    input: dto::GetBucketVersioningInput,
 ) -> S3Result {
-    check_bucket(node, &request.input.bucket).await
+    check_bucket(node, &input.bucket).await
 }
 
 pub(super) async fn list_buckets(
@@ -273,9 +269,8 @@ fn next_marker<T>(page: &Page<T>) -> Option<&(String, Option<T>)> {
 
 pub(super) async fn list_objects(
     node: &Node,
-    request: S3Request<dto::ListObjectsInput>,
+    input: dto::ListObjectsInput,
 ) -> S3Result<dto::ListObjectsOutput> {
-    let input = request.input;
     let (listing, encoding) = listing!(input, input.marker, input.max_keys);
     let page = objects(node, listing.clone()).await?;
     Ok(dto::ListObjectsOutput {
@@ -295,9 +290,8 @@ pub(super) async fn list_objects(
 
 pub(super) async fn list_objects_v2(
     node: &Node,
-    request: S3Request<dto::ListObjectsV2Input>,
+    input: dto::ListObjectsV2Input,
 ) -> S3Result<dto::ListObjectsV2Output> {
-    let input = request.input;
     let (mut listing, encoding) = listing!(input, input.start_after, input.max_keys);
 
     // A token is the last key of the previous page in base64. It overrides `start_after`.
@@ -335,9 +329,8 @@ pub(super) async fn list_objects_v2(
 /// Lists each object once, with the version `null`, because there is no versioning.
 pub(super) async fn list_object_versions(
     node: &Node,
-    request: S3Request<dto::ListObjectVersionsInput>,
+    input: dto::ListObjectVersionsInput,
 ) -> S3Result<dto::ListObjectVersionsOutput> {
-    let input = request.input;
     let (listing, encoding) = listing!(input, input.key_marker, input.max_keys);
     let page = objects(node, listing.clone()).await?;
     Ok(dto::ListObjectVersionsOutput {
@@ -369,9 +362,8 @@ pub(super) async fn list_object_versions(
 
 pub(super) async fn list_multipart_uploads(
     node: &Node,
-    request: S3Request<dto::ListMultipartUploadsInput>,
+    input: dto::ListMultipartUploadsInput,
 ) -> S3Result<dto::ListMultipartUploadsOutput> {
-    let input = request.input;
     let (listing, encoding) = listing!(input, input.key_marker, input.max_uploads);
     let after = input
         .upload_id_marker

@@ -88,9 +88,9 @@ pub(super) fn stored(headers: &Headers) -> Option<&(String, String)> {
 
 pub(super) async fn get_object_tagging(
     node: &Node,
-    request: S3Request<dto::GetObjectTaggingInput>,
+    input: dto::GetObjectTaggingInput,
 ) -> S3Result<dto::GetObjectTaggingOutput> {
-    let (object, _) = find(node, name!(request.input)).await?;
+    let (object, _) = find(node, name!(input)).await?;
     Ok(dto::GetObjectTaggingOutput {
         tag_set: to_xml(stored(&object.headers).map_or("", |header| &header.1)),
         version_id: None,
@@ -111,18 +111,18 @@ pub(super) async fn put_object_tagging(
 
 pub(super) async fn delete_object_tagging(
     node: &Node,
-    request: S3Request<dto::DeleteObjectTaggingInput>,
+    input: dto::DeleteObjectTaggingInput,
 ) -> S3Result {
-    let change = Change::Tag(name!(request.input), None);
+    let change = Change::Tag(name!(input), None);
     node.agent.change(change).await?;
     Ok(())
 }
 
 pub(super) async fn get_bucket_tagging(
     node: &Node,
-    request: S3Request<dto::GetBucketTaggingInput>,
+    input: dto::GetBucketTaggingInput,
 ) -> S3Result<dto::GetBucketTaggingOutput> {
-    let tags = setting(node, &request.input.bucket, Setting::Tags).await?;
+    let tags = setting(node, &input.bucket, Setting::Tags).await?;
     let tags = tags.ok_or_else(|| s3_error!(NoSuchTagSet, "the bucket has no tags"))?;
     let tag_set = to_xml(&tags);
     Ok(dto::GetBucketTaggingOutput { tag_set })
@@ -140,7 +140,7 @@ pub(super) async fn put_bucket_tagging(
 
 pub(super) async fn delete_bucket_tagging(
     node: &Node,
-    request: S3Request<dto::DeleteBucketTaggingInput>,
+    input: dto::DeleteBucketTaggingInput,
 ) -> S3Result {
-    configure(node, request.input.bucket, Setting::Tags, None).await
+    configure(node, input.bucket, Setting::Tags, None).await
 }

@@ -387,19 +387,18 @@ pub(super) fn key_for_xml(key: String) -> Option<String> {
 
 pub(super) async fn abort_multipart_upload(
     node: &Node,
-    request: S3Request<dto::AbortMultipartUploadInput>,
+    input: dto::AbortMultipartUploadInput,
 ) -> S3Result {
-    let name = name!(request.input);
-    let upload = parse_id(&request.input.upload_id)?;
+    let name = name!(input);
+    let upload = parse_id(&input.upload_id)?;
     node.agent.change(Change::Abort { name, upload }).await?;
     Ok(())
 }
 
 pub(super) async fn list_parts(
     node: &Node,
-    request: S3Request<dto::ListPartsInput>,
+    input: dto::ListPartsInput,
 ) -> S3Result<dto::ListPartsOutput> {
-    let input = request.input;
     let limit = lists::limit(input.max_parts)?;
     let after = input.part_number_marker.unwrap_or(0);
     let first = u16::try_from(after.max(0)).unwrap_or(u16::MAX);
