@@ -56,7 +56,7 @@ pub(crate) fn iso_time(time: SystemTime) -> Result<String> {
 }
 
 /// An S3 access key.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Key {
     pub id: String,
     pub secret: String,

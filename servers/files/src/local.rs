@@ -71,10 +71,7 @@ impl Cluster {
     pub async fn start(program: &Path, servers: u64, flags: &str) -> Result<Self> {
         let mut cluster = Self {
             servers: BTreeMap::new(),
-            key: Key {
-                id: String::new(),
-                secret: String::new(),
-            },
+            key: Key::default(),
             root: tempfile::Builder::new().prefix("files-").tempdir()?,
             program: program.to_owned(),
             flags: flags.to_owned(),

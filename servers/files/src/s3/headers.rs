@@ -176,19 +176,13 @@ pub(super) fn check_read_conditions(
         let since = httpdate::parse_http_date(text_or_hidden(headers, &format!("{prefix}{name}"))?);
         Some(UNIX_EPOCH + Duration::from_secs(content.modified / 1000) > since.ok()?)
     };
-    let Condition {
-        matches,
-        none_matches,
-    } = condition(headers, prefix);
+    let mut if_match = condition(headers, prefix);
+    let none_matches = if_match.none_matches.take();
 
     // A date counts only if the corresponding ETag condition is absent.
-    if matches.is_none() && is_modified("if-unmodified-since") == Some(true) {
+    if if_match.matches.is_none() && is_modified("if-unmodified-since") == Some(true) {
         return Err(crate::Error::PreconditionFailed.into());
     }
-    let if_match = Condition {
-        matches,
-        none_matches: None,
-    };
     if_match.check(Some(content))?;
 
     if none_matches.is_some() {

@@ -22,6 +22,7 @@ use s3s::path::{ParseS3PathError, S3Path, check_bucket_name, parse_virtual_hoste
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
 use super::headers::{parameters, text};
+use super::support::has_word;
 use super::{Api, lists};
 use crate::lock;
 use crate::metadata::Rights;
@@ -122,7 +123,7 @@ fn is_own_name(node: &Node, host: &str) -> bool {
 fn is_path_style(request: &S3AccessContext<'_>) -> bool {
     let implies_path_style = |(name, value): &(String, String)| match request.s3_path() {
         S3Path::Root => name == "max-buckets" || name == "x-id" && value == "ListBuckets",
-        S3Path::Bucket { .. } => BUCKET_PARAMETERS.split(' ').any(|known| known == name),
+        S3Path::Bucket { .. } => has_word(BUCKET_PARAMETERS, name),
         S3Path::Object { .. } => false,
     };
     parameters(request.uri()).iter().any(implies_path_style)

@@ -22,24 +22,18 @@ const PARAMETERS: &str = "acl attributes \
     versions x-id";
 
 /// The parameters that select something other than the plain object or bucket, such as its tags.
-const SUBRESOURCES: [&str; 11] = [
-    "acl",
-    "attributes",
-    "cors",
-    "delete",
-    "location",
-    "partnumber",
-    "tagging",
-    "uploadid",
-    "uploads",
-    "versioning",
-    "versions",
-];
+const SUBRESOURCES: &str = "acl attributes cors delete location partnumber tagging uploadid \
+    uploads versioning versions";
 
 /// An `x-amz-` header that contains one of these words asks for an unsupported feature, unless
 /// `is_supported` lists it. Matching by word also catches headers that S3 adds in future.
 const FEATURES: &str = "acl checksum copy encryption grant if lock offset owner redirect rename \
     retention version";
+
+/// Whether `word` is in a list that is separated by spaces.
+pub(super) fn has_word(list: &str, word: &str) -> bool {
+    list.split(' ').any(|known| known == word)
+}
 
 /// Fails with `NotImplemented` if `operation` does not support one of the parameters or headers.
 pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, String)]) -> S3Result {
@@ -54,14 +48,11 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, Stri
             "versionid" => value == "null",
             // `s3s` has not recognised the subresource, and would overwrite or delete the object or
             // bucket itself.
-            name if is_plain_write && SUBRESOURCES.contains(&name) => false,
+            name if is_plain_write && has_word(SUBRESOURCES, name) => false,
             // The parameter is part of the signature, or has become a header and is checked below.
             name if name.starts_with("x-amz-") => true,
             // boto3 repeats the signed headers in a presigned URL of version 2.
-            name => {
-                PARAMETERS.split(' ').any(|known| known == name)
-                    || text(headers, name) == Some(value)
-            }
+            name => has_word(PARAMETERS, name) || text(headers, name) == Some(value),
         };
         if !is_known {
             return Err(unsupported(format_args!(
@@ -129,8 +120,6 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
             !operation.contains("Copy") && operation != "CreateMultipartUpload"
         }
         _ if name.starts_with("meta-") => true,
-        _ => !name
-            .split('-')
-            .any(|word| FEATURES.split(' ').any(|feature| feature == word)),
+        _ => !name.split('-').any(|word| has_word(FEATURES, word)),
     }
 }

@@ -68,40 +68,37 @@ impl Space {
         })
     }
 
-    /// The space that chunks may still take, and the reserve. A total of zero means that the size
-    /// is unknown, and counts as unlimited.
-    fn room_and_reserve(&self) -> (Amount, Amount) {
-        let split = |supply: Option<Supply>, reserve_min: u64| {
+    /// The bytes and the inodes that chunks may still take, each with its reserve. A total of zero
+    /// means that the size is unknown, and counts as unlimited.
+    fn rooms_and_reserves(&self) -> [(u64, u64); 2] {
+        [(Some(self.bytes), 0), (self.inodes, RESERVED_INODES_MIN)].map(|(supply, reserve_min)| {
             supply
                 .filter(|supply| supply.total > 0)
                 .map_or((u64::MAX, 0), |supply| {
                     let reserve = (supply.total / 20).max(reserve_min);
                     (supply.free.saturating_sub(reserve), reserve)
                 })
-        };
-        let (room_bytes, reserved_bytes) = split(Some(self.bytes), 0);
-        let (room_files, reserved_files) = split(self.inodes, RESERVED_INODES_MIN);
-        let amount = |bytes, files| Amount { bytes, files };
-        (
-            amount(room_bytes, room_files),
-            amount(reserved_bytes, reserved_files),
-        )
+        })
     }
 
     /// The space that chunks may still take.
     pub(super) fn room(&self) -> Amount {
-        self.room_and_reserve().0
+        let [(bytes, _), (files, _)] = self.rooms_and_reserves();
+        Amount { bytes, files }
     }
 
     /// Returns how much space to free. It is zero while the room is at least the margin. Otherwise
     /// it brings the room up to twice the margin, so that the next shortage does not follow at
     /// once.
     pub(super) fn shortage(&self) -> Amount {
-        let (room, reserve) = self.room_and_reserve();
-        let lack = |room, margin| if room < margin { 2 * margin - room } else { 0 };
+        let lack = |(room, reserve): (u64, u64), margin_max| {
+            let margin = reserve.min(margin_max);
+            if room < margin { 2 * margin - room } else { 0 }
+        };
+        let [bytes, files] = self.rooms_and_reserves();
         Amount {
-            bytes: lack(room.bytes, reserve.bytes.min(MARGIN_MAX.bytes)),
-            files: lack(room.files, reserve.files.min(MARGIN_MAX.files)),
+            bytes: lack(bytes, MARGIN_MAX.bytes),
+            files: lack(files, MARGIN_MAX.files),
         }
     }
 }
