@@ -7,7 +7,6 @@
 //! [`cluster`] runs the processes and reads their `INFO` counters, called *facts*. [`load`] runs
 //! the clients, and `table` prints the results.
 
-pub mod client;
 pub mod cluster;
 pub mod keys;
 pub mod load;
@@ -20,7 +19,6 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::Context;
-use tokio::task::LocalSet;
 use tokio::time::sleep;
 
 use cluster::{Cluster, Facts};
@@ -36,7 +34,7 @@ const REPLICAS: usize = 2;
 const RECORD_BYTES: usize = 440;
 
 /// The size and duration of the demo.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Scale {
     /// The number of keys that the clients request.
     pub keys: usize,
@@ -67,10 +65,7 @@ impl Scale {
 /// # Errors
 /// The nodes could not be run.
 pub fn run(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    LocalSet::new().block_on(&runtime, async {
+    server_kit::process::block_on(async {
         tokio::select! {
             result = run_scenario(program, scale) => result,
             _ = tokio::signal::ctrl_c() => Ok(false),

@@ -10,7 +10,7 @@
 //! several concurrent values (*siblings*), need more than one slot. They take the slots of the
 //! highest ids, which no node can use afterwards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
@@ -33,7 +33,7 @@ use crate::{access, slots, state};
 const MAGIC: &[u8] = b"mesh backup 1\n";
 
 /// The arguments of `mesh backup`.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Backup {
     #[command(flatten)]
     member: access::Member,
@@ -43,7 +43,7 @@ pub struct Backup {
 }
 
 /// The arguments of `mesh restore`.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Restore {
     /// The data directory of the first node of the new mesh. It must not hold a node's data, and is
     /// created if it is missing.
@@ -110,11 +110,11 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
 async fn copy(
     node: &mut Connection<impl AsyncRead + AsyncWrite + Unpin>,
     mut write: impl FnMut(&[u8]) -> anyhow::Result<()>,
-) -> anyhow::Result<(usize, Vec<String>)> {
+) -> anyhow::Result<(usize, BTreeSet<String>)> {
     write(MAGIC)?;
     let mut cursor = b"0".to_vec();
     let mut count = 0;
-    let mut missing = Vec::new();
+    let mut missing = BTreeSet::new();
     loop {
         // Ask before every step, because a node may become unreachable during the backup.
         let nodes = node
@@ -128,8 +128,6 @@ async fn copy(
             .filter(is_away)
             .filter_map(|line| line.split(' ').next());
         missing.extend(away.map(String::from));
-        missing.sort();
-        missing.dedup();
 
         let (next, records) = node.call(&[b"MESH.DUMP", &cursor], join_copies).await??;
         let mut last = None;
@@ -190,8 +188,7 @@ pub fn restore(options: &Restore) -> anyhow::Result<String> {
 
     // Reserve the ids whose slots now hold data, so that no node joins with one of them.
     let mut roster = Roster(BTreeMap::from([(id, Entry::new("")?)]));
-    let all = (1..).map_while(|number| Id::try_from(number).ok());
-    let reserved: Vec<Id> = all
+    let reserved: Vec<Id> = Id::all()
         .filter(|other| *other != id && slots.contains(other.member()))
         .collect();
     roster
@@ -220,8 +217,7 @@ pub fn restore(options: &Restore) -> anyhow::Result<String> {
         .0
         .close()?;
 
-    let id = id.number();
-    let notes = reserved.iter().map(|other| other.number()).map(|id| {
+    let notes = reserved.iter().map(|id| {
         format!(
             "\nthe id {id} is taken: siblings or large sets are stored under it, so no node can \
              use it"

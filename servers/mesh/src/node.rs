@@ -56,7 +56,7 @@ const REPLACE: &str = "run MESH.REMOVE for its id at another node, and start it 
                        an empty directory and --join";
 
 /// How a node behaves as long as it knows no other node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Start {
     /// It forms a mesh of its own.
     Bootstrap,
@@ -65,7 +65,6 @@ pub enum Start {
 }
 
 /// The state of a node.
-#[derive(Debug)]
 pub struct Node<D = Folder> {
     /// The id that the operator gave this node.
     pub id: Id,
@@ -130,7 +129,7 @@ impl<D: Directory> Node<D> {
             store,
             storage,
             links: BTreeMap::new(),
-            barrier: Barrier::default(),
+            barrier: Barrier::new(Duration::from_secs(1)),
             owners,
             is_dirty: false,
             is_unsealed: false,
@@ -210,7 +209,7 @@ impl<D: Directory> Node<D> {
         }
 
         for (peer, link) in &mut self.links {
-            link.advance(now, &self.store, self.owners.view);
+            link.advance(now, &self.store, peer.member(), self.owners.view);
             if link.is_stuck(now) {
                 lost.push(*peer);
             }
@@ -234,7 +233,7 @@ impl<D: Directory> Node<D> {
     /// earlier connection.
     pub fn handle_connected(&mut self, now: Instant, peer: Id, protocol: Protocol) {
         self.disconnect(peer);
-        let mut link = Link::new((self.id, peer), protocol);
+        let mut link = Link::new(protocol);
         link.send_status(&self.status());
         // The roster may have changed since the hello.
         link.announce_roster(&self.meta.roster);
@@ -248,14 +247,14 @@ impl<D: Directory> Node<D> {
         joined.expect("there is room for every other id");
     }
 
-    /// Drops the link to a peer. The repair on the next connection makes up for the records that
-    /// were not sent.
+    /// Drops the link to a peer, if there is one. The repair on the next connection makes up for
+    /// the records that were not sent.
     pub fn disconnect(&mut self, peer: Id) {
         if self.links.remove(&peer).is_some() {
             // A node that has lost its last peer misses writes from now on.
             self.is_current &= !self.links.is_empty();
             self.sweep.abandon();
-            self.retry_forwards(|owner| owner == peer, route::Writes::Abandon);
+            self.retry_forwards(|pending| pending.node == peer);
         }
     }
 
@@ -321,8 +320,7 @@ impl<D: Directory> Node<D> {
             tracing::info!("the disk has room again");
             self.next_disk_check = None;
             // New connections start with a repair, which brings the discarded records.
-            let peers: Vec<Id> = self.links.keys().copied().collect();
-            peers.into_iter().for_each(|peer| self.disconnect(peer));
+            Id::all().for_each(|peer| self.disconnect(peer));
         }
     }
 
@@ -397,12 +395,8 @@ impl<D: Directory> Node<D> {
         self.is_dirty = true;
         self.sweep.abandon();
 
-        let expelled = self
-            .links
-            .keys()
-            .filter(|peer| !view.admitted.contains(peer.member()));
-        let expelled: Vec<Id> = expelled.copied().collect();
-        expelled.into_iter().for_each(|peer| self.disconnect(peer));
+        let expelled = Id::all().filter(|peer| !view.admitted.contains(peer.member()));
+        expelled.for_each(|peer| self.disconnect(peer));
         for link in self.links.values_mut() {
             link.announce_roster(&self.meta.roster);
         }
@@ -410,8 +404,7 @@ impl<D: Directory> Node<D> {
 
     /// Stops the node, because `witness` remembers changes of this node that this node has lost.
     fn fail_with_data_loss(&mut self, witness: Id) {
-        let id = self.id.number();
-        let witness = witness.number();
+        let id = self.id;
         self.failure = Some(format!(
             "node {id} has lost changes that node {witness} remembers, so its directory is an \
              older copy or damaged; {REPLACE}"

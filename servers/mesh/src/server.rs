@@ -19,10 +19,10 @@ use node_io::Folder;
 use node_io::peer::Security;
 use server_kit::password::Password;
 use server_kit::port::{Port, Ticket};
+use server_kit::process;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::select;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::{sleep, timeout};
@@ -45,7 +45,6 @@ const TLS_TIME_MAX: Duration = Duration::from_secs(5);
 const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\r\n";
 
 /// The state that all tasks of the process share.
-#[derive(Debug)]
 pub struct Server {
     /// The node. It is never borrowed across an `await`.
     pub node: RefCell<Node>,
@@ -207,7 +206,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let security = options.security()?;
     // SIGHUP reloads the certificates.
     let reloaded = security.clone();
-    server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
+    process::on_hangup(move || reloaded.reload_certificates())?;
     let tls = match &security {
         Security::Tls(tls) => Some(TlsAcceptor::from(tls.for_clients())),
         _ => None,
@@ -217,8 +216,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         .as_deref()
         .map(Password::read)
         .transpose()?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    let termination = process::termination()?;
 
     let clients_max = clients_max(options.max_clients);
     let client_port = Port::open(options.listen, "clients", clients_max, TOO_MANY_CLIENTS).await?;
@@ -262,16 +260,13 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     });
     // The demo and the tests use this option, so that no node outlives its parent process.
     if options.exit_with_stdin {
-        std::thread::spawn(|| {
-            let _ = io::copy(&mut io::stdin(), &mut io::sink());
-            std::process::exit(0);
-        });
+        process::on_input_closed(|| std::process::exit(0));
     }
 
     tracing::info!("listening for nodes at {peer_address}");
     let serving = async {
         peers::wait_for_peers(&server, contact).await?;
-        let id = options.id.number();
+        let id = options.id;
         println!("node {id} serves clients at {client_address} and nodes at {peer_address}");
         let server = Rc::clone(&server);
         let serve = move |stream, _, ticket| {
@@ -292,8 +287,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         failed = server.tick() => failed,
         failed = serving => failed,
         failed = peers::accept(&server, peer_port) => failed,
-        _ = terminate.recv() => server.close(),
-        _ = interrupt.recv() => server.close(),
+        () = termination => server.close(),
     }
 }
 

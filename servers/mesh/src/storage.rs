@@ -15,7 +15,7 @@ mod released;
 use anyhow::{Context, ensure};
 use hashring::Key;
 use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
-use node_io::{ClusterId, Directory, Error, Identity, Journal, NodeId, file};
+use node_io::{ClusterId, Directory, Error, Identity, Journal, file};
 
 use crate::frame::{self, Damaged, Frame, Message, Note};
 use crate::meta::Meta;
@@ -44,13 +44,12 @@ pub fn identity(meta: &Meta) -> Identity {
     Identity {
         program: PROGRAM.into(),
         cluster: meta.cluster.map(ClusterId::new),
-        node: NodeId::new(meta.id.number().into()),
+        node: meta.id.node_id(),
         incarnation: meta.incarnation(),
     }
 }
 
 /// The state that is recovered from a directory.
-#[derive(Debug)]
 pub struct Contents {
     /// Whether the directory has no journal of any release.
     pub is_new: bool,
@@ -116,7 +115,7 @@ impl Contents {
             ensure!(
                 meta.roster.is_alone() && self.store.bytes() == 0,
                 "the directory belongs to node {}; start each node with its own directory",
-                meta.id.number()
+                meta.id
             );
         }
         Ok(())
@@ -133,7 +132,6 @@ fn append_records(frames: &mut Vec<u8>, store: &Store, cursor: u64, limit: usize
 }
 
 /// A compaction in progress.
-#[derive(Debug)]
 struct Compaction {
     /// Where [`Store::walk`] continues.
     cursor: u64,
@@ -142,7 +140,6 @@ struct Compaction {
 }
 
 /// The open journal of a node.
-#[derive(Debug)]
 pub struct Storage<D> {
     journal: Journal<D>,
     /// The frames of the next batch.

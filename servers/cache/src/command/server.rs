@@ -4,27 +4,27 @@
 //! number of arguments. Argument 0 is the command's name. Several commands are accepted only
 //! because Redis clients send them when they connect.
 
-use core::str;
-
 use resp::Protocol;
 use resp::decode::Args;
 
-use super::{Command, CommandError, Describe, Server, Session};
+use super::{
+    Command, Describe, Parsed, SYNTAX, Server, Session, argument, parse_argument, printable,
+};
 
-type Parsed<'a> = Result<Command<'a>, CommandError>;
+/// The error for `AUTH`, alone or in `HELLO`.
+pub(super) const NO_PASSWORD: &str = "ERR AUTH called without any password configured";
+/// The error for an argument that names no node.
+const NO_NODE: &str = "ERR expected HOST:PORT, or the number of a node";
+
+/// The error for an unknown subcommand in argument 1.
+fn unknown_subcommand(args: Args<'_>) -> String {
+    let name = printable(argument(args, 1));
+    format!("ERR unknown subcommand '{name}'. Try COMMAND.")
+}
 
 /// The argument at `index` in upper case. It is empty if there is no such argument.
 fn keyword(args: Args<'_>, index: usize) -> Vec<u8> {
-    args.at(index).unwrap_or_default().to_ascii_uppercase()
-}
-
-pub(super) fn ping(args: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Ping(args.at(1))))
-}
-
-pub(super) fn echo(args: Args<'_>) -> Parsed<'_> {
-    let text = args.at(1).unwrap_or_default();
-    Ok(Command::Session(Session::Echo(text)))
+    argument(args, index).to_ascii_uppercase()
 }
 
 /// `HELLO [version [SETNAME name]]`. The name is ignored, and `AUTH` is refused.
@@ -33,29 +33,21 @@ pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
         None => None,
         Some(b"2") => Some(Protocol::Resp2),
         Some(b"3") => Some(Protocol::Resp3),
-        Some(_) => return Err(CommandError::Protocol),
+        Some(_) => return Err("NOPROTO unsupported protocol version".into()),
     };
     match args.at(2).map(|_| keyword(args, 2)).as_deref() {
         None | Some(b"SETNAME") => Ok(Command::Session(Session::Hello(protocol))),
-        Some(b"AUTH") => Err(CommandError::NoPassword),
-        Some(_) => Err(CommandError::Syntax),
+        Some(b"AUTH") => Err(NO_PASSWORD.into()),
+        Some(_) => Err(SYNTAX.into()),
     }
-}
-
-pub(super) fn auth(_: Args<'_>) -> Parsed<'_> {
-    Err(CommandError::NoPassword)
 }
 
 /// `SELECT`. Database 0 is the only one.
 pub(super) fn select(args: Args<'_>) -> Parsed<'_> {
     match args.at(1) {
         Some(b"0") => Ok(Command::Session(Session::Ignored)),
-        _ => Err(CommandError::Database),
+        _ => Err("ERR DB index is out of range".into()),
     }
-}
-
-pub(super) fn quit(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Quit))
 }
 
 /// `CLIENT`. Names and options are accepted, but not stored.
@@ -64,7 +56,7 @@ pub(super) fn client(args: Args<'_>) -> Parsed<'_> {
         b"SETNAME" | b"SETINFO" | b"NO-EVICT" | b"NO-TOUCH" => Session::Ignored,
         b"GETNAME" => Session::Null,
         b"ID" => Session::Id,
-        _ => return Err(CommandError::subcommand(args.at(1).unwrap_or_default())),
+        _ => return Err(unknown_subcommand(args)),
     };
     Ok(Command::Session(session))
 }
@@ -76,7 +68,7 @@ pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
         (_, b"INFO") => Describe::Rows(args.skip(2)),
         (_, b"DOCS") => Describe::Docs(args.skip(2)),
         (_, b"COUNT") => Describe::Count,
-        _ => return Err(CommandError::subcommand(args.at(1).unwrap_or_default())),
+        _ => return Err(unknown_subcommand(args)),
     };
     Ok(Command::Describe(question))
 }
@@ -85,47 +77,19 @@ pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
 pub(super) fn config(args: Args<'_>) -> Parsed<'_> {
     match keyword(args, 1).as_slice() {
         b"GET" => Ok(Command::Session(Session::Nothing)),
-        _ => Err(CommandError::subcommand(args.at(1).unwrap_or_default())),
+        _ => Err(unknown_subcommand(args)),
     }
 }
 
-pub(super) fn info(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::Info))
-}
-
-pub(super) fn database_size(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::DbSize))
-}
-
-/// `FLUSHALL` and `FLUSHDB`. Options are ignored.
-pub(super) fn clear(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::FlushAll))
-}
-
-pub(super) fn nodes(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::Nodes))
-}
-
-/// `CACHE.JOIN HOST:PORT`. A host that is not an IP address is resolved later, by the connection.
+/// `CACHE.JOIN HOST:PORT`. The host is resolved later, by the node.
 pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
-    let text = str::from_utf8(args.at(1).unwrap_or_default()).ok();
-    let text = text
-        .filter(|text| text.contains(':'))
-        .ok_or(CommandError::Node)?;
-    Ok(match text.parse() {
-        Ok(address) => Command::Server(Server::Join(address)),
-        Err(_) => Command::JoinNamed(text),
-    })
+    let text = str::from_utf8(argument(args, 1)).ok();
+    let text = text.filter(|text| text.contains(':'));
+    Ok(Command::Join(text.ok_or(NO_NODE)?))
 }
 
 /// `CACHE.LEAVE [id]`. Without an id, this node leaves.
 pub(super) fn leave(args: Args<'_>) -> Parsed<'_> {
-    let id = match args.at(1) {
-        None => None,
-        Some(arg) => {
-            let id = str::from_utf8(arg).ok().and_then(|text| text.parse().ok());
-            Some(id.ok_or(CommandError::Node)?)
-        }
-    };
-    Ok(Command::Server(Server::Leave(id)))
+    let id = args.at(1).map(|_| parse_argument(args, 1).ok_or(NO_NODE));
+    Ok(Command::Server(Server::Leave(id.transpose()?)))
 }

@@ -14,12 +14,11 @@ use core::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Instant;
 
-use resp::encode;
-
 use super::Node;
 use crate::link::Handshake;
 use crate::members::{MEMBERS_MAX, Members};
 use crate::operation::Outcome;
+use crate::wire;
 
 /// The error code in the reply to a node of another cluster.
 const REFUSED: &str = "WRONGCLUSTER ";
@@ -50,7 +49,7 @@ impl Node {
         let others: Vec<_> = others
             .filter(|(_, address)| Some(*address) != own)
             .collect();
-        let is_other_cluster = |own| self.members.borrow().is_other_cluster(members, own);
+        let is_other_cluster = |own| self.members().is_other_cluster(members, own);
 
         // Without names, the member lists decide. A list that shares a node with one that was
         // admitted before is accepted too, because `self.members` may not have that node's new
@@ -79,11 +78,8 @@ impl Node {
 
 impl Handshake for Rc<Node> {
     fn request(&self) -> Vec<u8> {
-        let members = self.member_list().text();
-        let mut request = Vec::new();
-        let args = ["CACHE.MEET", &self.cluster, &members];
-        encode::request(&mut request, args.iter().map(|arg| arg.as_bytes()));
-        request
+        let members = self.members().text();
+        wire::request(&[b"CACHE.MEET", self.cluster.as_bytes(), members.as_bytes()])
     }
 
     fn check(&self, address: SocketAddr, reply: &Outcome) -> Result<(), String> {

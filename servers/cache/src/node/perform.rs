@@ -13,7 +13,6 @@ use std::rc::Rc;
 
 use hashring::Key;
 use resp::decode::{Decoder, Limits};
-use resp::encode;
 
 use super::{Node, clock_is_wrong, count};
 use crate::answer::Answer;
@@ -44,34 +43,8 @@ impl Node {
         let name = task.key.to_vec();
         Answer::Later(Box::pin(async move {
             node.fetch(&name, &sources).await;
-            node.perform_after_fetch(&request).await
+            resume(&request, |task| node.perform_here(task, key)).await
         }))
-    }
-
-    /// Executes or forwards an encoded task, which had to wait for an earlier one on its key.
-    pub(crate) async fn execute_request(self: &Rc<Self>, request: &[u8]) -> Outcome {
-        match with_task(request, |task| self.execute(task)) {
-            Some(answer) => answer.wait().await,
-            None => Outcome::Null,
-        }
-    }
-
-    /// Executes an encoded task locally, after the nodes that it was forwarded to did not answer.
-    pub(super) async fn perform_request(self: &Rc<Self>, request: &[u8]) -> Outcome {
-        let answer = with_task(request, |task| self.perform(task, Key::of(task.key)));
-        match answer {
-            Some(answer) => answer.wait().await,
-            None => Outcome::Null,
-        }
-    }
-
-    /// Executes an encoded task on the local copy, which `fetch` has just brought up to date.
-    async fn perform_after_fetch(self: &Rc<Self>, request: &[u8]) -> Outcome {
-        let answer = with_task(request, |task| self.perform_here(task, Key::of(task.key)));
-        match answer {
-            Some(answer) => answer.wait().await,
-            None => Outcome::Null,
-        }
     }
 
     /// The nodes that may have a later record of the key than this node. Usually there are none.
@@ -92,11 +65,7 @@ impl Node {
             return Vec::new();
         };
 
-        let written_at = self
-            .store
-            .borrow()
-            .peek(name)
-            .map(|record| record.version.time);
+        let written_at = self.store().peek(name).map(|record| record.version.time);
         match written_at {
             // Written after all nodes knew that this node owns the key, so no other copy is later.
             Some(time) if time >= transfer.since => Vec::new(),
@@ -108,9 +77,8 @@ impl Node {
     /// may be stale and is dropped: a miss is better than a wrong value.
     async fn fetch(&self, name: &[u8], sources: &[u16]) {
         let version = |store: &Store| store.peek(name).map(|record| record.version);
-        let before = version(&self.store.borrow());
-        let mut request = Vec::new();
-        encode::request(&mut request, [b"CACHE.READ", name].into_iter());
+        let before = version(&self.store());
+        let request = wire::request(&[b"CACHE.READ", name]);
         for node in sources {
             let pending = self.ask(*node, &request);
             let Ok(outcome) = link::answer(pending).await else {
@@ -182,8 +150,7 @@ impl Node {
             return;
         }
 
-        let mut request = Vec::new();
-        encode::request(&mut request, [b"CACHE.TOUCH", name].into_iter());
+        let request = wire::request(&[b"CACHE.TOUCH", name]);
         let owners = self.view().owners(key);
         let others = owners
             .as_slice()
@@ -217,7 +184,7 @@ impl Node {
         holders.dedup();
 
         let lease_updates = self.update_lease_holders(name, &record);
-        let put = put_request(name, &record);
+        let put = wire::record_request(b"CACHE.PUT", name, &record);
         let others = holders.iter().filter(|holder| **holder != id);
         let acknowledgements: Vec<_> = others.map(|holder| self.ask(*holder, &put)).collect();
         if owners.contains(id) {
@@ -241,24 +208,14 @@ impl Node {
     }
 }
 
-/// Encodes the `CACHE.PUT` that replicates a record.
-fn put_request(name: &[u8], record: &Record) -> Vec<u8> {
-    let header = wire::header(record, 0);
-    let value = record.value.as_deref().unwrap_or_default();
-    // The extra 100 bytes are for the header and the framing.
-    let mut request = Vec::with_capacity(name.len() + value.len() + 100);
-    let args = [b"CACHE.PUT", name, header.as_bytes(), value];
-    encode::request(&mut request, args.into_iter());
-    request
-}
-
-/// Parses a request that [`Task::request`] has encoded, and passes its task to `run`. Returns
-/// `None` for any other request.
-fn with_task<T>(request: &[u8], run: impl FnOnce(&Task<'_>) -> T) -> Option<T> {
-    let mut decoder = Decoder::new(Limits::TRUSTED);
-    let request = decoder.decode(request).ok()??;
-    match parse(request.args).ok()? {
-        Command::Peer(Peer::Do(task)) => Some(run(&task)),
-        _ => None,
-    }
+/// Resumes a task that had to wait: parses the `request` that [`Task::request`] has encoded, and
+/// returns the outcome of `run`. It is null for any other request.
+pub(crate) async fn resume(request: &[u8], run: impl FnOnce(&Task<'_>) -> Answer) -> Outcome {
+    let answer = match Decoder::new(Limits::TRUSTED).decode(request) {
+        Ok(Some(request)) if let Ok(Command::Peer(Peer::Do(task))) = parse(request.args) => {
+            run(&task)
+        }
+        _ => return Outcome::Null,
+    };
+    answer.wait().await
 }

@@ -50,13 +50,7 @@ impl Agent {
     /// Storing a file is idempotent, so it is retried after a lost connection.
     pub async fn store(&self, lease: &Lease, data: Bytes) -> Result<(ChunkId, Chunk)> {
         // If the cached view has too few servers, it may predate those that have just joined.
-        let staying = self
-            .view()
-            .servers
-            .values()
-            .filter(|server| !server.is_draining)
-            .count();
-        if staying < COPIES {
+        if self.view().staying().count() < COPIES {
             self.refresh().await?;
         }
 
@@ -76,11 +70,9 @@ impl Agent {
                 return Ok((id, chunk));
             }
 
-            let is_up = |server: &&Server| server.health == Health::Up && !server.is_draining;
-            let up = self.view().servers.values().filter(is_up).count();
             // The timer starts at the first failure, and is only polled, never awaited.
             let retry_timer = retry_timer.get_or_insert_with(|| self.host.sleep(RETRY_TIME));
-            let advice = if up < COPIES_MIN {
+            let advice = if !self.view().takes_chunks() {
                 "start or join more"
             } else if retry_timer.now_or_never().is_some() {
                 "enough are up, so check their disks and the network"

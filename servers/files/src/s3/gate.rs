@@ -89,7 +89,7 @@ impl S3Handler {
     }
 
     /// Answers one request. Every failure becomes an error response.
-    pub(crate) async fn answer(self, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         let (head, body) = request.into_parts();
         let request_body = RequestBody::new(&self.node, &head, body);
         let method = head.method.clone();
@@ -188,10 +188,8 @@ impl S3Handler {
                     .into();
             }
             // Large XML counts against the pool until it has been sent.
-            *response.body_mut() = match pool.try_take(xml.len().saturating_sub(FREE_BYTES)) {
-                Ok(permit) => with_permit(xml, permit).into(),
-                Err(busy) => return Err(busy.into()),
-            };
+            let permit = pool.try_take(xml.len().saturating_sub(FREE_BYTES))?;
+            *response.body_mut() = with_permit(xml, permit).into();
         }
         Ok(response)
     }

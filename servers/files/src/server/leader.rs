@@ -22,7 +22,6 @@ use raft_driver::server::{Handle, Status};
 use tokio::sync::Notify;
 use tokio::time::{sleep, sleep_until};
 
-use super::io::within;
 use super::metrics::PlanSummary;
 use super::{Node, TICK, blocking};
 use crate::agent::Host as _;
@@ -94,9 +93,7 @@ async fn keep_monitoring(node: &Node) {
     };
     loop {
         if let Ok(view) = node.refresh().await {
-            let ping = |id: &ServerId| {
-                within(PING_TIMEOUT, node.io.call(*id, Request::Ping, Bytes::new()))
-            };
+            let ping = |id: &ServerId| node.io.ping(*id, PING_TIMEOUT);
 
             // All replies count as of the round's start, so that a pause of this process makes no
             // server a suspect.
@@ -154,13 +151,10 @@ async fn keep_expiring(node: &Node) {
 async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
     loop {
         if let Ok(view) = node.refresh().await {
-            let staying = view
-                .servers
-                .iter()
-                .filter(|(_, server)| !server.is_draining);
-            let mut wanted: BTreeMap<_, _> = staying
-                .filter_map(|(id, server)| Some((*id, server.profile.raft.as_ref()?)))
-                .collect();
+            let wanted = view
+                .staying()
+                .filter_map(|server| Some((server.profile.id, server.profile.raft.as_ref()?)));
+            let mut wanted: BTreeMap<_, _> = wanted.collect();
 
             // Afterwards `wanted` has only the servers that are missing, or have a new address.
             for member in raft.status().members {
@@ -177,7 +171,7 @@ async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
             for (id, address) in wanted {
                 // Add a server only once it can be reached, and has announced its address since the
                 // last recovery.
-                let is_reachable = id == node.agent.id || node.io.network.is_reachable(id);
+                let is_reachable = id == node.agent.id || node.io.network.reachable().contains(&id);
                 if is_reachable && !view.servers[&id].profile.peer.is_empty() {
                     node.ok_or_log("add a member", raft.add(id, address).await);
                 }
@@ -297,16 +291,15 @@ async fn execute_steps(node: &Node, repairs: &Repairs) {
 
 async fn execute_step(node: &Node, step: Step) -> Result<(), Error> {
     match step {
-        // A local `Io::call` refuses repairs, so this goes to the handler for peers directly.
-        Step::Copy { chunk, to, len } if to == node.agent.id => node
-            .answer(Request::Repair(chunk, len), Bytes::new())
-            .await
-            .map(drop),
-        Step::Copy { chunk, to, len } => node
-            .io
-            .call(to, Request::Repair(chunk, len), Bytes::new())
-            .await
-            .map(drop),
+        Step::Copy { chunk, to, len } => {
+            let request = Request::Repair(chunk, len);
+            if to == node.agent.id {
+                // A local `Io::call` refuses repairs, so this goes to the handler for peers.
+                node.answer(request, Bytes::new()).await.map(drop)
+            } else {
+                node.io.call(to, request, Bytes::new()).await.map(drop)
+            }
+        }
         Step::Unlist(chunk, server) => node
             .agent
             .change(Change::Unlist(chunk, server))

@@ -32,7 +32,7 @@ const STEP_MAX: Duration = Duration::from_millis(100);
 const IDLE_MAX: Duration = Duration::from_millis(200);
 
 /// The barriers of a node. They are numbered, and one is in flight at a time.
-#[derive(Debug)]
+#[derive(Default)]
 pub struct Barrier {
     /// How long a barrier waits for a peer. With zero, requests do not wait at all.
     pub timeout: Duration,
@@ -49,7 +49,7 @@ pub struct Barrier {
 }
 
 /// One peer's progress in answering this node's barriers.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Flush {
     /// The latest barrier that was sent to the peer.
     asked: u64,
@@ -66,20 +66,14 @@ pub(super) struct Flush {
     is_past_repair: bool,
 }
 
-impl Default for Barrier {
-    fn default() -> Self {
+impl Barrier {
+    pub(super) fn new(timeout: Duration) -> Self {
         Self {
-            timeout: Duration::from_secs(1),
-            issued: 0,
-            passed: 0,
-            is_wanted: false,
-            waited: Duration::ZERO,
-            last_call: Instant::ZERO,
+            timeout,
+            ..Self::default()
         }
     }
-}
 
-impl Barrier {
     /// Requests a barrier for the requests that have arrived so far, and returns its number. If
     /// waiting is switched off, returns 0, which always counts as passed.
     pub fn request(&mut self) -> u64 {
@@ -117,7 +111,6 @@ impl Barrier {
         let is_late = self.timeout > Duration::ZERO && self.waited > self.timeout;
         for (peer, link) in links.iter_mut() {
             if is_late && link.flush.is_awaited() {
-                let peer = peer.number();
                 link.flush.is_past_repair = true;
                 // A peer that has answered, and is late only with its repair, is not stalled.
                 link.flush.is_stalled = link.flush.complete < link.flush.asked;

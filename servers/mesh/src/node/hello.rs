@@ -18,8 +18,8 @@ use crate::roster::{Entry, Id, Roster};
 pub struct Refusal {
     /// The cause and the remedy, for the operator.
     pub why: String,
-    /// Whether the other node is expelled, so that retrying cannot help.
-    is_final: bool,
+    /// Whether the other node is expelled, so that retrying cannot help, and it has to stop.
+    pub is_final: bool,
 }
 
 impl Refusal {
@@ -31,21 +31,14 @@ impl Refusal {
         }
     }
 
-    /// Whether the other node can never be a member again, and has to stop.
-    pub fn is_final(&self) -> bool {
-        self.is_final
-    }
-
-    /// Encodes the frame that answers the hello. Only the current protocol has `Expelled`, which
-    /// makes the other node stop.
-    pub fn frame(&self, protocol: Protocol) -> Vec<u8> {
-        let mut frame = Vec::new();
-        if self.is_final && protocol == Protocol::Current {
-            Message::Expelled(&self.why).write(&mut frame);
+    /// Encodes the frame that answers the hello of a peer of the current protocol. `Expelled` makes
+    /// that peer stop.
+    pub fn frame(&self) -> Vec<u8> {
+        if self.is_final {
+            Message::Expelled(&self.why).to_frame()
         } else {
-            Message::Refused(&self.why).write(&mut frame);
+            Message::Refused(&self.why).to_frame()
         }
-        frame
     }
 }
 
@@ -55,7 +48,6 @@ pub(super) fn expulsion(id: Id, entry: &Entry) -> Option<String> {
         return None;
     }
 
-    let id = id.number();
     let cause = if entry.is_conflict() {
         format!("two nodes were given the same id {id}")
     } else if *entry == Entry::RESERVED {
@@ -81,10 +73,9 @@ fn check_expulsions(mesh: &Roster, (node, roster): (Id, &Roster)) -> Result<(), 
     };
     match mesh.0.iter().find(is_missed_expulsion) {
         Some((expelled, _)) if !mesh.0.contains_key(&node) => Err(Refusal::new(format!(
-            "node {} has joined without knowing that node {} is expelled, so it may hold deleted \
-             keys; if this lasts, start it with a new --id, an empty directory and --join",
-            node.number(),
-            expelled.number()
+            "node {node} has joined without knowing that node {expelled} is expelled, so it may \
+             hold deleted keys; if this lasts, start it with a new --id, an empty directory and \
+             --join"
         ))),
         Some(_) | None => Ok(()),
     }
@@ -99,15 +90,13 @@ fn sanitize(text: &str) -> String {
 impl<D: Directory> Node<D> {
     /// The frame that begins a connection. `to` is the incarnation expected at the other end.
     pub fn hello(&self, to: Option<u64>, protocol: Protocol) -> Vec<u8> {
-        let mut frame = Vec::new();
         Message::Hello {
             version: VERSION,
             from: self.id,
             to,
             roster: protocol.roster(&self.meta.roster),
         }
-        .write(&mut frame);
-        frame
+        .to_frame()
     }
 
     /// Checks the first frame of a connection, merges its roster, and returns the sender. This node
@@ -159,7 +148,7 @@ impl<D: Directory> Node<D> {
         roster: &Roster,
     ) -> Result<(), Refusal> {
         let own = &self.meta.roster;
-        let id = self.id.number();
+        let id = self.id;
         let is_alone = own.is_alone();
         let known_as = roster.0.get(&self.id).map(|entry| entry.incarnation);
 
@@ -171,9 +160,8 @@ impl<D: Directory> Node<D> {
             // may still be running.
             if is_alone && known_as == to && !self.meta.is_restored {
                 self.failure = Some(format!(
-                    "the id {id} is taken: node {} expects an earlier node at this address, so the \
-                     directory of that node was wiped or is not mounted; mount it, or {REPLACE}",
-                    from.number()
+                    "the id {id} is taken: node {from} expects an earlier node at this address, so \
+                     the directory of that node was wiped or is not mounted; mount it, or {REPLACE}"
                 ));
             }
             return Err(Refusal::new(
@@ -214,9 +202,8 @@ impl<D: Directory> Node<D> {
         let taken = taken.filter(|id| *id == from || !is_expelled);
         match taken.or((from == self.id).then_some(from)) {
             Some(id) => Err(Refusal::new(format!(
-                "the id {} is taken, by another process or by a node whose directory was lost; an \
-                 empty directory needs a new id",
-                id.number()
+                "the id {id} is taken, by another process or by a node whose directory was lost; \
+                 an empty directory needs a new id"
             ))),
             None => Ok(()),
         }

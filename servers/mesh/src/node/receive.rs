@@ -130,9 +130,9 @@ impl<D: Directory> Node<D> {
             // executes it.
             Message::Forward(..) | Message::Scan(..) => {
                 let barrier = self.barrier.request();
-                let mut frame = Vec::new();
-                message.write(&mut frame);
-                self.link(from).requests.push_back((barrier, frame));
+                self.link(from)
+                    .requests
+                    .push_back((barrier, message.to_frame()));
             }
             Message::Answer(number, answer) => self.forwards.handle_answer(number, answer),
             Message::Status(status) => self.on_status(from, *status),
@@ -219,8 +219,7 @@ impl<D: Directory> Node<D> {
         }
 
         // Remembering the positions of third nodes lets this node detect their losses too.
-        let all_ids = (1..).map_while(|number| Id::try_from(number).ok());
-        for (node, position) in all_ids.zip(status.positions) {
+        for (node, position) in Id::all().zip(status.positions) {
             self.on_position(node, position);
         }
         self.adopt_cluster(status.cluster);
