@@ -4,7 +4,7 @@
 //! directory, replays the journal, and hands the node to the runtime.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::{fmt, str};
@@ -12,6 +12,7 @@ use std::{fmt, str};
 use quorum::NodeId;
 use raft_core::GroupId;
 
+use super::error::invalid_input;
 use super::prelude::*;
 use super::replica::open::{Parts, ReplayedJournal, StartMode};
 use super::settings::FRAME_BYTES_LIMIT;
@@ -26,11 +27,6 @@ use crate::network::{
 };
 use crate::protocol::Server;
 use crate::tcp::Options;
-
-/// The error for an invalid argument or setting.
-pub(super) fn invalid_input(why: String) -> io::Error {
-    io::Error::new(ErrorKind::InvalidInput, why)
-}
 
 /// Describes a node of the protocol `P`, and starts it. Programs name it
 /// [`server::Builder`](super::Builder), whose page has an overview of the methods.
@@ -207,7 +203,7 @@ impl<P: Server> Builder<P> {
         self.announce = self.announce.or(listed.remove(&self.id));
         if listed.is_empty() {
             return Err(invalid_input(
-                "a node that joins needs the address of another member".into(),
+                "a node that joins needs the address of another member",
             ));
         }
         self.start(listed, StartMode::Seeds, state)
@@ -325,7 +321,7 @@ impl<P: Server> Builder<P> {
                 "peers cannot reach this node at {address:?}; give `announce` a host:port"
             ))),
             None => Err(invalid_input(
-                "the node has no address; call `listen` or `announce`".into(),
+                "the node has no address; call `listen` or `announce`",
             )),
         }
     }
@@ -378,7 +374,7 @@ impl<P: Server> Builder<P> {
         self.settings.check()?;
         if self.has_tls && self.transport.is_some() {
             return Err(invalid_input(
-                "a custom transport brings its own TLS; leave out `tls`".into(),
+                "a custom transport brings its own TLS; leave out `tls`",
             ));
         }
 

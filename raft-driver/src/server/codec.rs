@@ -8,6 +8,7 @@ use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::error::invalid_data;
 use super::prelude::*;
 
 /// The deepest nesting that `decode` accepts. Decoding is recursive, and a command is also decoded
@@ -19,7 +20,7 @@ const DEPTH_MAX: usize = 256;
 fn invalid(error: impl ToString) -> io::Error {
     let text = error.to_string();
     let text: String = text.escape_debug().take(500).collect();
-    io::Error::new(ErrorKind::InvalidData, text)
+    invalid_data(text)
 }
 
 #[inline]

@@ -4,7 +4,8 @@
 //! effect. A [`Stop`] ends the whole node, and all its calls with it.
 
 use std::any::Any;
-use std::{fmt, io};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::{error, fmt, io};
 
 use quorum::NodeId;
 use raft_core::error::{HandleError, RestoreError};
@@ -131,8 +132,8 @@ impl fmt::Display for Error {
     }
 }
 
-impl std::error::Error for Error {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+impl error::Error for Error {
+    fn source(&self) -> Option<&(dyn error::Error + 'static)> {
         match self {
             Error::Stopped(stop) => Some(stop),
             _ => None,
@@ -247,6 +248,14 @@ impl Stop {
         let error = error.into();
         Stop::Storage(error.kind(), error.to_string())
     }
+
+    pub(super) fn network(error: io::Error) -> Self {
+        Stop::Network(error.to_string())
+    }
+
+    pub(super) fn no_thread(error: &io::Error) -> Self {
+        Stop::Internal(format!("a thread cannot be started: {error}"))
+    }
 }
 
 impl fmt::Display for Stop {
@@ -272,7 +281,7 @@ impl fmt::Display for Stop {
     }
 }
 
-impl std::error::Error for Stop {}
+impl error::Error for Stop {}
 
 impl From<Stop> for io::Error {
     fn from(stop: Stop) -> Self {
@@ -295,4 +304,18 @@ impl From<RestoreError> for Stop {
     fn from(error: RestoreError) -> Self {
         Stop::Internal(error.to_string())
     }
+}
+
+/// Runs `run`, and turns a panic in it into a reason to stop. A [`Stop`] as the payload of the panic
+/// is kept.
+pub(super) fn catch_panic<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
+}
+
+pub(super) fn invalid_input(why: impl Into<Box<dyn error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, why)
+}
+
+pub(super) fn invalid_data(why: impl Into<Box<dyn error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
 }

@@ -5,11 +5,11 @@
 //! each kind exists at a time, nothing is shared, and the runtime may run a job on any thread, or
 //! at any later time.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use super::Stop;
 use super::applier::Applier;
+use super::error::catch_panic;
 use super::prelude::*;
 use super::storage::fetcher::Fetcher;
 use super::storage::log::Log;
@@ -81,7 +81,7 @@ impl Job {
     /// Does the work on the current thread, and records an error or a panic in `failure`.
     pub(crate) fn run(&mut self) {
         // Unwind safety: after a panic the node stops, and the worker is only dropped.
-        let run = AssertUnwindSafe(|| {
+        let result = catch_panic(|| {
             match &mut self.work {
                 Work::Journal(log) => log.run().map_err(Stop::storage)?,
                 Work::Apply(applier) => applier.run()?,
@@ -91,7 +91,6 @@ impl Job {
             }
             Ok(())
         });
-        let result = catch_unwind(run).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)));
         self.failure = result.err().map(Box::new);
     }
 }

@@ -10,6 +10,7 @@ use node_io::{Directory as _, Folder, Identity};
 use raft_core::Survivor;
 
 use super::Settings;
+use super::error::invalid_input;
 use super::prelude::*;
 use super::replica::open::ReplayedJournal;
 use super::storage::Storage;
@@ -51,7 +52,7 @@ pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
                 "it belongs to {program}; inspect `cluster-` with Raft and `paxos-` with Paxos, and \
                  salvage `hosts-`"
             );
-            return Err(io::Error::new(ErrorKind::InvalidInput, why));
+            return Err(invalid_input(why));
         }
 
         // The replay needs a log window (the in-memory part of the log) as large as the node's,

@@ -12,7 +12,6 @@ mod threads;
 
 use std::collections::VecDeque;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::thread::{self, JoinHandle};
@@ -21,6 +20,7 @@ use std::time::{self, Duration, SystemTime};
 use clocks::Instant;
 
 use super::Stop;
+use super::error::catch_panic;
 use super::job::Job;
 use super::prelude::*;
 use super::replica::Replica;
@@ -206,10 +206,6 @@ struct Loop {
     watchdog: Option<Watchdog>,
 }
 
-fn network_error(error: io::Error) -> Stop {
-    Stop::Network(error.to_string())
-}
-
 impl Loop {
     /// Converts a time to the replica's clock.
     fn instant(&self, at: time::Instant) -> Instant {
@@ -233,8 +229,7 @@ impl Loop {
         }
 
         // Asserting unwind safety is fine, because after a panic the replica is only halted.
-        let result = catch_unwind(AssertUnwindSafe(|| step(self)));
-        let stop = match result.unwrap_or_else(|panic| Err(Stop::panicked(&*panic))) {
+        let stop = match catch_panic(|| step(self)) {
             Ok(()) => return,
             Err(Stop::Storage(kind, why)) => {
                 Stop::Storage(kind, self.data.within(io::Error::other(why)).to_string())
@@ -264,7 +259,7 @@ impl Loop {
     /// Fails if the network has learned from a peer that this node must stop.
     fn check_peers(&mut self) -> Result<(), Stop> {
         let stop = self.network.stop();
-        stop.map_or(Ok(()), |stop| Err(network_error(self.data.note_stop(stop))))
+        stop.map_or(Ok(()), |stop| Err(Stop::network(self.data.note_stop(stop))))
     }
 
     /// Waits for the members of a running cluster to dial this node, if the node is about to
@@ -285,7 +280,7 @@ impl Loop {
             let began = time::Instant::now();
             self.network
                 .wait(STEP, &mut self.inbound)
-                .map_err(network_error)?;
+                .map_err(Stop::network)?;
             // Frames are kept for later, but must not pile up without bound.
             if self.inbound.bytes() > 16 << 20 {
                 self.inbound.clear();
@@ -334,7 +329,7 @@ impl Loop {
         let now = self.now;
         self.network
             .update_cluster(now, self.replica.raft())
-            .map_err(network_error)?;
+            .map_err(Stop::network)?;
         let served = self.replica.serve(now, &mut self.network);
         if let Some(addresses) = self.replica.poll_addresses() {
             self.network.set_addresses(&addresses);
@@ -343,13 +338,13 @@ impl Loop {
             // The replica may have created the cluster just now.
             self.network
                 .update_cluster(now, Some(raft))
-                .map_err(network_error)?;
+                .map_err(Stop::network)?;
         }
         // Send even if the replica has stopped. Its last frames may matter to the others.
         self.network.flush();
         served?;
         let noted = self.data.note_group(self.replica.stored_group());
-        noted.map_err(|error| Stop::Network(error.to_string()))?;
+        noted.map_err(Stop::network)?;
 
         // Quick jobs stay on this thread. All others go to the thread for their kind.
         while let Some(job) = self.replica.poll_job() {
@@ -382,7 +377,7 @@ impl Loop {
         };
         self.network
             .wait(timeout, &mut self.inbound)
-            .map_err(network_error)?;
+            .map_err(Stop::network)?;
         self.check_peers()?;
         self.is_served = false;
 
@@ -431,8 +426,8 @@ impl Loop {
         // A job that has only applied commands has answered its callers itself. If nothing else
         // waits for the state, the next turn can skip `serve`.
         let has_only_applied = matches!(&mail, Mail::Done(job) if job.has_only_applied());
-        let handled = catch_unwind(AssertUnwindSafe(|| self.replica.handle_mail(now, mail)));
+        let handled = catch_panic(|| self.replica.handle_mail(now, mail));
         self.is_served &= has_only_applied && self.replica.has_applied_all();
-        handled.unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
+        handled
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorum::NodeId;
 use raft_core::{Config, ConfigBuilder};
 
+use super::error::invalid_input;
 use super::prelude::*;
 
 /// The bytes that an entry and its frame need in addition to the encoded command.
@@ -276,6 +277,5 @@ impl Settings {
 
 /// The error for settings that break a rule.
 pub(super) fn wrong(rule: &str) -> io::Error {
-    let why = format!("the settings are wrong: {rule}");
-    io::Error::new(io::ErrorKind::InvalidInput, why)
+    invalid_input(format!("the settings are wrong: {rule}"))
 }

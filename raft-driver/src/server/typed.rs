@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::applier::{App, Content, Entries, Export, Extent, Format, Hasher, Loaded};
 use super::call::Reply;
+use super::error::invalid_data;
 use super::keys::{Keys, Seen, read_array, read_section, write_section};
 use super::prelude::*;
 use super::roster::Roster;
@@ -300,8 +301,8 @@ fn load<S: StateMachine>(
     }
 
     let section = read_section(&mut reader)?;
-    let (mut header, trailer) = postcard::take_from_bytes::<Header>(&section)
-        .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+    let (mut header, trailer) =
+        postcard::take_from_bytes::<Header>(&section).map_err(invalid_data)?;
 
     // The trailer has the floor in byte 0, the revision in bytes 1 to 8, and then the terms.
     header.roster.floor = trailer.first().copied().unwrap_or(0);

@@ -17,8 +17,9 @@ use super::{Group, Host, Replica, runtime};
 use crate::data::Data;
 use crate::files::JOURNAL;
 use crate::network::{Protocol, unlisted};
-use crate::server::builder::invalid_input;
+use crate::server::error::invalid_input;
 use crate::server::prelude::*;
+use crate::server::settings::wrong;
 use crate::server::{self, Settings, StateMachine};
 
 /// The lowest value of `log_bytes_max`.
@@ -175,7 +176,7 @@ impl Builder {
         self.node.announce = self.node.announce.or(listed.remove(&self.node.id));
         if listed.is_empty() {
             Err(invalid_input(
-                "a host that joins needs the address of another".into(),
+                "a host that joins needs the address of another",
             ))
         } else {
             self.start(listed)
@@ -233,8 +234,7 @@ impl Builder {
         if data.was_displaced()? {
             return Err(data.within(invalid_input(
                 "another cluster knows this host at this address; to return to that cluster, start \
-                 with an empty directory, or else stop its hosts and remove the file `displaced`"
-                    .into(),
+                 with an empty directory, or else stop its hosts and remove the file `displaced`",
             )));
         }
         setup.directory = Some(directory);
@@ -282,7 +282,7 @@ impl Builder {
                 is_offline: false,
             });
         };
-        Err(invalid_input(format!("the settings are wrong: {rule}")))
+        Err(wrong(&rule))
     }
 }
 

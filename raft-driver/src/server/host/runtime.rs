@@ -4,8 +4,8 @@
 //! leaves the disk and the state machines to tasks. Each [lane](Lane), or class of tasks, has a
 //! thread pool.
 
+use std::convert::Infallible;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{self, Duration, SystemTime};
 
@@ -21,6 +21,7 @@ use super::task::Lane;
 use crate::data::Data;
 use crate::network::{self, Inbound, Network};
 use crate::server::Stop;
+use crate::server::error::catch_panic;
 use crate::server::prelude::*;
 use crate::server::runtime::{open_network, spawn};
 use crate::server::storage::Storage;
@@ -86,10 +87,6 @@ struct Loop {
     is_replacing: bool,
 }
 
-fn network_error(error: io::Error) -> Stop {
-    Stop::Network(error.to_string())
-}
-
 impl Loop {
     /// Serves the node, starts its tasks, waits for input or a timeout, and passes the input on.
     fn turn(&mut self) -> Result<(), Stop> {
@@ -125,8 +122,7 @@ impl Loop {
         let now = clock();
         let mut due = self.node.poll_timeout();
         for pool in &mut self.pools {
-            let failed = |error| Stop::Internal(format!("a thread cannot be started: {error}"));
-            pool.serve(now).map_err(failed)?;
+            pool.serve(now).map_err(|error| Stop::no_thread(&error))?;
             due = due.min(pool.poll_timeout());
         }
 
@@ -138,9 +134,9 @@ impl Loop {
         };
         self.network
             .wait(timeout, &mut self.inbound)
-            .map_err(network_error)?;
+            .map_err(Stop::network)?;
         if let Some(stop) = self.network.stop() {
-            return Err(network_error(self.data.note_stop(stop)));
+            return Err(Stop::network(self.data.note_stop(stop)));
         }
 
         // Failures of peers come last, because a packet that was sent before a failure would look
@@ -177,14 +173,12 @@ impl Loop {
 
     /// Runs turns until the host stops, and then releases its resources.
     fn run(mut self) {
-        let turns = AssertUnwindSafe(|| {
+        let Err(stop) = catch_panic::<Infallible>(|| {
             loop {
-                if let Err(stop) = self.turn() {
-                    return stop;
-                }
+                self.turn()?;
             }
         });
-        let stop = match catch_unwind(turns).unwrap_or_else(|panic| Stop::panicked(&*panic)) {
+        let stop = match stop {
             // Add the directory to the message.
             Stop::Storage(kind, why) => {
                 Stop::Storage(kind, self.data.within(io::Error::other(why)).to_string())

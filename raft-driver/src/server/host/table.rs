@@ -12,7 +12,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::io::ErrorKind;
 use std::mem;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -24,6 +23,7 @@ use super::links::{GroupBacklog, GroupLink, Links};
 use super::pace::Pace;
 use crate::data::REJOIN;
 use crate::network::Link;
+use crate::server::error::catch_panic;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::{Budget, Hosted, Turn};
 use crate::server::shared::Shared;
@@ -259,10 +259,10 @@ impl Table {
         };
 
         // Unwind safety: after a panic the replica is only halted.
-        let result = catch_unwind(AssertUnwindSafe(|| call(replica, turn)));
+        let result = catch_panic(|| call(replica, turn));
         let was_busy = link.was_busy.get();
         entry.update_counts(&mut self.counts);
-        match result.unwrap_or_else(|panic| Err(Stop::panicked(&*panic))) {
+        match result {
             Ok(value) => Some((value, was_busy)),
             Err(stop) => {
                 self.stop(slot, stop);

@@ -8,6 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::journal::Journal;
 use crate::server::Stop;
+use crate::server::error::catch_panic;
 use crate::server::job::{Job, Work};
 use crate::server::prelude::*;
 use crate::server::replica::hosted::Hosted;
@@ -44,11 +45,6 @@ pub(crate) enum Lane {
     Save,
     /// Reading and writing for a member that catches up.
     Transfer,
-}
-
-/// Calls `run`, and turns a panic into an error.
-fn catch_panic<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
-    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
 }
 
 impl Task {

@@ -7,7 +7,7 @@
 //! while the catalog's group is unavailable.
 
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::mem;
 use std::sync::{Arc, Mutex};
 
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::catalog::{Catalog, Command};
 use super::journal::{Commit, Journal};
 use crate::network::lock;
+use crate::server::error::invalid_data;
 use crate::server::prelude::*;
 use crate::server::{Context, StateMachine};
 
@@ -96,7 +97,7 @@ pub(super) struct View {
 
 fn invalid(why: impl ToString) -> io::Error {
     let why = format!("the host's catalog is unreadable: {}", why.to_string());
-    io::Error::new(ErrorKind::InvalidData, why)
+    invalid_data(why)
 }
 
 impl View {

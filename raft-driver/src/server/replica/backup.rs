@@ -12,6 +12,7 @@ use raft_core::{EntryId, LogIndex, Snapshot, Term};
 use crate::disk::low_half;
 use crate::files::snapshots::{RECEIVED, file_of};
 use crate::server::applier::{Content, Extent, Format, Loaded};
+use crate::server::error::invalid_data;
 use crate::server::prelude::*;
 use crate::server::storage::{Storage, saver};
 
@@ -50,7 +51,7 @@ pub(super) fn read(
     // A checkpoint is the snapshot of a state that has its own storage, and omits that state.
     if header.content != Content::Full {
         let why = "it is a checkpoint, and holds no state";
-        return Err(io::Error::new(ErrorKind::InvalidData, why));
+        return Err(invalid_data(why));
     }
 
     let (folder, file) = saver::split(path)?;

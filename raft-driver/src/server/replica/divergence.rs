@@ -7,7 +7,7 @@
 //! A contradiction happens only if some member has started from an older copy of its directory.
 //! This node may then have the only copy of some commands, and its reads would be wrong.
 
-use std::io::{self, ErrorKind};
+use std::io;
 
 use node_io::{Directory as _, file};
 use quorum::NodeId;
@@ -15,6 +15,7 @@ use raft_core::{DropReason, LogIndex, Snapshot};
 
 use crate::data::REJOIN;
 use crate::files::snapshots::file_of;
+use crate::server::error::invalid_data;
 use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::terms::Terms;
@@ -72,7 +73,7 @@ impl Divergence {
             Ok(Some(cause)) if cause.is_empty() => outvoted(),
             Ok(_) | Err(_) => contradicted(),
         };
-        Err(io::Error::new(ErrorKind::InvalidData, why))
+        Err(invalid_data(why))
     }
 
     /// Removes the marker file after a recovery, since the new cluster has no other state to differ

@@ -9,8 +9,7 @@
 //! cluster yet. The *log window* is the newest part of the log, which is kept in memory.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io::{self, ErrorKind};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -41,7 +40,9 @@ use crate::data::REJOIN;
 use crate::files::prepare_journal;
 use crate::files::snapshots::remove_leftovers;
 use crate::protocol::{Engine, Replay, Stored};
+use crate::server::Settings;
 use crate::server::applier::{App, Format};
+use crate::server::error::{catch_panic, invalid_data, invalid_input};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::settings::wrong;
@@ -53,7 +54,6 @@ use crate::server::storage::log::{Log, stored_bytes};
 use crate::server::storage::receiver::Receiver;
 use crate::server::storage::saver::Saver;
 use crate::server::storage::stream::{RecordAddress, Records};
-use crate::server::{Settings, Stop};
 
 /// How a node starts, besides resuming from its directory.
 pub(crate) enum StartMode {
@@ -94,21 +94,17 @@ pub(crate) struct ReplayedJournal {
     pub(super) shared: Option<Arc<Shared>>,
 }
 
-pub(super) fn invalid(why: String) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, why)
-}
-
 /// Explains why the protocol cannot be restarted from the journal.
 pub(super) fn unusable(error: RestoreError) -> io::Error {
     match error {
-        RestoreError::ForeignRecord => invalid(
-            "the journal belongs to another node; give each node a directory of its own".into(),
+        RestoreError::ForeignRecord => invalid_data(
+            "the journal belongs to another node; give each node a directory of its own",
         ),
-        RestoreError::WindowTooSmall { .. } => invalid(format!(
+        RestoreError::WindowTooSmall { .. } => invalid_data(format!(
             "{error}; start the node with the `window_bytes` and `command_bytes_max` that it had, \
              and call `snapshot` there just before you lower them"
         )),
-        error => invalid(format!("what was stored: {error}")),
+        error => invalid_data(format!("what was stored: {error}")),
     }
 }
 
@@ -203,8 +199,7 @@ impl Replica {
         seed: u64,
     ) -> io::Result<Self> {
         // After a panic in the state machine, the state is never used again.
-        let build = AssertUnwindSafe(|| Self::build(parts, storage, replayed, seed));
-        catch_unwind(build).unwrap_or_else(|panic| Err(Stop::panicked(&*panic).into()))
+        catch_panic(|| Ok(Self::build(parts, storage, replayed, seed)))?
     }
 
     fn build(
@@ -229,9 +224,7 @@ impl Replica {
         if settings.are_members_alike {
             config = config.members_alike();
         }
-        let config = config
-            .build()
-            .map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))?;
+        let config = config.build().map_err(invalid_input)?;
 
         let mut state = StateRebuilder {
             app: parts.app,
@@ -321,7 +314,7 @@ impl Replica {
         if let Some(ahead) =
             applied_at_start.filter(|index| *index > last && origin.prepared.is_none())
         {
-            return Err(invalid(format!(
+            return Err(invalid_data(format!(
                 "the state has applied index {ahead}, and the log ends at {last}, so they \
                  do not belong together; put the right directory back, or {REJOIN}"
             )));

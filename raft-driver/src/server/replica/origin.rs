@@ -33,6 +33,7 @@ use crate::message::DriverMessage;
 use crate::protocol::Replay;
 use crate::server::Machine;
 use crate::server::applier::{App, Format};
+use crate::server::error::{invalid_data, invalid_input};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
@@ -99,10 +100,6 @@ pub(super) struct Origin {
     backup: Option<Backup>,
 }
 
-fn invalid_input(why: String) -> io::Error {
-    io::Error::new(ErrorKind::InvalidInput, why)
-}
-
 /// The identity of the backup with this snapshot metadata.
 fn identify(name: Snapshot) -> Backup {
     (name.last.index.value(), name.size, name.checksum)
@@ -143,9 +140,7 @@ pub(super) fn is_new_cluster(
     };
 
     let empty = "it is empty, so it cannot be recovered from; start the node with `join`";
-    let survivor = records
-        .ok_or_else(|| invalid_input(empty.into()))?
-        .survivor();
+    let survivor = records.ok_or_else(|| invalid_input(empty))?.survivor();
     let is_recovered =
         file::load(storage, RECOVERED)?.is_some_and(|stored| stored == lost.to_le_bytes());
     match survivor.map(|survivor| survivor.group.value()) {
@@ -275,7 +270,7 @@ impl Origin {
                     describe(owner),
                     describe(own.cluster)
                 );
-                Err(io::Error::new(ErrorKind::InvalidData, why))
+                Err(invalid_data(why))
             }
             Some(_) | None => Ok(()),
         }

@@ -9,7 +9,7 @@
 //! The store owns the [`Quota`], and sets a flag while the state may be full. The handles then
 //! submit commands that free no space as `Request::AboveQuota`, and those are *held* here.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::mem;
 use std::sync::atomic::Ordering;
 
@@ -19,6 +19,7 @@ use super::Replica;
 use super::env::Env;
 use crate::server::applier::{App, StateAccess};
 use crate::server::call::Reply;
+use crate::server::error::invalid_input;
 use crate::server::prelude::*;
 use crate::server::shared::OVERHEAD_BYTES;
 use crate::server::{Error, Settings, envelope};
@@ -55,7 +56,7 @@ impl Quota {
         if bytes_max.is_some() && reported.is_none() && app.applied_index().is_some() {
             let why = "`state_bytes_max` is set, and the size of this state on disk is unknown; \
                        implement `size_bytes`";
-            return Err(io::Error::new(ErrorKind::InvalidInput, why));
+            return Err(invalid_input(why));
         }
         Ok(Quota {
             bytes_max,

@@ -14,7 +14,7 @@ use node_io::Directory as _;
 use raft_core::{Config, Entries, Entry, EntryId, EntryKind, LogIndex, Snapshot};
 
 use super::backup;
-use super::open::{ReplayedJournal, invalid, unusable};
+use super::open::{ReplayedJournal, unusable};
 use super::store::StoredSnapshot;
 use crate::data::REJOIN;
 use crate::files::snapshots::{file_of, name_of};
@@ -22,6 +22,7 @@ use crate::protocol::{CUT_SIZE, Hosted, Stored};
 use crate::server::Machine;
 use crate::server::applier::{App, Batch, Content, Extent, Format};
 use crate::server::envelope::{self, Body, Envelope, Note};
+use crate::server::error::invalid_data;
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
@@ -77,7 +78,7 @@ impl StateRebuilder {
         }
 
         let index = index.start().index;
-        Err(invalid(format!(
+        Err(invalid_data(format!(
             "the snapshot for the log after index {index} is missing; {REJOIN}"
         )))
     }
@@ -102,7 +103,7 @@ impl StateRebuilder {
         let loaded = (self.format.load)(reader, Some(checksum), Extent::State { applied })?;
         if loaded.content == Content::Checkpoint && applied.is_none() {
             let why = "it is for a state on disk, and this state has no `applied_index`";
-            return Err(invalid(why.into()));
+            return Err(invalid_data(why));
         }
 
         self.app.restore(loaded.value)?;

@@ -33,11 +33,7 @@ pub(super) fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
 
     let mut held = shared_loop.take();
     if let Err(error) = &standby {
-        held.attempt(|_| {
-            Err(Stop::Internal(format!(
-                "a thread cannot be started: {error}"
-            )))
-        });
+        held.attempt(|_| Err(Stop::no_thread(error)));
     }
     held.attempt(Loop::listen_for_members);
     held.read_clock();
@@ -126,8 +122,7 @@ impl Loop {
                         shared.post(Mail::Done(job));
                     }
                 });
-                let failed = |error| Stop::Internal(format!("a thread cannot be started: {error}"));
-                none.insert((sender, thread.map_err(failed)?))
+                none.insert((sender, thread.map_err(|error| Stop::no_thread(&error))?))
             }
         };
         sender

@@ -12,13 +12,14 @@
 //! FORMAT_WITH_TAIL (1 byte) | length of the tail (4 bytes) | tail | snapshot
 //! ```
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Read, Write};
 use std::path::PathBuf;
 
 use raft_core::{Entry, EntryId, EntryKind, LogIndex, Term};
 use serde::{Deserialize, Serialize};
 
 use crate::server::Machine;
+use crate::server::error::invalid_data;
 use crate::server::keys::{read_section, write_section};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -93,5 +94,5 @@ impl Backup {
 /// Reads the tail, which follows the byte [`FORMAT_WITH_TAIL`].
 pub(crate) fn read_tail(from: &mut dyn Read) -> io::Result<Vec<Unapplied>> {
     let section = read_section(from)?;
-    postcard::from_bytes(&section).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+    postcard::from_bytes(&section).map_err(invalid_data)
 }

@@ -4,7 +4,7 @@
 //! `replica::outgoing` gives the [`Fetcher`] a [`Task`], and sends the bytes once the job has run.
 //! A node that starts also uses a fetcher, to replay its own journal.
 
-use std::io::{self, ErrorKind};
+use std::io;
 
 use node_io::journal::Batch;
 use node_io::snapshot::Reader;
@@ -15,6 +15,7 @@ use super::index::Plan;
 use super::stream::{RecordAddress, Records};
 use crate::files::snapshots::file_of;
 use crate::protocol::Engine;
+use crate::server::error::invalid_data;
 use crate::server::prelude::*;
 
 pub(crate) enum Task {
@@ -59,10 +60,7 @@ pub(crate) struct Fetcher {
 }
 
 fn missing() -> io::Error {
-    io::Error::new(
-        ErrorKind::InvalidData,
-        "the journal lacks an entry of the log",
-    )
+    invalid_data("the journal lacks an entry of the log")
 }
 
 impl Fetcher {

@@ -3,7 +3,7 @@
 //! `replica::incoming` queues the chunks, and takes the result. They are written to the temporary
 //! file [`RECEIVED`], which is renamed once its checksum matches the snapshot's metadata.
 
-use std::io::{self, ErrorKind};
+use std::io;
 
 use node_io::Directory as _;
 use node_io::snapshot::Writer;
@@ -13,6 +13,7 @@ use super::Storage;
 use crate::disk::low_half;
 use crate::files::snapshots::{RECEIVED, file_of};
 use crate::server::applier::{Content, Extent, Format, Loaded};
+use crate::server::error::invalid_data;
 use crate::server::prelude::*;
 
 /// A part of a snapshot: the bytes at `offset` of the snapshot with the metadata `of`.
@@ -34,10 +35,6 @@ pub(crate) struct Receiver {
     /// is put back here for the next run to drop, because dropping a large state is too slow for
     /// the event loop.
     pub(crate) result: Option<io::Result<Loaded>>,
-}
-
-fn invalid(why: &str) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, why)
 }
 
 impl Receiver {
@@ -74,7 +71,8 @@ impl Receiver {
             0 => Some((Writer::new(RECEIVED), update_checksum(None, &[]))),
             offset => previous.filter(|(writer, _)| writer.size() == offset),
         };
-        let (mut writer, checksum) = current.ok_or_else(|| invalid("a chunk came out of order"))?;
+        let (mut writer, checksum) =
+            current.ok_or_else(|| invalid_data("a chunk came out of order"))?;
 
         writer.write(&mut self.storage, &chunk.bytes)?;
         let checksum = update_checksum(Some(checksum), &chunk.bytes);
@@ -84,7 +82,7 @@ impl Receiver {
         }
 
         if low_half(checksum) != name.checksum {
-            return Err(invalid("its checksum is wrong"));
+            return Err(invalid_data("its checksum is wrong"));
         }
         // The file can get its final name before it is loaded. No journal record refers to it yet,
         // so a restart ignores it.
@@ -100,7 +98,7 @@ impl Receiver {
             })
             .and_then(|loaded| match loaded.content {
                 Content::Full => Ok(Some(loaded)),
-                Content::Checkpoint => Err(invalid("it holds no state")),
+                Content::Checkpoint => Err(invalid_data("it holds no state")),
             });
         if loaded.is_err() {
             let _ = self.storage.remove(&file);

@@ -5,7 +5,7 @@
 //! A new file is read back before it gets its final name, so that a state that cannot read its own
 //! snapshots is noticed while the log still exists.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::Path;
 
 use node_io::snapshot::Writer;
@@ -19,6 +19,7 @@ use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
 use crate::server::Error;
 use crate::server::applier::{Export, Extent, Format, Hasher};
 use crate::server::call::{Reply, answer};
+use crate::server::error::invalid_input;
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 
@@ -139,7 +140,7 @@ impl Saver {
         // A journal and an identity mark the directory of a node.
         if folder.len(JOURNAL)?.is_some() && Identity::load(&mut folder)?.is_some() {
             let why = "it is in the directory of a node; give a path outside of it";
-            return Err(io::Error::new(ErrorKind::InvalidInput, why));
+            return Err(invalid_input(why));
         }
 
         let mut storage = self.storage.beside(folder);
@@ -167,10 +168,7 @@ impl Saver {
 pub(crate) fn split(path: &Path) -> io::Result<(Folder, &str)> {
     let file = path.file_name().and_then(|file| file.to_str());
     let Some(file) = file.filter(|_| !path.is_dir()) else {
-        return Err(io::Error::new(
-            ErrorKind::InvalidInput,
-            "give the path of a file, in UTF-8",
-        ));
+        return Err(invalid_input("give the path of a file, in UTF-8"));
     };
     let parent = path
         .parent()
