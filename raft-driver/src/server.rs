@@ -54,6 +54,7 @@ mod handle;
 pub mod host;
 pub(crate) mod job;
 mod keys;
+mod machine;
 #[cfg(test)]
 mod models;
 pub(crate) mod offline;

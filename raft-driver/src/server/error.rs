@@ -233,7 +233,7 @@ impl Stop {
 
     /// Converts the payload of a caught panic. A payload that is already a `Stop` is returned as it
     /// is.
-    pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Self {
+    fn panicked(panic: &(dyn Any + Send)) -> Self {
         if let Some(stop) = panic.downcast_ref::<Stop>() {
             return stop.clone();
         }
@@ -306,8 +306,7 @@ impl From<RestoreError> for Stop {
     }
 }
 
-/// Runs `run`, and turns a panic in it into a reason to stop. A [`Stop`] as the payload of the panic
-/// is kept.
+/// Calls `run`, and turns a panic into an error.
 pub(super) fn catch_panic<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
 }

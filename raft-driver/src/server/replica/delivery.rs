@@ -5,7 +5,7 @@
 //! of members, and a *note* starts a comparison of digests or raises the [version
 //! floor](super::floor). A snapshot from the leader replaces the list and the state.
 
-use raft_core::{Committed, LogIndex};
+use raft_core::Committed;
 
 use super::{Replica, runs};
 use crate::server::Stop;
@@ -22,7 +22,7 @@ impl Replica {
         // That is usually noticed in `handle_frame`, but Paxos can also notice it later, once its
         // log has room for the entries that it learns.
         if raft.has_amnesia() {
-            let from = raft.leader().unwrap_or(raft.identity().node);
+            let from = raft.leader().unwrap_or(raft.node());
             return Err(self.verifier.divergence.explain_amnesia(raft, from));
         }
 
@@ -93,9 +93,8 @@ impl Replica {
             let terms = &mut self.membership.roster.terms;
             if !terms.covers(raft.last_delivered()) {
                 let start = delivered_before.max(raft.base().index);
-                let indexes = start.value()..raft.delivered().value();
-                let entries = indexes.filter_map(|index| raft.entry(LogIndex::new(index).next()));
-                entries.for_each(|entry| terms.note(entry.id));
+                raft.entries(start, raft.delivered())
+                    .for_each(|entry| terms.note(entry.id));
             }
         }
         Ok(())

@@ -11,7 +11,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::{LogIndex, MemberProgress};
 
-use super::peers::{Peers, others};
+use super::peers::Peers;
 use crate::message::{COMMAND_HEADER_BYTES, DriverMessage};
 use crate::network::Link;
 use crate::server::Machine;
@@ -169,16 +169,11 @@ impl Env {
         Error::TooLarge { bytes_max }
     }
 
-    /// At the leader: the other members, with their replication progress.
-    pub(super) fn followers(raft: &Machine) -> impl Iterator<Item = (NodeId, MemberProgress)> {
-        others(raft).filter_map(|node| Some((node, raft.progress(node)?)))
-    }
-
     /// At the leader: whether a member is this node, or has responded within an election timeout.
     pub(super) fn is_heard(&self, raft: &Machine, node: NodeId) -> bool {
         let is_fresh =
             |progress: MemberProgress| self.silence(progress.contact) < self.election_max;
-        node == raft.identity().node || raft.progress(node).is_some_and(is_fresh)
+        node == raft.node() || raft.progress(node).is_some_and(is_fresh)
     }
 }
 

@@ -15,7 +15,6 @@ use clocks::Instant;
 use quorum::NodeId;
 
 use super::env::Env;
-use super::peers::others;
 use super::proposals::Proposals;
 use crate::server::Machine;
 use crate::server::call::{Reply, Slot};
@@ -53,7 +52,7 @@ impl Floor {
         let sends_summaries = |node| env.summary(node).is_some();
         let has_waited =
             env.since(*self.exceeded_since.get_or_insert(env.now)) > env.summary_age_max();
-        let all_know_floor = raft.is_leader() && others(raft).all(sends_summaries);
+        let all_know_floor = raft.is_leader() && raft.others().all(sends_summaries);
 
         // `u8::MAX` means that no version is held.
         let readers = if all_know_floor && env.settings.version_held == u8::MAX {

@@ -11,11 +11,10 @@
 
 use clocks::Instant;
 use quorum::NodeId;
-use raft_core::{LogIndex, Standing};
+use raft_core::LogIndex;
 
 use super::Replica;
 use super::env::Env;
-use super::peers::others;
 use crate::server::prelude::*;
 use crate::server::{Alarm, Machine};
 
@@ -42,7 +41,7 @@ impl Vitals {
 /// At the leader: the members whose next entry does not fit their log window, each with the index
 /// of that entry.
 fn blocked_members(env: &Env, raft: &Machine) -> impl Iterator<Item = (NodeId, LogIndex)> {
-    others(raft).filter_map(move |node| {
+    raft.others().filter_map(move |node| {
         let next = raft.matched(node).filter(|_| raft.is_leader())?.next();
         let entry = raft.entry(next)?;
         env.is_too_long_for(node, entry.payload)
@@ -76,12 +75,9 @@ impl Replica {
                 let summary = env.summary(node);
                 summary.is_some_and(|summary| summary.is_ready && summary.applied >= index.value())
             };
-            let voters = raft
-                .members()
-                .filter(|member| member.standing == Standing::Voter);
-            let candidates = voters
-                .map(|member| member.identity.node)
-                .filter(|node| has_applied_batch(*node));
+            let candidates = raft
+                .nodes()
+                .filter(|node| raft.is_full_voter(*node) && has_applied_batch(*node));
             if let Some(to) = candidates.max_by_key(|node| raft.matched(*node))
                 && env.now >= vitals.next_transfer
                 && raft.is_leader()

@@ -22,7 +22,6 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 
 use super::Replica;
-use super::env::Env;
 use super::open::{Parts, ReplayedJournal, unusable};
 use super::outgoing::SILENCE_MAX;
 use super::report::REVIEW_INTERVAL_MAX;
@@ -168,7 +167,7 @@ impl Hosted {
         let raft = self.replica.raft().filter(|raft| raft.is_voter());
         self.is_preferred_leader = raft
             .zip(preferred)
-            .map(|(raft, preferred)| raft.identity().node == preferred);
+            .map(|(raft, preferred)| raft.node() == preferred);
     }
 
     /// Sets how far the host's clock is behind real time. Call it before each use of the replica.
@@ -221,8 +220,9 @@ impl Hosted {
             .snapshots()
             .map(|snapshot| snapshot.last.index);
         let on_disk = store.index.start().index..raft.base().index;
-        let responsive =
-            Env::followers(raft).filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
+        let responsive = raft
+            .followers()
+            .filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
         let behind = responsive
             .map(|(_, progress)| progress.matched)
             .filter(|matched| on_disk.contains(matched));

@@ -66,18 +66,6 @@ pub(super) struct Membership {
     pub(super) is_in_doubt: bool,
 }
 
-fn find_member(raft: &Machine, node: NodeId) -> Option<Seat> {
-    raft.members().find(|member| member.identity.node == node)
-}
-
-/// The voters, of the incoming configuration if a change is in progress.
-pub(super) fn voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
-    let voters = raft
-        .members()
-        .filter(|member| member.standing.is_in_incoming());
-    voters.map(|member| member.identity.node)
-}
-
 /// Whether no configuration change is in progress.
 pub(super) fn is_settled(raft: &Machine) -> bool {
     raft.configuration_index() <= raft.commit() && !raft.is_joint()
@@ -86,10 +74,9 @@ pub(super) fn is_settled(raft: &Machine) -> bool {
 /// At the leader: the best target for a leadership transfer among the other voters that respond.
 /// Ready voters come first, then those of the highest priority, and then those with the longest log.
 pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
-    let may_lead =
-        |node| find_member(raft, node).is_some_and(|member| member.standing == Standing::Voter);
-    let voters =
-        Env::followers(raft).filter(|(node, _)| may_lead(*node) && env.is_heard(raft, *node));
+    let voters = raft
+        .followers()
+        .filter(|(node, _)| raft.is_full_voter(*node) && env.is_heard(raft, *node));
     let priority = |node| env.summary(node)?.priority;
     let best = voters.max_by_key(|(node, progress)| {
         (
@@ -108,20 +95,20 @@ pub(super) fn check_change(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict
     match envelope::change_in(payload) {
         Some((Change::Remove(id) | Change::Demote(id), ..)) => {
             // A majority of the remaining voters must be able to commit.
-            let others = || voters(raft).filter(|node| node.value() != id);
+            let others = || raft.voters().filter(|node| node.value() != id);
             let heard = others().filter(|node| env.is_heard(raft, *node));
             if 2 * heard.count() <= others().count() {
                 return Verdict::Refused;
             }
             // A voter whose disk or state hangs still responds, so check its summary too.
-            let own = raft.identity().node;
+            let own = raft.node();
             let sound = others().filter(|node| *node == own || is_sound(env, raft, *node));
             if 2 * sound.count() <= others().count() {
                 return Verdict::Postponed;
             }
         }
         // The leader accepts no commands until its successor has the whole log.
-        Some((Change::Transfer(Some(id)), ..)) if id != raft.identity().node.value() => {
+        Some((Change::Transfer(Some(id)), ..)) if id != raft.node().value() => {
             if !env.is_heard(raft, NodeId::new(id)) {
                 return Verdict::Refused;
             }
@@ -277,8 +264,8 @@ impl Membership {
         let caught_up = env.caught_up_index();
         // Before the first list exists, the initial members (`founders`) are admitted without one.
         let is_bootstrapping =
-            founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
-        let changed = match (self.current_list(raft), find_member(raft, node)) {
+            founders.contains(&node) && self.list(raft).is_none() && raft.voters().count() == 1;
+        let changed = match (self.current_list(raft), raft.member(node)) {
             _ if !env.format.has_envelopes || is_bootstrapping => {
                 admission::admit::<_, MEMBERS_MAX>(raft, env.now, newcomer, founders, caught_up)
             }
@@ -393,7 +380,7 @@ impl Membership {
                 let is_voter = true;
                 (node.value(), Listing { address, is_voter })
             };
-            let change = Change::Begin(voters(raft).map(listing).collect());
+            let change = Change::Begin(raft.voters().map(listing).collect());
             proposals.push(envelope::change(&change), Slot::<()>::new(None));
         }
         if is_settled(raft) {
@@ -454,8 +441,7 @@ impl Membership {
         let roster = &self.roster;
         let is_removed = self.is_removed;
         self.awaited.retain(|(change, term, reply)| {
-            let standing =
-                |id: &u64| find_member(raft, NodeId::new(*id)).map(|member| member.standing);
+            let standing = |id: &u64| raft.member(NodeId::new(*id)).map(|member| member.standing);
             let is_done = match change {
                 // A later change has removed the node again.
                 Change::Add(id, _) | Change::Promote(id)
@@ -467,7 +453,7 @@ impl Membership {
                 Change::Transfer(Some(id)) => raft.leader() == Some(NodeId::new(*id)),
                 Change::Transfer(None) => raft.term() > *term && raft.leader().is_some(),
                 // A removed node may never see the final configuration committed.
-                Change::Remove(id) if is_removed && *id == raft.identity().node.value() => true,
+                Change::Remove(id) if is_removed && *id == raft.node().value() => true,
                 _ if !is_settled(raft) => false,
                 Change::Begin(_) | Change::Place(..) => true,
                 Change::Add(id, listing) if !listing.is_voter => standing(id).is_some(),

@@ -157,8 +157,9 @@ impl Outgoing {
 
         // Keep the log for the members that can still catch up from it, and after each snapshot
         // that is being sent.
-        let responsive =
-            Env::followers(raft).filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
+        let responsive = raft
+            .followers()
+            .filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
         let matched = responsive
             .map(|(_, progress)| progress.matched)
             .filter(|matched| *matched >= start);

@@ -122,12 +122,8 @@ impl Replica {
         // successor early if this process ends. With lease reads the call does nothing.
         raft.waive_lease();
 
-        let own = raft.identity().node;
         pacing.followers.clear();
-        for node in raft.members().map(|member| member.identity.node) {
-            if node == own {
-                continue;
-            }
+        for node in raft.others() {
             pacing.followers.push(node);
             if is_congested(link, node) {
                 pacing.congestions.note(node, env.now);

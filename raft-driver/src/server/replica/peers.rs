@@ -96,12 +96,6 @@ impl Env {
     }
 }
 
-/// The members other than this node.
-pub(super) fn others(raft: &Machine) -> impl Iterator<Item = NodeId> {
-    let nodes = raft.members().map(|member| member.identity.node);
-    nodes.filter(|node| *node != raft.identity().node)
-}
-
 /// A member's bit in a set of members, by the order of their ids.
 pub(super) fn bit_of(raft: &Machine, node: NodeId) -> u64 {
     1 << raft
@@ -153,7 +147,7 @@ impl Replica {
     pub(super) fn handle_summary(&mut self, from: NodeId, bytes: &[u8]) {
         if let (Some(raft), Some(mut summary)) = (self.raft(), Summary::read(bytes))
             && summary.cluster == raft.group().value()
-            && others(raft).any(|node| node == from)
+            && raft.others().any(|node| node == from)
         {
             let env = &mut self.env;
             // A member forgets its digest when it restarts. Keep the earlier digest, because a
@@ -184,8 +178,8 @@ impl Replica {
 
         env.peers
             .received
-            .retain(|node, _| others(raft).any(|other| other == *node));
-        let unheard = others(raft).filter(|node| env.summary(*node).is_none());
+            .retain(|node, _| raft.others().any(|other| other == *node));
+        let unheard = raft.others().filter(|node| env.summary(*node).is_none());
         let summary = Summary {
             cluster: raft.group().value(),
             applied: env.peers.stored.value(),
@@ -214,7 +208,8 @@ impl Replica {
 
         *due = env.now.saturating_add(env.election_min);
         let bytes = summary.to_bytes();
-        others(raft).for_each(|to| env.send(link, to, DriverMessage::Frame(&bytes)));
+        raft.others()
+            .for_each(|to| env.send(link, to, DriverMessage::Frame(&bytes)));
     }
 }
 

@@ -22,7 +22,7 @@ use raft_core::Term;
 
 use super::Replica;
 use super::env::Env;
-use super::membership::{is_settled, voters};
+use super::membership::is_settled;
 use super::peers::bit_of;
 use super::soundness::is_sound;
 use crate::server::Machine;
@@ -112,8 +112,8 @@ impl Preference {
         self.was_leader = raft.is_leader() && raft.transferring_to().is_none();
 
         self.offers
-            .retain(|node, _| voters(raft).any(|voter| voter == *node));
-        for voter in voters(raft) {
+            .retain(|node, _| raft.voters().any(|voter| voter == *node));
+        for voter in raft.voters() {
             let priority = env.summary(voter).and_then(|summary| summary.priority);
             let offer = self.offers.entry(voter).or_default();
             offer.observe(env, priority.is_some());
@@ -134,13 +134,13 @@ impl Preference {
             }
 
             // A voter that hears fewer voters than this node does would be the worse leader.
-            let heard = voters(raft).filter(|voter| env.is_heard(raft, *voter));
+            let heard = raft.voters().filter(|voter| env.is_heard(raft, *voter));
             let missed = heard.fold(0, |bits, voter| bits | bit_of(raft, voter)) & summary.unheard;
             let matched = raft.matched(node)?;
             let can_lead = missed == 0 && matched >= caught_up;
             (can_lead && is_sound(env, raft, node)).then_some((priority, matched, node))
         };
-        voters(raft).filter_map(rank).max().map(|(.., node)| node)
+        raft.voters().filter_map(rank).max().map(|(.., node)| node)
     }
 }
 

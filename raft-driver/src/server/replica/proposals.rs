@@ -278,7 +278,7 @@ impl Proposals {
         };
         // Only a cluster of bare commands sends messages without a group id.
         let is_ours = group.map_or(!env.format.has_envelopes, |group| group == raft.group());
-        if !is_ours || !raft.members().any(|member| member.identity.node == from) {
+        if !is_ours || raft.member(from).is_none() {
             return;
         }
 

@@ -179,9 +179,7 @@ impl StateRebuilder {
 
         // The protocol will not deliver these entries, but the list of members, the clock and the
         // idempotency keys still need them. The state itself skips them.
-        let indexes =
-            (base.value()..applied.value()).map(|previous| LogIndex::new(previous).next());
-        self.apply(indexes.filter_map(|index| raft.entry(index)))?;
+        self.apply(raft.entries(base, applied))?;
         Ok(raft)
     }
 
@@ -224,8 +222,7 @@ impl StateRebuilder {
     /// The list of members as it will be once a recovered node has applied its whole log.
     pub(super) fn final_roster(&self, raft: &Machine) -> Roster {
         let mut roster = self.roster.clone();
-        let indexes = raft.delivered().value()..raft.last().index.value();
-        let entries = indexes.filter_map(|previous| raft.entry(LogIndex::new(previous).next()));
+        let entries = raft.entries(raft.delivered(), raft.last().index);
         for entry in entries.filter(|entry| entry.kind == EntryKind::Command) {
             if let Some((change, group, verdict)) = envelope::change_in(entry.payload) {
                 roster.apply(group, verdict, &change);

@@ -14,7 +14,6 @@ use raft_core::{LogIndex, Role, Seat, Standing};
 
 use super::env::Env;
 use super::hosted::Condition;
-use super::membership::voters;
 use super::{Replica, soundness};
 use crate::server::Machine;
 use crate::server::prelude::*;
@@ -54,7 +53,7 @@ impl PreVotes {
         let answer = |voter| Some((voter, (env.now, raft.support(voter)?)));
         self.0
             .retain(|_, (at, _)| env.since(*at) < env.election_min);
-        self.0.extend(voters(raft).filter_map(answer));
+        self.0.extend(raft.voters().filter_map(answer));
     }
 
     /// Whether a voter has granted the current pre-vote, or else a recent one. `None` if it has
@@ -182,12 +181,13 @@ impl Replica {
         // a leader without a quorum steps down, so the status can show the cause first.
         let limit = env.election_min.saturating_div(4).saturating_mul(3);
         let silent_voters = || {
-            let silent =
-                Env::followers(raft).filter(|(_, progress)| env.silence(progress.contact) > limit);
+            let silent = raft
+                .followers()
+                .filter(|(_, progress)| env.silence(progress.contact) > limit);
             let nodes = silent.map(|(node, _)| node);
-            nodes.filter(|node| voters(raft).any(|voter| voter == *node))
+            nodes.filter(|node| raft.voters().any(|voter| voter == *node))
         };
-        let listing = || self.membership.list(raft)?.get(raft.identity().node);
+        let listing = || self.membership.list(raft)?.get(raft.node());
         let is_listed_as_voter = || listing().is_some_and(|listed| listed.is_voter);
         // In a joint configuration the old voters still need a majority of their own, so an
         // incoming voter cannot replace one of them yet.
@@ -213,7 +213,7 @@ impl Replica {
             _ if self.membership.is_bootstrapping(raft, &self.admission) => Waiting::Bootstrap,
             Role::PreCandidate | Role::Candidate => {
                 let support = |voter| self.report.pre_votes.support(raft, voter);
-                let with = |answer| voters(raft).filter(move |voter| support(*voter) == answer);
+                let with = |answer| raft.voters().filter(move |voter| support(*voter) == answer);
                 Waiting::Election {
                     granted: with(Some(true)).collect(),
                     refused: with(Some(false)).collect(),
@@ -221,7 +221,7 @@ impl Replica {
                 }
             }
             Role::Follower if !has_leader => Waiting::Leader,
-            Role::Leader if 2 * silent_voters().count() >= voters(raft).count() => {
+            Role::Leader if 2 * silent_voters().count() >= raft.voters().count() => {
                 Waiting::Quorum {
                     silent: silent_voters().collect(),
                 }
@@ -248,17 +248,13 @@ impl Replica {
         let listed = list
             .iter()
             .flat_map(|list| list.iter().map(|(node, _)| node));
-        let nodes: BTreeSet<_> = raft
-            .members()
-            .map(|member| member.identity.node)
-            .chain(listed)
-            .collect();
+        let nodes: BTreeSet<_> = raft.nodes().chain(listed).collect();
 
         let member = |id: NodeId| {
             let progress = raft
                 .progress(id)
-                .filter(|_| raft.is_leader() && id != raft.identity().node);
-            let joined = raft.members().find(|member| member.identity.node == id);
+                .filter(|_| raft.is_leader() && id != raft.node());
+            let joined = raft.member(id);
             MemberStatus {
                 id,
                 address: list
@@ -269,7 +265,7 @@ impl Replica {
                 is_voter: joined.is_some_and(|member| member.standing != Standing::Learner),
                 lag: progress.map(|progress| raft.last().index.since(progress.matched)),
                 silence: progress.map(|progress| self.env.silence(progress.contact).into()),
-                is_ready: if id == raft.identity().node {
+                is_ready: if id == raft.node() {
                     Some(self.waiting().is_none())
                 } else {
                     // Unknown without any summary, and not ready if the last one is too old.

@@ -89,13 +89,6 @@ pub(super) fn is_sound(env: &Env, raft: &Machine, node: NodeId) -> bool {
     has_reached(env, raft, node, LogIndex::ZERO)
 }
 
-/// Whether a member is a voter that is neither incoming nor outgoing. During a change of the
-/// voters, only such a member counts in both majorities.
-fn is_full_voter(raft: &Machine, node: NodeId) -> bool {
-    let mut members = raft.members();
-    members.any(|member| member.identity.node == node && member.standing == Standing::Voter)
-}
-
 /// All voters, including the incoming and outgoing ones.
 fn all_voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
     let voters = raft
@@ -107,7 +100,7 @@ fn all_voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
 /// The health of the group as this node sees it. `is_ready` says whether this node itself is ready.
 pub(super) fn health(env: &Env, raft: &Machine, is_ready: bool) -> Health {
     let is_healthy = |node| {
-        if node == raft.identity().node {
+        if node == raft.node() {
             is_ready
         } else {
             is_sound(env, raft, node)
@@ -117,7 +110,7 @@ pub(super) fn health(env: &Env, raft: &Machine, is_ready: bool) -> Health {
     // Nothing commits without a sound leader, so no voter counts then.
     let has_leader = env.live_leader(raft).is_some_and(is_healthy);
     let judge = |node| {
-        let is_counted = has_leader && is_full_voter(raft, node) && is_healthy(node);
+        let is_counted = has_leader && raft.is_full_voter(node) && is_healthy(node);
         (node, is_counted)
     };
     Health::new(all_voters(raft).map(judge))
@@ -169,8 +162,7 @@ impl Replica {
         };
 
         if !self.env.is_hosted() {
-            let mut members = raft.members().map(|member| member.identity.node);
-            if list.get(probe.node).is_none() && !members.any(|node| node == probe.node) {
+            if list.get(probe.node).is_none() && raft.member(probe.node).is_none() {
                 return probe
                     .reply
                     .fail(Error::Refused(Refusal::NotAMember(probe.node)));
@@ -198,7 +190,7 @@ impl Replica {
     /// and of its planned ones. Only voters that have reached `index` count.
     fn judge_probe(&self, raft: &Machine, probe: &Probe, index: LogIndex) -> Result<(), Objection> {
         let env = &self.env;
-        let own = raft.identity().node;
+        let own = raft.node();
         let placement = probe.placement.as_ref().ok_or(Objection::Unknown)?;
         let has_confirmed = |node: &NodeId| {
             let has_entry = if *node == own {
@@ -206,7 +198,7 @@ impl Replica {
             } else {
                 has_reached(env, raft, *node, index)
             };
-            has_entry && is_full_voter(raft, *node) && !placement.doubtful.contains(node)
+            has_entry && raft.is_full_voter(*node) && !placement.doubtful.contains(node)
         };
         let mut sound: Vec<NodeId> = all_voters(raft).filter(has_confirmed).collect();
 

@@ -21,8 +21,6 @@ use serde::{Deserialize, Serialize};
 use super::deadlines::Deadlines;
 use super::divergence::Divergence;
 use super::env::Env;
-use super::membership::voters;
-use super::peers::others;
 use super::proposals::Proposals;
 use crate::server::applier::{Batch, Item};
 use crate::server::call::{Reply, Slot, answer};
@@ -167,20 +165,25 @@ impl Verifier {
 
         // The reference is the hash with the most voters. Ties go to the most members, and then to
         // the highest hash, so that all members choose alike.
-        let nodes = || raft.members().map(|member| member.identity.node);
         let hash_of = |node| self.hash_of(env, node);
         let votes = |hash| {
-            voters(raft)
+            raft.voters()
                 .filter(|voter| hash_of(*voter) == Some(hash))
                 .count()
         };
-        let holders = |hash| nodes().filter(|node| hash_of(*node) == Some(hash)).count();
-        let hashes = nodes().filter_map(hash_of);
+        let holders = |hash| {
+            raft.nodes()
+                .filter(|node| hash_of(*node) == Some(hash))
+                .count()
+        };
+        let hashes = raft.nodes().filter_map(hash_of);
         let commonest = hashes.max_by_key(|hash| (votes(*hash), holders(*hash), *hash));
         let commonest = commonest.unwrap_or(own);
-        let is_outvoted = commonest != own && 2 * votes(commonest) > voters(raft).count();
+        let is_outvoted = commonest != own && 2 * votes(commonest) > raft.voters().count();
 
-        let (checked, unchecked) = nodes().partition::<Vec<_>, _>(|node| hash_of(*node).is_some());
+        let (checked, unchecked) = raft
+            .nodes()
+            .partition::<Vec<_>, _>(|node| hash_of(*node).is_some());
         let is_common = |node: &NodeId| hash_of(*node) == Some(commonest);
         let (agreeing, differing) = checked.into_iter().partition(is_common);
         self.latest = Some(Verification {
@@ -217,7 +220,7 @@ impl Verifier {
             // The member may have only just started, so give it the time for one summary.
             Some(_) | None => env.since(oldest) < env.summary_age_max(),
         };
-        if !others(raft).any(is_expected) {
+        if !raft.others().any(is_expected) {
             let served = self
                 .callers
                 .extract_if(.., |(at, ..)| at.value() <= latest.index);

@@ -9,7 +9,6 @@ use node_io::health::Gauges;
 
 use super::Hosted;
 use crate::server::Status;
-use crate::server::replica::membership::voters;
 use crate::server::replica::soundness::is_sound;
 
 /// One replica's readiness, alarms and view of its group's health.
@@ -54,7 +53,7 @@ impl Hosted {
         let Some(raft) = self.raft() else {
             return false;
         };
-        let mut others = voters(raft).filter(|node| *node != raft.identity().node);
+        let mut others = raft.voters().filter(|node| *node != raft.node());
         let is_not_known_ready = |node| env.is_heard(raft, node) && !is_sound(env, raft, node);
         !self.replica.probes.is_empty() || (raft.is_leader() && others.any(is_not_known_ready))
     }

@@ -199,7 +199,7 @@ impl Hosted {
         if steering.revision.0 != list.revision {
             steering.revision = (list.revision, raft.delivered());
         }
-        let me = raft.identity().node;
+        let me = raft.node();
         let (revision, index) = steering.revision;
 
         // A slot counts if its host's member is a voter, has claimed this very slot, and has the
@@ -256,10 +256,8 @@ impl Hosted {
                 return Ok(None);
             }
             _ => {
-                let is_narrow = revision == narrow
-                    && raft
-                        .members()
-                        .all(|member| hosts.contains(&member.identity.node));
+                let is_narrow =
+                    revision == narrow && raft.nodes().all(|node| hosts.contains(&node));
                 return Ok((is_narrow && can_proceed).then(|| Progress {
                     group: id,
                     is_settled: missing().next().is_none(),
@@ -292,7 +290,7 @@ impl Hosted {
             return Ok(());
         };
 
-        let me = raft.identity().node;
+        let me = raft.node();
         let can_lead = |node: &NodeId| {
             *node == me
                 || (env.summary(*node).is_some_and(|summary| summary.is_ready)

@@ -89,7 +89,8 @@ impl Store {
         // After the cut, a follower that is slightly behind would have to be served from the disk.
         // So wait up to one heartbeat interval for it, unless the window is running out of room.
         let is_behind = |matched| (base.index..index).contains(&matched);
-        let has_lagging_follower = Env::followers(raft)
+        let has_lagging_follower = raft
+            .followers()
             .any(|(node, progress)| is_behind(progress.matched) && env.is_heard(raft, node));
         if has_lagging_follower
             && env.now < until
