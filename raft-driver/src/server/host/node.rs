@@ -156,7 +156,11 @@ impl Node {
             fetches: BTreeMap::new(),
             feed: Feed::default(),
             // The start id is never zero, which in a heartbeat's echo means "not heard yet".
-            peers: Peers::new(random.next_u64() | 1, settings.election_timeout_min.into()),
+            peers: Peers::new(
+                setup.id,
+                random.next_u64() | 1,
+                settings.election_timeout_min.into(),
+            ),
             requests: Requests::default(),
             checks: Checks::default(),
             probes: Probes::default(),
@@ -405,20 +409,17 @@ impl Node {
 
         // Steer at most four times in a heartbeat interval. A quiescent replica is always steered,
         // because a leader that has become quiescent may get no further turn.
-        let raft = entry.replica.as_ref().and_then(|replica| replica.raft());
+        let raft = entry.raft();
         let steers = now >= entry.next_steering || raft.is_some_and(|raft| raft.is_quiet());
         if steers && raft.is_some() {
             let interval = Duration::from(self.setup.settings.heartbeat_interval);
             entry.next_steering = now.saturating_add(interval.saturating_div(4));
         }
-        let catalog = self
+        let group = self
             .view
-            .catalog
-            .as_ref()
+            .group(id)
             .filter(|_| steers && self.shutdown_deadline.is_none());
-        let group = catalog.and_then(|catalog| catalog.groups.get(&id));
 
-        let me = self.setup.id;
         let mut jobs = Vec::new();
         let peers = &self.peers;
         let mail = &mut self.replica_mail;
@@ -429,7 +430,7 @@ impl Node {
             let handled = mail.drain(..).map(|mail| replica.handle_mail(now, mail));
             handled.fold(Ok(()), Result::and)?;
 
-            let is_down = |host| host != me && !peers.is_up(host);
+            let is_down = |host| peers.is_down(host);
             if let Some(group) = group
                 && let Some(new_progress) = replica.steer(now, turn.link, group, &is_down)?
             {

@@ -62,6 +62,8 @@ struct Peer {
 
 /// This host's view of the other hosts, and the data for its own heartbeats.
 pub(super) struct Peers {
+    /// This host.
+    own: NodeId,
     /// This host's start id.
     pub(super) start: u64,
     /// A host that is silent for this long is down.
@@ -79,8 +81,9 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    pub(super) const fn new(start: u64, timeout: Duration) -> Self {
+    pub(super) const fn new(own: NodeId, start: u64, timeout: Duration) -> Self {
         Peers {
+            own,
             start,
             timeout,
             peers: BTreeMap::new(),
@@ -98,6 +101,11 @@ impl Peers {
             .is_some_and(|peer| peer.is_up && !peer.is_unfit)
     }
 
+    /// Whether `host` is another host, and is not up.
+    pub(super) fn is_down(&self, host: NodeId) -> bool {
+        host != self.own && !self.is_up(host)
+    }
+
     /// The hosts that are reachable, even if they are unfit or the catalog does not list them.
     pub(super) fn reachable(&self) -> impl Iterator<Item = NodeId> {
         let up = self.peers.iter().filter(|(_, peer)| peer.is_up);
@@ -106,7 +114,7 @@ impl Peers {
 
     /// Whether a host can decode plans, according to its last heartbeat, however old that is.
     pub(super) fn reads_plans(&self, host: NodeId) -> bool {
-        self.peers.get(&host).is_some_and(|peer| peer.reads_plans)
+        host == self.own || self.peers.get(&host).is_some_and(|peer| peer.reads_plans)
     }
 
     /// The directory id of a reachable host that has no cluster.

@@ -117,13 +117,12 @@ impl Probes {
             && let Some(probe) = self.waiting.pop_front()
         {
             let is_wanted = self.asked.contains_key(&probe.asker) && is_current(&probe);
-            let Some((_, entry)) = table.of_group(probe.group).filter(|_| is_wanted) else {
+            let Some(entry) = table.of_group(probe.group).filter(|_| is_wanted) else {
                 end_probe(&probe, None);
                 continue;
             };
 
-            let raft = entry.replica.as_ref().and_then(|replica| replica.raft());
-            let leader = raft.and_then(|raft| raft.leader());
+            let leader = entry.raft().and_then(|raft| raft.leader());
             if leader.is_some_and(|leader| leader == entry.shared.id || !can_answer(leader)) {
                 let slot = Slot::<()>::new(None);
                 let call = slot.call();

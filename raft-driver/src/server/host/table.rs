@@ -27,7 +27,7 @@ use crate::server::error::catch_panic;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::{Budget, Hosted, Turn};
 use crate::server::shared::Shared;
-use crate::server::{Error, Stop, Waiting};
+use crate::server::{Error, Machine, Stop, Waiting};
 
 /// How soon a replica retries a link that was busy.
 pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(2);
@@ -149,9 +149,8 @@ impl Table {
     }
 
     /// The slot and the entry of a group's replica on this host.
-    pub(super) fn of_group(&self, group: u32) -> Option<(u32, &Entry)> {
-        let slot = *self.slots.get(&group)?;
-        Some((slot, self.entries.get(&slot)?))
+    pub(super) fn of_group(&self, group: u32) -> Option<&Entry> {
+        self.entries.get(self.slots.get(&group)?)
     }
 
     /// How many of the users' groups have a member here.
@@ -325,6 +324,11 @@ impl Entry {
         if new != self.counted {
             counts.replace(mem::replace(&mut self.counted, new), new);
         }
+    }
+
+    /// The protocol of the replica, if it runs and has joined its group.
+    pub(super) fn raft(&self) -> Option<&Machine> {
+        self.replica.as_ref()?.raft()
     }
 }
 

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{Catalog, Command};
+use super::catalog::{Catalog, Command, Group};
 use super::journal::{Commit, Journal};
 use crate::network::lock;
 use crate::server::error::invalid_data;
@@ -145,6 +145,10 @@ impl View {
     /// The version of the durable copy, or zero if there is none.
     pub(super) fn version(&self) -> u64 {
         self.catalog.as_ref().map_or(0, |catalog| catalog.version)
+    }
+
+    pub(super) fn group(&self, id: u32) -> Option<&Group> {
+        self.catalog.as_ref()?.groups.get(&id)
     }
 
     /// Returns the catalog if it lists `host` with this directory. Until then the host must not act

@@ -143,8 +143,10 @@ impl Node {
 
         // Tell the replicas whose leader was on that host, and those that know no leader.
         for (slot, entry) in &self.table.entries {
-            let raft = entry.replica.as_ref().and_then(|replica| replica.raft());
-            if raft.is_some_and(|raft| raft.leader().is_none_or(|leader| leader == host)) {
+            if entry
+                .raft()
+                .is_some_and(|raft| raft.leader().is_none_or(|leader| leader == host))
+            {
                 self.waking.push_back((*slot, Some(host)));
             }
         }
@@ -263,7 +265,7 @@ impl Node {
     /// has lost its majority, or has a member to catch up.
     fn wake_groups_of(&mut self, hosts: &[NodeId]) {
         for (slot, entry) in &self.table.entries {
-            let Some(raft) = entry.replica.as_ref().and_then(|replica| replica.raft()) else {
+            let Some(raft) = entry.raft() else {
                 continue;
             };
             let is_concerned = if raft.is_leader() {
@@ -306,7 +308,7 @@ impl Node {
         | Command::Drain { down, .. } = &mut command
             && let Some(catalog) = &self.view.catalog
         {
-            let is_down = |host: &NodeId| *host != self.setup.id && !self.peers.is_up(*host);
+            let is_down = |host: &NodeId| self.peers.is_down(*host);
             let hosts = catalog.hosts.keys().copied().map(NodeId::new);
             *down = hosts.filter(is_down).map(NodeId::value).collect();
         }
@@ -388,10 +390,7 @@ impl Node {
     /// Returns the next request that has not been sent yet, with its number.
     fn poll_request(&mut self) -> Option<(u64, Command)> {
         let resend_at = self.table.pace.real().saturating_add(self.request_pause());
-        let reads_plans = |host| {
-            let host = NodeId::new(host);
-            host == self.setup.id || self.peers.reads_plans(host)
-        };
+        let reads_plans = |host| self.peers.reads_plans(NodeId::new(host));
         let catalog = self.view.catalog.as_ref()?;
         self.requests.poll_unsent(catalog, reads_plans, resend_at)
     }
@@ -403,10 +402,9 @@ impl Node {
         let me = self.setup.id;
         let start = self.peers.start;
         let local = self.table.of_group(CATALOG);
-        let local = local.and_then(|(_, entry)| entry.replica.as_ref()?.raft());
+        let local = local.and_then(|entry| entry.raft());
 
-        let catalog = self.view.catalog.as_ref();
-        let group = catalog.and_then(|catalog| catalog.groups.get(&CATALOG));
+        let group = self.view.group(CATALOG);
         let members = group.into_iter().flat_map(|group| group.hosts());
         let others: Vec<NodeId> = members.filter(|host| self.peers.is_up(*host)).collect();
         let random_index = self.random.next_u64().checked_rem(others.len() as u64);
@@ -422,7 +420,7 @@ impl Node {
     pub(super) fn publish(&self) {
         let me = self.setup.id;
         let catalog = self.view.catalog.as_ref();
-        let catalog_group = catalog.and_then(|catalog| catalog.groups.get(&CATALOG));
+        let catalog_group = self.view.group(CATALOG);
         let hosts = catalog.into_iter().flat_map(|catalog| &catalog.hosts);
         let hosts = hosts.map(|(&id, host)| {
             let has_catalog = catalog_group.is_some_and(|group| group.slot_on(id).is_some());
@@ -455,7 +453,7 @@ impl Node {
             is_formed: catalog_group.is_some_and(|group| group.is_formed()),
             is_settled: catalog_group.is_some_and(|group| group.is_settled),
             version: self.view.version(),
-            catalog: replica.map(|(_, entry)| entry.shared.status()),
+            catalog: replica.map(|entry| entry.shared.status()),
             stop: self.board.lifecycle.stop(),
             hosts: hosts.collect(),
             groups: catalog.map_or(0, |catalog| catalog.groups.len().saturating_sub(1)),

@@ -42,10 +42,7 @@ impl Node {
 
     /// Advances the checks that were called at this host.
     pub(super) fn review_checks(&mut self, link: &mut dyn Link) {
-        let answers_questions = |host| {
-            let host = NodeId::new(host);
-            host == self.setup.id || self.peers.reads_plans(host)
-        };
+        let answers_questions = |host| self.peers.reads_plans(NodeId::new(host));
         let context = ReviewContext {
             catalog: self.view.catalog.as_ref(),
             now: self.table.pace.real(),

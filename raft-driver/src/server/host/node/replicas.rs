@@ -128,8 +128,7 @@ impl Node {
 
         let mut unlisted = BTreeSet::new();
         for id in changed {
-            let catalog = self.view.catalog.as_ref();
-            let group = catalog.and_then(|catalog| catalog.groups.get(&id)).cloned();
+            let group = self.view.group(id).cloned();
             let slot = group.as_ref().and_then(|group| group.slot_on(me));
             let slot = slot.map(|slot| slot.number);
             match (self.table.slots.get(&id).copied(), slot.zip(group.as_ref())) {
@@ -173,7 +172,7 @@ impl Node {
             shared: self
                 .table
                 .of_group(id)
-                .map(|(_, entry)| Arc::clone(&entry.shared)),
+                .map(|entry| Arc::clone(&entry.shared)),
             kind: group.kind,
         };
         if id != CATALOG {
@@ -382,9 +381,7 @@ impl Node {
             }
 
             // Fail the calls that wait for this group to form.
-            let catalog = self.view.catalog.as_ref();
-            let group = catalog.and_then(|catalog| catalog.groups.get(&entry.group));
-            if let Some(group) = group
+            if let Some(group) = self.view.group(entry.group)
                 && !group.is_formed()
                 && self.shutdown_deadline.is_none()
             {

@@ -38,7 +38,7 @@ impl Node {
             // The application's replicas have stopped. `running` does not count the replica of the
             // catalog, the host's internal group, so check it separately.
             Some(_) if self.table.counts.running == 0 => match self.table.of_group(CATALOG) {
-                Some((_, entry)) if entry.replica.is_some() => Ok(()),
+                Some(entry) if entry.replica.is_some() => Ok(()),
                 Some(_) | None => Err(Stop::Shutdown),
             },
             Some(_) | None => Ok(()),
