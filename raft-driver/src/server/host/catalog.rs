@@ -125,8 +125,9 @@ impl Group {
 }
 
 /// Whether a host takes replicas. The order of the variants is part of the stored format.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) enum HostState {
+    #[default]
     Serving,
     /// The host gets no slots.
     Drained,
@@ -135,7 +136,7 @@ pub(super) enum HostState {
 }
 
 /// The catalog's record of one host.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Host {
     pub(super) address: String,
     /// The random id of the host's data directory, once it has joined.
@@ -207,7 +208,7 @@ pub(super) enum Command {
 pub(super) type Genesis = BTreeMap<u64, (String, u64)>;
 
 /// The replicated state: all hosts and groups of the cluster, by id.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Catalog {
     /// The random id of the cluster. It is never zero.
     pub(super) cluster: u64,
@@ -239,11 +240,7 @@ impl Catalog {
             cluster,
             genesis: genesis.clone(),
             version: 1,
-            counter: 0,
-            hosts: BTreeMap::new(),
-            groups: BTreeMap::new(),
-            names: BTreeMap::new(),
-            unsettled: 0,
+            ..Self::default()
         };
 
         let first_hosts: Vec<u64> = genesis.keys().copied().take(MEMBERS_MAX).collect();
@@ -338,14 +335,7 @@ impl Catalog {
     }
 
     fn add_host(&mut self, id: u64, address: String) -> &mut Host {
-        let host = self.hosts.entry(id).or_insert(Host {
-            address: String::new(),
-            disk: None,
-            duty: HostState::Serving,
-            slots: 0,
-            staying: 0,
-            leading: 0,
-        });
+        let host = self.hosts.entry(id).or_default();
         host.address = address;
         host.duty = HostState::Serving;
         host

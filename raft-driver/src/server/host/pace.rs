@@ -31,20 +31,14 @@ const SLOWDOWN_MAX: u8 = 64;
 const TURN_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// One moment, on both clocks.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Reading {
     real: Instant,
     slowed: Instant,
 }
 
-impl Reading {
-    const ZERO: Self = Reading {
-        real: Instant::ZERO,
-        slowed: Instant::ZERO,
-    };
-}
-
 /// The slowed clock of a host's groups.
+#[derive(Default)]
 pub(super) struct Pace {
     /// How many times slower than real time the clock runs.
     pub(super) slowdown: u8,
@@ -64,16 +58,11 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) const fn new() -> Self {
+    pub(super) fn new() -> Self {
         Pace {
             slowdown: 1,
             own: 1,
-            has_changed: false,
-            others: BTreeMap::new(),
-            base: Reading::ZERO,
-            last: Reading::ZERO,
-            turn_micros: 0,
-            turn_weight: 0,
+            ..Self::default()
         }
     }
 

@@ -76,6 +76,7 @@ impl StateMachine for State {
 }
 
 /// The copy, and the updates on their way into it: from `waiting` through `writing` to `catalog`.
+#[derive(Default)]
 pub(super) struct View {
     /// The random id of the host's directory.
     pub(super) disk: u64,
@@ -105,13 +106,7 @@ impl View {
     pub(super) fn open(journal: &mut Journal, disk: u64) -> io::Result<Self> {
         let mut view = View {
             disk,
-            catalog: None,
-            recent: VecDeque::new(),
-            received: None,
-            waiting: Vec::new(),
-            writing: Vec::new(),
-            whole_bytes: 0,
-            commands_bytes: 0,
+            ..Self::default()
         };
 
         let stream = journal.stream(STREAM);

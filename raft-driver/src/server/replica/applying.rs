@@ -29,6 +29,7 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 const RUN_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// The queued batch, and the progress of the running one.
+#[derive(Default)]
 pub(super) struct Applying {
     /// The owner of the state. `None` while a job has it.
     applier: Option<Box<Applier>>,
@@ -65,15 +66,10 @@ impl Applying {
                 progress: Arc::clone(&progress),
                 run_time_max: None,
             })),
-            batch: Batch::default(),
             applied,
             running_until: applied,
-            started_at: Instant::ZERO,
             progress,
-            progress_at: Instant::ZERO,
-            local: LocalReads::default(),
-            is_restore_queued: false,
-            is_restore_running: false,
+            ..Self::default()
         }
     }
 

@@ -26,6 +26,7 @@ use crate::server::{Event, Stop};
 const QUEUED_BYTES_MAX: usize = 32 << 20;
 
 /// The follower's side of a snapshot transfer.
+#[derive(Default)]
 pub(super) struct Incoming {
     /// The worker that writes the file. `None` while its job runs.
     receiver: Option<Box<Receiver>>,
@@ -53,14 +54,7 @@ impl Incoming {
     pub(super) fn new(receiver: Receiver) -> Self {
         Incoming {
             receiver: Some(Box::new(receiver)),
-            chunks: Vec::new(),
-            queued_bytes: 0,
-            storing_bytes: 0,
-            expected: None,
-            last: None,
-            installed: None,
-            backoff: Backoff::default(),
-            refusal: None,
+            ..Self::default()
         }
     }
 

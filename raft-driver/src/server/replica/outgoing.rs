@@ -34,6 +34,7 @@ const LOAN_BYTES_MAX: usize = 4 << 20;
 /// The log is kept for a member that has been silent for less than this.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 
+#[derive(Default)]
 pub(super) struct Outgoing {
     /// The worker that reads from the disk. `None` while its job runs. Afterwards it keeps its task
     /// until the result has been sent.
@@ -60,13 +61,7 @@ impl Outgoing {
     pub(super) fn new(fetcher: Fetcher) -> Self {
         Outgoing {
             fetcher: Some(Box::new(fetcher)),
-            fetches: VecDeque::new(),
-            transfers: BTreeMap::new(),
-            needing_snapshot: BTreeSet::new(),
-            term: Term::ZERO,
-            unreadable: LogIndex::ZERO,
-            last_receiver: None,
-            shares_link: false,
+            ..Self::default()
         }
     }
 

@@ -29,6 +29,7 @@ use crate::server::{Error, Settings, envelope};
 const UNMEASURED_BYTES_MIN: u64 = 1 << 20;
 
 /// The known size of the state, its limit, and the commands that wait for a measurement.
+#[derive(Default)]
 pub(super) struct Quota {
     /// The limit, if one is set.
     bytes_max: Option<u64>,
@@ -61,11 +62,7 @@ impl Quota {
         Ok(Quota {
             bytes_max,
             reported,
-            saved: 0,
-            next_measurement: Instant::ZERO,
-            keys_expiry: None,
-            held: Vec::new(),
-            held_bytes: 0,
+            ..Self::default()
         })
     }
 

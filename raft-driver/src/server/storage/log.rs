@@ -49,6 +49,7 @@ pub(crate) struct Maintenance {
 }
 
 /// The worker of the journal job. It holds the job's input and its output.
+#[derive(Default)]
 pub(crate) struct Log {
     /// `None` on a host of many groups, which writes the records of all its replicas in one job.
     pub(crate) journal: Option<Journal<Storage>>,
@@ -64,10 +65,7 @@ impl Log {
     pub(crate) fn new(journal: Option<Journal<Storage>>) -> Self {
         Log {
             journal,
-            batch: Batch::new(),
-            append: None,
-            maintenance: Maintenance::default(),
-            was_full: false,
+            ..Self::default()
         }
     }
 

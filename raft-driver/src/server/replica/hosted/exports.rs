@@ -19,16 +19,10 @@ const STALL_TIME: Duration = Duration::from_secs(10);
 const WRITING_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// How many exports of a host are in each state.
+#[derive(Default)]
 pub(super) struct Exports {
     active: usize,
     stalled: u64,
-}
-
-impl Exports {
-    pub(super) const NONE: Self = Exports {
-        active: 0,
-        stalled: 0,
-    };
 }
 
 /// The state of one group's export.

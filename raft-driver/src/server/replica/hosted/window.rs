@@ -35,6 +35,7 @@ const RESERVED_BYTES: usize = 1 << 10;
 const QUEUED_BYTES_MIN: usize = 1 << 20;
 
 /// The memory of all windows on a host, beyond the smallest size of each.
+#[derive(Default)]
 pub(crate) struct Budget {
     pub(crate) used_bytes: usize,
     /// The size of the data from other hosts that waits for room in a window or for the disk.
@@ -48,13 +49,10 @@ pub(crate) struct Budget {
 }
 
 impl Budget {
-    pub(crate) const fn new(bytes_max: usize) -> Self {
+    pub(crate) fn new(bytes_max: usize) -> Self {
         Budget {
-            used_bytes: 0,
-            queued_bytes: 0,
-            exports: Exports::NONE,
             bytes_max,
-            borrower: None,
+            ..Self::default()
         }
     }
 
@@ -64,6 +62,7 @@ impl Budget {
 }
 
 /// The size of one replica's log window, and the observations that decide it.
+#[derive(Default)]
 pub(super) struct Window {
     /// The number that identifies the replica on its host.
     pub(super) slot: u32,
@@ -95,11 +94,8 @@ impl Window {
             slot,
             bytes,
             bytes_max,
-            queued_bytes: 0,
-            is_announced: false,
             longest: bytes,
-            last: Default::default(),
-            base: Default::default(),
+            ..Self::default()
         }
     }
 
