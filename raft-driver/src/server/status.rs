@@ -154,6 +154,23 @@ fn list(nodes: &[NodeId]) -> String {
     }
 }
 
+/// Appends the help and the type of the metric `raft_{name}`. A counter's name ends in `_total`.
+pub(super) fn describe_metric(text: &mut String, name: &str, help: &str) {
+    let kind = if name.ends_with("_total") {
+        "counter"
+    } else {
+        "gauge"
+    };
+    // Writing to a string cannot fail.
+    let _ = writeln!(text, "# HELP raft_{name} {help}\n# TYPE raft_{name} {kind}");
+}
+
+/// Appends a metric that has one value and no labels.
+pub(super) fn write_metric(text: &mut String, name: &str, help: &str, value: u64) {
+    describe_metric(text, name, help);
+    let _ = writeln!(text, "raft_{name} {value}");
+}
+
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const CHECK: &str =
@@ -400,33 +417,28 @@ impl Status {
                 self.common_version.into(),
             ),
         ];
-        // The `HELP` and `TYPE` lines that precede a metric.
-        let head = |name: &str, help: &str, kind: &str| {
-            format!("# HELP raft_{name} {help}\n# TYPE raft_{name} {kind}\n")
-        };
 
-        // The results of `writeln!` are ignored, because writing to a string cannot fail.
         let mut text = self.health.gauges(self.id).to_string();
         for (name, help, value) in gauges {
-            let _ = writeln!(text, "{}raft_{name} {value}", head(name, help, "gauge"));
+            write_metric(&mut text, name, help, value);
         }
         if let Some(expiry) = self.certificate_expiry {
             let name = "certificate_expiry_timestamp_seconds";
             let since_epoch = expiry.duration_since(SystemTime::UNIX_EPOCH);
-            text += &head(name, "When the first certificate in use expires.", "gauge");
-            let _ = writeln!(
-                text,
-                "raft_{name} {}",
-                since_epoch.unwrap_or_default().as_secs()
+            let help = "When the first certificate in use expires.";
+            write_metric(
+                &mut text,
+                name,
+                help,
+                since_epoch.unwrap_or_default().as_secs(),
             );
         }
 
         for (name, help, value) in self.counters.iter() {
-            let name = format!("{name}_total");
-            let _ = writeln!(text, "{}raft_{name} {value}", head(&name, help, "counter"));
+            write_metric(&mut text, &format!("{name}_total"), help, value);
         }
 
-        text += &head("alarm", "Whether a condition needs an operator.", "gauge");
+        describe_metric(&mut text, "alarm", "Whether a condition needs an operator.");
         for name in Alarm::NAMES {
             let value = u8::from(self.alarms.iter().any(|alarm| alarm.name() == name));
             let _ = writeln!(text, "raft_alarm{{alarm=\"{name}\"}} {value}");
@@ -434,7 +446,7 @@ impl Status {
 
         // One sample for each member for which the value is known.
         let mut by_member = |name, help, value: fn(&MemberStatus) -> Option<u64>| {
-            text += &head(name, help, "gauge");
+            describe_metric(&mut text, name, help);
             for (id, value) in self
                 .members
                 .iter()

@@ -112,7 +112,7 @@ impl Peers {
         up.map(|(host, _)| *host)
     }
 
-    /// Whether a host can decode plans, according to its last heartbeat, however old that is.
+    /// Whether a host can decode plans. Another host says so in its last heartbeat, however old.
     pub(super) fn reads_plans(&self, host: NodeId) -> bool {
         host == self.own || self.peers.get(&host).is_some_and(|peer| peer.reads_plans)
     }

@@ -8,6 +8,7 @@ use node_io::health::Gauges;
 use raft_core::GroupId;
 
 use crate::server::prelude::*;
+use crate::server::status::{describe_metric, write_metric};
 use crate::server::{self, Stop};
 
 /// The status of a host at one moment. Its size does not depend on the number of groups.
@@ -227,24 +228,18 @@ impl Status {
         let mut text = self.health.to_string();
         let leads =
             self.leading > 0 || self.catalog.as_ref().is_some_and(server::Status::is_leader);
-        text += "# HELP raft_is_leader Whether the host leads any group.\n# TYPE raft_is_leader gauge\n";
-        let _ = writeln!(text, "raft_is_leader {}", u8::from(leads));
+        write_metric(
+            &mut text,
+            "is_leader",
+            "Whether the host leads any group.",
+            leads.into(),
+        );
 
         for (name, help, value) in counts.into_iter().chain(sizes) {
-            let kind = if name.ends_with("_total") {
-                "counter"
-            } else {
-                "gauge"
-            };
-            let name = format!("raft_host_{name}");
-            // Writing to a string does not fail.
-            let _ = writeln!(
-                text,
-                "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}"
-            );
+            write_metric(&mut text, &format!("host_{name}"), help, value);
         }
 
-        text += "# HELP raft_host_up Whether a host is up.\n# TYPE raft_host_up gauge\n";
+        describe_metric(&mut text, "host_up", "Whether a host is up.");
         for Peer { id, is_up, .. } in &self.hosts {
             let _ = writeln!(text, "raft_host_up{{host=\"{id}\"}} {}", u8::from(*is_up));
         }

@@ -148,7 +148,7 @@ impl Table {
         }
     }
 
-    /// The slot and the entry of a group's replica on this host.
+    /// The entry of a group's replica on this host.
     pub(super) fn of_group(&self, group: u32) -> Option<&Entry> {
         self.entries.get(self.slots.get(&group)?)
     }

@@ -110,7 +110,7 @@ pub(super) struct Store {
     is_disk_full: bool,
     /// Whether the shared journal of a host of many groups is too long. If so, this group is to
     /// make a snapshot and drop its log, even if a member needs that log.
-    pub(super) is_shedding: bool,
+    is_shedding: bool,
 }
 
 impl Store {
@@ -305,22 +305,22 @@ impl Store {
 
     /// Queues a frozen state for the save job, as a snapshot, a backup or a digest.
     pub(super) fn handle_frozen(&mut self, output: Output) {
-        match (output, mem::replace(&mut self.saving, Saving::Idle)) {
-            (Output::Snapshot(export), Saving::Freezing(last, content, roster)) => {
-                self.tasks.push_back(Task::Snapshot(export, roster, last));
-                self.saving = Saving::Writing(content);
-            }
-            (Output::Backup(export, backup, reply), saving) => {
+        match output {
+            Output::Snapshot(export) => match mem::replace(&mut self.saving, Saving::Idle) {
+                Saving::Freezing(last, content, roster) => {
+                    self.tasks.push_back(Task::Snapshot(export, roster, last));
+                    self.saving = Saving::Writing(content);
+                }
+                saving => self.saving = saving,
+            },
+            Output::Backup(export, backup, reply) => {
                 self.tasks.push_back(Task::Backup(export, backup, reply));
-                self.saving = saving;
             }
-            (Output::Digest(hash, index), saving) => {
+            Output::Digest(hash, index) => {
                 // A later digest supersedes one that has not begun.
                 self.tasks.retain(|task| !matches!(task, Task::Digest(..)));
                 self.tasks.push_back(Task::Digest(hash, index));
-                self.saving = saving;
             }
-            (Output::Snapshot(_), saving) => self.saving = saving,
         }
     }
 
