@@ -16,9 +16,12 @@ use super::replica::open::ReplayedJournal;
 use super::storage::Storage;
 use crate::protocol::Server;
 
-/// Locks the directory of a node or a host, and passes it to `work`. Errors get the path as a
-/// prefix.
-fn with_directory<T>(path: &Path, work: impl FnOnce(Folder) -> io::Result<T>) -> io::Result<T> {
+/// Locks the directory of a node or a host, and passes it and its identity to `work`. Errors get
+/// the path as a prefix.
+fn with_directory<T>(
+    path: &Path,
+    work: impl FnOnce(Folder, Identity) -> io::Result<T>,
+) -> io::Result<T> {
     let open = || {
         let not_a_node =
             || io::Error::new(ErrorKind::NotFound, "it is not the directory of a node");
@@ -27,8 +30,8 @@ fn with_directory<T>(path: &Path, work: impl FnOnce(Folder) -> io::Result<T>) ->
             return Err(not_a_node());
         }
         let mut folder = Folder::open(path)?;
-        Identity::load(&mut folder)?.ok_or_else(not_a_node)?;
-        work(folder)
+        let identity = Identity::load(&mut folder)?.ok_or_else(not_a_node)?;
+        work(folder, identity)
     };
     open().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
@@ -40,14 +43,10 @@ fn with_directory<T>(path: &Path, work: impl FnOnce(Folder) -> io::Result<T>) ->
 ///
 /// The directory is in use or damaged, or holds no member's log.
 pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
-    with_directory(path, |mut folder| {
+    with_directory(path, |folder, Identity { program, .. }| {
         // The prefix of the stored name says which protocol, or a host, has written the directory.
-        let program = Identity::load(&mut folder)?.map(|identity| identity.program);
-        let is_other_engine = |program: &String| {
-            let prefix = program.split('-').next().unwrap_or_default();
-            prefix != P::engine().prefix && ["cluster", "paxos", "hosts"].contains(&prefix)
-        };
-        if let Some(program) = program.filter(is_other_engine) {
+        let prefix = program.split('-').next().unwrap_or_default();
+        if prefix != P::engine().prefix && ["cluster", "paxos", "hosts"].contains(&prefix) {
             let why = format!(
                 "it belongs to {program}; inspect `cluster-` with Raft and `paxos-` with Paxos, and \
                  salvage `hosts-`"
@@ -74,7 +73,7 @@ pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
 ///
 /// The directory is in use, or is not that of a node.
 pub fn resume(directory: impl AsRef<Path>) -> io::Result<bool> {
-    with_directory(directory.as_ref(), |mut folder| {
+    with_directory(directory.as_ref(), |mut folder, _| {
         Ok(node_io::peer::resume(&mut folder)?)
     })
 }

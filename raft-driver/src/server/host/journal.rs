@@ -18,11 +18,11 @@ use std::mem;
 use std::sync::{Arc, Mutex};
 
 use node_io::Error;
-use node_io::journal::{BLOCK_BYTES, Batch, Position};
+use node_io::journal::{Batch, Position};
 
 use crate::server::prelude::*;
 use crate::server::storage::Storage;
-use crate::server::storage::log::Log;
+use crate::server::storage::log::{Log, stored_bytes};
 use crate::server::storage::stream::{
     Location, OVERHEAD_BYTES, RecordAddress, Stream, Table, split,
 };
@@ -105,12 +105,6 @@ pub(crate) struct Journal {
     /// The input of the next `run`. Afterwards it holds the replicas' finished jobs.
     pub(super) commit: Commit,
     pub(super) usage: Usage,
-}
-
-/// Estimates the size on disk of a batch whose records take `records_bytes`. The 64 bytes allow for
-/// the batch's header.
-const fn stored_bytes(records_bytes: u64) -> u64 {
-    (records_bytes + 64).next_multiple_of(BLOCK_BYTES)
 }
 
 impl Journal {
@@ -202,7 +196,7 @@ impl Journal {
             return Ok(false);
         }
 
-        let bytes = stored_bytes(self.batch.len() as u64);
+        let bytes = stored_bytes(self.batch.len());
         let mut written = self.journal.append(&mut self.batch);
         let was_full = written.as_ref().is_err_and(Error::is_full);
 

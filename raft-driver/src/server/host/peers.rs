@@ -30,13 +30,13 @@ pub(super) struct Heartbeat {
     /// The sender's *start id*, which is random and changes at each restart.
     pub(super) start: u64,
     /// The receiver's start id, as the sender has last heard it, or zero.
-    pub(super) echo: u64,
+    echo: u64,
     /// The version of the sender's copy of the catalog.
     pub(super) version: u64,
     /// The sender is shutting down, or its journal has stalled. It should get no groups to lead.
     pub(super) is_unfit: bool,
     /// How many of the sender's replicas have stopped since it started.
-    pub(super) stops: u64,
+    stops: u64,
     /// The group ids of the replicas that have stopped recently.
     pub(super) stopped: Vec<u32>,
     /// Whether the sender can decode the catalog's commands that carry a planned placement. This is

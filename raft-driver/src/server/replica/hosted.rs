@@ -136,9 +136,7 @@ impl Hosted {
         let window = Window::new(slot, bytes, parts.settings.window());
         let mut replica = Replica::open(parts, storage, replayed, seed)?;
 
-        // The link and the disk are shared with other groups, so catching up a member must use them
-        // sparingly.
-        replica.outgoing.shares_link = true;
+        // The disk is shared with other groups, so catching up a member must use it sparingly.
         replica.store.may_export = false;
         replica.store.replaces_copies = true;
         replica.store.drop_unindexed();

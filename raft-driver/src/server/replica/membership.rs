@@ -262,6 +262,8 @@ impl Membership {
 
         let node = newcomer.node;
         let caught_up = env.caught_up_index();
+        let group = raft.group();
+        let refused = |reason| DriverMessage::Refused { group, reason };
         // Before the first list exists, the initial members (`founders`) are admitted without one.
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && raft.voters().count() == 1;
@@ -272,9 +274,7 @@ impl Membership {
             // The list may be incomplete. The newcomer will ask again.
             (None, _) => Ok(()),
             (Some(list), _) if list.get(node).is_none() => {
-                let group = raft.group();
-                let reason = NOT_LISTED;
-                return env.send(link, node, DriverMessage::Refused { group, reason });
+                return env.send(link, node, refused(NOT_LISTED));
             }
             (Some(_), None) => raft
                 .change(env.now, &[Step::AddLearner(newcomer)])
@@ -291,9 +291,7 @@ impl Membership {
         };
 
         if self.is_blocked(env, node, changed) {
-            let group = raft.group();
-            let reason = BLOCKED;
-            env.send(link, node, DriverMessage::Refused { group, reason });
+            env.send(link, node, refused(BLOCKED));
         }
     }
 

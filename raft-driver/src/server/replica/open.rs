@@ -367,7 +367,6 @@ impl Replica {
                 (Log::new(replayed.journal.into_own()), replayed.index),
                 (files.clone(), Saver::new(files.clone(), format)),
                 state.snapshot,
-                settings.snapshot_log_bytes_min,
                 applied_at_start,
                 quota,
             ),

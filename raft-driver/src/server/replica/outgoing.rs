@@ -53,8 +53,6 @@ pub(super) struct Outgoing {
     /// The member for which the last job has read snapshot chunks. `None` if that job has read
     /// entries.
     last_receiver: Option<NodeId>,
-    /// Whether the link is shared with other groups. If so, each job reads only one chunk's worth.
-    pub(super) shares_link: bool,
 }
 
 impl Outgoing {
@@ -200,7 +198,7 @@ impl Outgoing {
         }
 
         if self.fetcher.is_some()
-            && let Some(task) = self.next_task(link, store)
+            && let Some(task) = self.next_task(env, link, store)
             && let Some(mut fetcher) = self.fetcher.take()
         {
             fetcher.task = Some(task);
@@ -242,8 +240,9 @@ impl Outgoing {
 
     /// Chooses the next read. Reads of old entries alternate with reads of snapshot chunks, and the
     /// members take turns.
-    fn next_task(&mut self, link: &dyn Link, store: &Store) -> Option<Task> {
-        let (chunks, entries_bytes) = if self.shares_link {
+    fn next_task(&mut self, env: &Env, link: &dyn Link, store: &Store) -> Option<Task> {
+        // On a host the link is shared with other groups, so each job reads only one chunk's worth.
+        let (chunks, entries_bytes) = if env.is_hosted() {
             (1, CHUNK_BYTES_MAX)
         } else {
             (CHUNKS_PER_READ, LOAN_BYTES_MAX)

@@ -87,8 +87,6 @@ pub(super) struct Store {
     /// The snapshots that the last pruning has kept.
     pruned: Vec<Snapshot>,
     pub(super) quota: Quota,
-    /// The setting `snapshot_log_bytes_min`.
-    log_bytes_min: u64,
     /// For a state on disk: its applied index when the node started. It cannot be frozen at an
     /// earlier entry. `None` for a state in memory.
     applied_at_start: Option<LogIndex>,
@@ -118,7 +116,6 @@ impl Store {
         (log, index): (Log, Index),
         (storage, saver): (Storage, Saver),
         snapshot: Option<StoredSnapshot>,
-        log_bytes_min: u64,
         applied_at_start: Option<LogIndex>,
         mut quota: Quota,
     ) -> Self {
@@ -139,7 +136,6 @@ impl Store {
             planned: None,
             pruned: Vec::new(),
             quota,
-            log_bytes_min,
             applied_at_start,
             is_snapshot_wanted: false,
             may_export: true,

@@ -84,11 +84,11 @@ impl Journal {
         // Sort the records into their streams, and sum up the size of each batch.
         let mut cache_bytes_left = log_bytes_max.saturating_mul(3);
         let mut scanned = BTreeMap::<u32, Scanned>::new();
-        let mut batches = BTreeMap::<Position, u64>::new();
+        let mut batches = BTreeMap::<Position, usize>::new();
         let mut is_foreign = false;
         let (journal, _) = node_io::Journal::open(storage, options, |position, record| {
             // A batch has 8 bytes of overhead for each record.
-            *batches.entry(position).or_default() += record.bytes.len() as u64 + 8;
+            *batches.entry(position).or_default() += record.bytes.len() + 8;
             let parts = split(record.bytes);
             match parts.filter(|&(number, first, _)| (first..NUMBER_MAX).contains(&number)) {
                 Some(parts) => {

@@ -29,8 +29,8 @@ impl Store {
         // independent of the size of the state.
         let is_requested = !self.requests.is_empty();
         let log_bytes = self.index.bytes_since(last);
-        let is_long =
-            log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
+        let is_long = log_bytes >= size.max(env.settings.snapshot_log_bytes_min)
+            || self.quota.wants_snapshot(env, log_bytes);
         let is_needed = is_long || self.is_shedding || (self.has_copy() && !self.is_sending);
 
         // A member needs the whole state. Otherwise a checkpoint is enough for a state on disk.
