@@ -459,9 +459,11 @@ impl<P: Port> Sessions<P> {
     /// process with the same id is connected through the current protocol.
     pub fn accepts_legacy(&mut self, now: Instant, from: NodeId, remote: P::Remote) -> bool {
         if self.peers.legacy().is_none() {
-            let refusal = self.peers.no_handshake().to_string();
-            let complaints = self.peers.complaints();
-            complaints.warn(now, P::shown(&remote).ip(), &refusal);
+            if !self.may_have_sessions(from) {
+                let refusal = self.peers.no_handshake().to_string();
+                let complaints = self.peers.complaints();
+                complaints.warn(now, P::shown(&remote).ip(), &refusal);
+            }
             self.peers.state().refusals += 1;
             return false;
         }
@@ -477,5 +479,15 @@ impl<P: Port> Sessions<P> {
             *legacy = remote;
         }
         true
+    }
+
+    /// Whether `node` is connected through the current protocol, or is dialled and has left no
+    /// hello unanswered. A current node also sends legacy frames while its own hello is unanswered,
+    /// so those alone do not show an earlier release.
+    fn may_have_sessions(&self, node: NodeId) -> bool {
+        let answers =
+            |outgoing: &Outgoing<_>| outgoing.session.is_some() && outgoing.legacy.is_none();
+        self.peers.state().speakers.has_process(node)
+            || self.outgoing.get(&node).is_some_and(answers)
     }
 }
