@@ -1,5 +1,6 @@
 //! Sessions over a transport whose frames travel apart from the handshake and the pings.
 
+use harness::journal_histories::warnings;
 use node_io::peer::sessions::{Arrived, Port, Sessions};
 
 use super::*;
@@ -53,4 +54,28 @@ fn a_frame_that_outlasts_its_session_is_delivered_until_the_next_hello() {
 
     open(now, &sender, &mut acceptor);
     assert!(!acceptor.accepts_apart(now, id(1), |number| number == first));
+}
+
+#[test]
+fn a_refused_legacy_frame_is_logged_only_if_its_sender_answers_no_hello() {
+    let receiver = node(7, 2);
+    let mut sessions = Sessions::new(&receiver, Sent::default(), 0);
+    let now = Instant::now();
+    let count_warnings = |sessions: &mut Sessions<Sent>, now, from| {
+        let (is_accepted, lines) = warnings(|| sessions.accepts_legacy(now, id(from), ()));
+        assert!(!is_accepted);
+        lines.len()
+    };
+
+    // Node 1 is connected, and node 3 has just been dialled.
+    open(now, &node(7, 1), &mut sessions);
+    sessions.send(now, id(3), b"frame");
+    sessions.dial(now, id(3), &[()]);
+    assert_eq!(count_warnings(&mut sessions, now, 1), 0);
+    assert_eq!(count_warnings(&mut sessions, now, 3), 0);
+
+    let later = now + receiver.settings().timeout;
+    sessions.handle_timeout(later);
+    assert_eq!(count_warnings(&mut sessions, later, 3), 1);
+    assert_eq!(receiver.refusals(), 3);
 }
