@@ -9,7 +9,7 @@
 //! identity is rebuilt from them.
 
 use std::format;
-use std::io::{Error, ErrorKind, Result};
+use std::io::{Error, Result};
 use std::path::Path;
 use std::string::ToString as _;
 
@@ -19,6 +19,7 @@ use quorum::NodeId;
 use raft_core::GroupId;
 
 use crate::files::JOURNAL;
+use crate::server::error::{invalid_data, prefixed};
 
 /// The program name of a `Member`, in its identity and in its handshakes.
 pub(crate) const PROGRAM: &str = "raft-driver";
@@ -43,24 +44,18 @@ pub(crate) struct Data {
     is_stored: bool,
 }
 
-/// Prefixes an error's message with a path.
-fn within(path: &Path, error: impl Into<Error>) -> Error {
-    let error = error.into();
-    Error::new(error.kind(), format!("{}: {error}", path.display()))
-}
-
 /// The error with which a node stops, or refuses to start, after losing acknowledged entries.
 pub(crate) fn lost_entries() -> Error {
     let why = "this node has lost entries that it had acknowledged, so its directory is an older \
                copy, or the end of its journal was damaged";
-    Error::new(ErrorKind::InvalidData, format!("{why}; {REJOIN}"))
+    invalid_data(format!("{why}; {REJOIN}"))
 }
 
 impl Data {
     /// Locks the directory, and checks that this node may start from it. It writes no data.
     pub(crate) fn open(path: &Path, program: &str, id: NodeId) -> Result<Self> {
         let folder = Folder::open(path)?;
-        Self::check(folder, program, id).map_err(|error| within(path, error))
+        Self::check(folder, program, id).map_err(|error| prefixed(path.display(), error))
     }
 
     /// Fails if the directory belongs to another node, has lost its journal, or has the marker
@@ -92,8 +87,8 @@ impl Data {
         if self.is_stored && cluster == self.identity.cluster {
             return Ok(());
         }
-        let stored = self.store(cluster);
-        stored.map_err(|error| within(self.folder.path(), error))
+        self.store(cluster)
+            .map_err(|error| self.within(error.into()))
     }
 
     /// Stores the identity with the cluster that the journal names. Fails if the identity already
@@ -133,10 +128,10 @@ impl Data {
             _ => (None, ""),
         };
 
-        if let Some(Err(error)) = marker.map(|name| file::store(&mut self.folder, name, b"")) {
-            tracing::error!("do not restart this node from its directory: {error}");
+        if let Some(marker) = marker {
+            self.mark(marker);
         }
-        within(self.folder.path(), Error::other(format!("{stop}{advice}")))
+        self.within(Error::other(format!("{stop}{advice}")))
     }
 
     /// Whether the marker [`DISPLACED`] exists.
@@ -159,13 +154,18 @@ impl Data {
     /// Stores the marker [`LOST`] after the loss of acknowledged entries, so that the node never
     /// starts from this directory again.
     pub(crate) fn note_amnesia(&mut self) {
-        if let Err(error) = file::store(&mut self.folder, LOST, b"") {
+        self.mark(LOST);
+    }
+
+    /// Stores a marker file. The node is stopping, so a failure is only logged.
+    fn mark(&mut self, marker: &str) {
+        if let Err(error) = file::store(&mut self.folder, marker, b"") {
             tracing::error!("do not restart this node from its directory: {error}");
         }
     }
 
     /// Adds the path of the directory to an error.
     pub(crate) fn within(&self, error: Error) -> Error {
-        within(self.folder.path(), error)
+        prefixed(self.folder.path().display(), error)
     }
 }

@@ -16,7 +16,7 @@ mod cuts;
 mod released;
 pub(crate) mod snapshots;
 
-use std::io::{self, Result};
+use std::io;
 use std::path::PathBuf;
 use std::string::ToString as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -102,9 +102,7 @@ fn to_disk_error(error: Error) -> Arc<io::Error> {
 }
 
 /// Creates or migrates the journal unless it exists, so that [`Journal::recover`] can open it.
-pub(crate) fn prepare_journal<D: Directory>(
-    journal: &mut Journal<D>,
-) -> std::result::Result<(), Error> {
+pub(crate) fn prepare_journal<D: Directory>(journal: &mut Journal<D>) -> Result<(), Error> {
     if journal.exists()? {
         return Ok(());
     }
@@ -116,7 +114,7 @@ pub(crate) fn prepare_journal<D: Directory>(
 fn create_journal<D: Directory>(
     journal: &mut Journal<D>,
     each: &mut dyn FnMut(&[u8]),
-) -> std::result::Result<Recovery, Error> {
+) -> Result<Recovery, Error> {
     // The current format does not exist here, so a file of this name is in the old format.
     if let Some(bytes) = node_io::file::read(journal.directory(), JOURNAL)? {
         return released::migrate(journal, &bytes, each);
@@ -135,7 +133,7 @@ impl Files {
     /// # Errors
     ///
     /// An I/O error; [`io::ErrorKind::ResourceBusy`] if another process has locked the directory.
-    pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
+    pub fn open(path: impl Into<PathBuf>) -> io::Result<Self> {
         Ok(Files::within(Folder::open(path)?))
     }
 }
@@ -172,10 +170,7 @@ impl<D: Directory> Files<D> {
 
     /// Opens or creates the journal, and gives its records to `each`. Returns the condition in
     /// which the journal was found, and the size of the records in bytes.
-    fn open_journal(
-        &mut self,
-        each: &mut dyn FnMut(&[u8]),
-    ) -> std::result::Result<(Recovery, u64), Error> {
+    fn open_journal(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(Recovery, u64), Error> {
         if self.journal.exists()? {
             return cuts::recover(&mut self.journal, each);
         }
@@ -189,7 +184,7 @@ impl<D: Directory> Files<D> {
 
     /// Appends a batch to the journal, or replaces the journal with it. On a full disk it releases
     /// the reserve and tries once more.
-    fn write(&mut self, batch: &mut Batch, replaces: bool) -> std::result::Result<(), Error> {
+    fn write(&mut self, batch: &mut Batch, replaces: bool) -> Result<(), Error> {
         let shared = self.lazy.shared();
         let mut last_rewrite = lock(&shared.segments);
         let mut write = |journal: &mut Journal<D>| {
@@ -259,7 +254,7 @@ impl<D: Directory> Files<D> {
     }
 
     /// Writes a chunk to the temporary file. The last chunk gives the file its final name.
-    fn receive(&mut self, part: &Part<'_>) -> std::result::Result<(), Error> {
+    fn receive(&mut self, part: &Part<'_>) -> Result<(), Error> {
         let in_progress = self.received.take();
         // Offset zero begins a new file. Any other chunk must continue the file in progress.
         let writer = match part.offset {
@@ -285,7 +280,7 @@ impl<D: Directory> Files<D> {
         of: &Snapshot,
         offset: u64,
         into: &mut [u8],
-    ) -> std::result::Result<bool, Error> {
+    ) -> Result<bool, Error> {
         let shared = self.lazy.shared();
         let directory = self.journal.directory();
 
@@ -313,7 +308,7 @@ impl<D: Directory> Files<D> {
 impl<S: State, D: Directory> Disk<S> for Files<D> {
     type Error = Arc<io::Error>;
 
-    fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> std::result::Result<(), Self::Error> {
+    fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), Self::Error> {
         self.received = None;
         self.reader = None;
         *lock(&self.lazy.shared().segments) = None;
@@ -331,7 +326,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         &mut self,
         record: &[&[u8]],
         rewrite: Option<&Snapshot>,
-    ) -> std::result::Result<Stored, Self::Error> {
+    ) -> Result<Stored, Self::Error> {
         let mut batch = Batch::new();
         let repacks = rewrite.is_none() && self.is_mostly_padding();
         if repacks {
@@ -364,11 +359,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         Ok(Stored::Done(()))
     }
 
-    fn save(
-        &mut self,
-        state: &S,
-        last: EntryId,
-    ) -> std::result::Result<Stored<Snapshot>, Self::Error> {
+    fn save(&mut self, state: &S, last: EntryId) -> Result<Stored<Snapshot>, Self::Error> {
         let mut saved = snapshots::save(self.directory(), state, last);
         if saved.as_ref().is_err_and(Error::is_full) {
             self.release_space();
@@ -379,16 +370,11 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         Ok(Stored::Done(descriptor))
     }
 
-    fn keep(&mut self, part: &Part<'_>) -> std::result::Result<Stored, Self::Error> {
+    fn keep(&mut self, part: &Part<'_>) -> Result<Stored, Self::Error> {
         self.receive(part).map(Stored::Done).map_err(to_disk_error)
     }
 
-    fn read(
-        &mut self,
-        of: &Snapshot,
-        offset: u64,
-        into: &mut [u8],
-    ) -> std::result::Result<bool, Self::Error> {
+    fn read(&mut self, of: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, Self::Error> {
         self.read_snapshot(of, offset, into).or_else(|error| {
             // A missing file is no error. That is checked after the read, because a clone may
             // remove the file at any time.
@@ -422,7 +408,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
             .fetch_add(1, Ordering::SeqCst);
     }
 
-    fn close(&mut self) -> std::result::Result<(), Self::Error> {
+    fn close(&mut self) -> Result<(), Self::Error> {
         self.journal.close().map_err(to_disk_error)
     }
 }

@@ -26,7 +26,7 @@ mod tests;
 use std::boxed::Box;
 use std::collections::BTreeMap;
 use std::format;
-use std::io::{Error, ErrorKind, Result};
+use std::io::{Error, Result};
 use std::string::String;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time;
@@ -41,6 +41,7 @@ use raft_core::{GroupId, LogIndex};
 use crate::book::{self, Book, BookFile, Listed};
 use crate::data::Data;
 use crate::server::Machine;
+use crate::server::error::invalid_input;
 use bootstrap::{Bootstrap, RunningCluster};
 use carrier::Carrier;
 pub(crate) use custom::{FRAME_BYTES_MIN, TAG_BYTES};
@@ -128,7 +129,7 @@ impl Succession {
             None => format!("the backup does not name cluster {named}, because it is too old"),
         };
         let why = format!("{why}; correct `replacing`, or leave it out");
-        Err(Error::new(ErrorKind::InvalidInput, why))
+        Err(invalid_input(why))
     }
 }
 
@@ -141,8 +142,7 @@ impl Setup {
 
 /// The error for an initial member that is not in its own list.
 pub(crate) fn unlisted(id: u64) -> Error {
-    let why = format!("the list of members has no address for node {id}");
-    Error::new(ErrorKind::InvalidInput, why)
+    invalid_input(format!("the list of members has no address for node {id}"))
 }
 
 /// Records that this address is the node's own, whatever members of another cluster remember. Call

@@ -48,7 +48,7 @@ pub(crate) mod codec;
 pub(crate) mod commands;
 mod digest;
 mod envelope;
-mod error;
+pub(crate) mod error;
 mod event;
 mod handle;
 pub mod host;

@@ -5,7 +5,7 @@
 //! snapshot is only the output of [`State::save`].
 
 use std::any::Any;
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, Read as _};
 
 use raft_core::EntryId;
 
@@ -13,6 +13,7 @@ use crate::State;
 use crate::disk::low_half;
 use crate::server::applier::{App, Content, Entries, Export, Extent, Format, Loaded};
 use crate::server::call::answer;
+use crate::server::error::invalid_data;
 use crate::server::prelude::*;
 use crate::server::{SnapshotReader, Stop};
 
@@ -85,7 +86,6 @@ fn load<S: State + Send + 'static>(
     checksum: Option<u32>,
     _: Extent,
 ) -> io::Result<Loaded> {
-    let invalid = |why| io::Error::new(ErrorKind::InvalidData, why);
     let mut bytes = Vec::new();
     reader.read_to_end(&mut bytes)?;
 
@@ -94,9 +94,13 @@ fn load<S: State + Send + 'static>(
     let state = match checksum {
         // An empty snapshot is the default state.
         _ if bytes.is_empty() => S::default(),
-        Some(checksum) if checksum != actual() => return Err(invalid("its checksum is wrong")),
+        Some(checksum) if checksum != actual() => {
+            return Err(invalid_data("its checksum is wrong"));
+        }
         Some(_) | None => crate::load::<S>(&bytes).ok_or_else(|| {
-            invalid("it is whole, and `State::load` does not know it; it may be of a later version")
+            invalid_data(
+                "it is whole, and `State::load` does not know it; it may be of a later version",
+            )
         })?,
     };
 

@@ -6,7 +6,7 @@
 
 use std::boxed::Box;
 use std::format;
-use std::io::{Error, ErrorKind, Result};
+use std::io::Result;
 use std::net::{TcpListener, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -21,6 +21,7 @@ use super::reception::Reception;
 use super::{Link, Protocol, Setup, legacy};
 use crate::book::{Book, is_address};
 use crate::data::{Data, PROGRAM};
+use crate::server::error::{invalid_input, prefixed};
 
 /// A running transport of any kind.
 pub(super) struct Carrier {
@@ -59,7 +60,7 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
         settings.legacy = Some(Arc::new(legacy::Released));
     } else if !is_address(&setup.announce) {
         let why = format!("the address {:?} is not host:port", setup.announce);
-        return Err(Error::new(ErrorKind::InvalidInput, why));
+        return Err(invalid_input(why));
     }
 
     settings.security = setup.security.clone();
@@ -126,8 +127,7 @@ impl Carrier {
             inbound: Inbound::default(),
         };
 
-        let bind_error =
-            |error: Error| Error::new(error.kind(), format!("cannot listen on {listen}: {error}"));
+        let bind_error = |error| prefixed(format!("cannot listen on {listen}"), error);
         let (local, kind) = if matches!(protocol, Protocol::Udp) {
             let socket = UdpSocket::bind(listen).map_err(bind_error)?;
             let queue = Arc::clone(reception.queue.insert(Arc::default()));
@@ -187,10 +187,7 @@ impl Carrier {
                 std::mem::swap(inbound, &mut reception.inbound);
                 let polled = reactor.poll(timeout, reception);
                 std::mem::swap(inbound, &mut reception.inbound);
-                polled.map_err(|error| {
-                    let why = format!("cannot wait for the peers' sockets: {error}");
-                    Error::new(error.kind(), why)
-                })
+                polled.map_err(|error| prefixed("cannot wait for the peers' sockets", error))
             }
             Kind::Udp(_, queue) | Kind::Unplugged(queue) => queue.wait(timeout, inbound),
             Kind::Custom(custom) => custom.wait(timeout, inbound),

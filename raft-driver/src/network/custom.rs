@@ -7,7 +7,7 @@
 mod wire;
 
 use std::boxed::Box;
-use std::io::{self, Error, ErrorKind};
+use std::io;
 use std::string::String;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -23,6 +23,7 @@ use super::bootstrap::{self, RunningCluster};
 use super::inbound::{Inbound, Queue};
 use super::{Setup, lock};
 use crate::book::{ADDRESS_BYTES_MAX, Book};
+use crate::server::error::invalid_input;
 use wire::{Message, Parts, Remote, Tag, Wire};
 
 /// The length of the tag that precedes each message on the transport.
@@ -173,7 +174,7 @@ impl Custom {
         } else {
             return Ok(());
         };
-        Err(Error::new(ErrorKind::InvalidInput, why))
+        Err(invalid_input(why))
     }
 
     /// Gives the transport its inbox, and creates the sessions over it.

@@ -311,10 +311,15 @@ pub(super) fn catch_panic<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T,
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
 }
 
-pub(super) fn invalid_input(why: impl Into<Box<dyn error::Error + Send + Sync>>) -> io::Error {
+pub(crate) fn invalid_input(why: impl Into<Box<dyn error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, why)
 }
 
-pub(super) fn invalid_data(why: impl Into<Box<dyn error::Error + Send + Sync>>) -> io::Error {
+pub(crate) fn invalid_data(why: impl Into<Box<dyn error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+/// Puts `prefix` before an error's message, and keeps its kind.
+pub(crate) fn prefixed(prefix: impl fmt::Display, error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{prefix}: {error}"))
 }

@@ -10,7 +10,7 @@ use node_io::{Directory as _, Folder, Identity};
 use raft_core::Survivor;
 
 use super::Settings;
-use super::error::invalid_input;
+use super::error::{invalid_input, prefixed};
 use super::prelude::*;
 use super::replica::open::ReplayedJournal;
 use super::storage::Storage;
@@ -33,7 +33,7 @@ fn with_directory<T>(
         let identity = Identity::load(&mut folder)?.ok_or_else(not_a_node)?;
         work(folder, identity)
     };
-    open().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+    open().map_err(|error| prefixed(path.display(), error))
 }
 
 /// Replays the journal of a stopped node of the protocol `P`, and returns a summary of its log.
