@@ -36,9 +36,8 @@ impl Roster {
     /// Returns the members. This node is among them only if the list is complete.
     pub(super) fn update(&mut self, now: Instant, raft: Option<&Machine>) -> BTreeSet<NodeId> {
         // Renew the members of the configuration and the leader, and let all others expire.
-        let configured = || raft.into_iter().flat_map(Machine::members);
         let leader = raft.and_then(Machine::leader);
-        let named = configured().map(|seat| seat.identity.node).chain(leader);
+        let named = raft.into_iter().flat_map(Machine::nodes).chain(leader);
         let until = now.saturating_add(GRACE_TIME);
         self.members.extend(named.map(|node| (node, until)));
         self.members.retain(|_, until| now < *until);
@@ -46,9 +45,7 @@ impl Roster {
 
         // A configuration without this incarnation may be an old one that it is catching up on.
         let is_in_configuration = raft.is_some_and(Machine::is_seated);
-        let voters = configured()
-            .filter(|seat| seat.standing.is_in_incoming())
-            .count();
+        let voters = raft.map_or(0, |raft| raft.voters().count());
         // Initial members become voters all at once, so until then some may be missing.
         let is_bootstrapping = voters < 2 && self.seeds.contains(&self.id) && self.seeds.len() > 1;
         if !is_in_configuration || is_bootstrapping {

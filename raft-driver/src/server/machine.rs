@@ -7,12 +7,12 @@ use super::Machine;
 
 impl Machine {
     /// This node's id.
-    pub(super) fn node(&self) -> NodeId {
+    pub(crate) fn node(&self) -> NodeId {
         self.identity().node
     }
 
     /// The ids of all members of the current configuration.
-    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.members().map(|member| member.identity.node)
     }
 
@@ -22,7 +22,7 @@ impl Machine {
     }
 
     /// The voters, of the incoming configuration if a change is in progress.
-    pub(super) fn voters(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
         let voters = self
             .members()
             .filter(|member| member.standing.is_in_incoming());
@@ -35,7 +35,7 @@ impl Machine {
             .filter_map(|node| Some((node, self.progress(node)?)))
     }
 
-    pub(super) fn member(&self, node: NodeId) -> Option<Seat> {
+    pub(crate) fn member(&self, node: NodeId) -> Option<Seat> {
         self.members().find(|member| member.identity.node == node)
     }
 

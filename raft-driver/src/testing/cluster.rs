@@ -237,7 +237,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     pub fn leader(&mut self) -> u64 {
         let mut leader = None;
         self.drive("a leader", |cluster| {
-            leader = cluster.current_leader().map(|raft| raft.identity().node);
+            leader = cluster.current_leader().map(Machine::node);
             leader.is_some()
         });
         leader.map_or(0, NodeId::value)

@@ -5,6 +5,8 @@
 
 use std::fmt::{self, Debug};
 
+use quorum::NodeId;
+
 use super::Cluster;
 use crate::protocol::Server;
 use crate::server::prelude::*;
@@ -23,11 +25,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         let last = leader.last();
         let mut views = Vec::new();
         let mut members = self.running();
-        members.retain(|id| {
-            leader
-                .members()
-                .any(|member| member.identity.node.value() == *id)
-        });
+        members.retain(|id| leader.member(NodeId::new(*id)).is_some());
 
         for id in members {
             let node = self.node(id);
@@ -53,9 +51,9 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         let network = &self.host.network;
         let rafts = || nodes.iter().filter_map(Node::raft);
         rafts().filter(|raft| raft.is_established()).find(|leader| {
-            let id = leader.identity().node;
+            let id = leader.node();
             let follows = |raft: &Machine| {
-                let node = raft.identity().node;
+                let node = raft.node();
                 (raft.term(), raft.leader()) == (leader.term(), Some(id))
                     && network.connects(id, node)
                     && network.connects(node, id)
