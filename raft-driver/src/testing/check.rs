@@ -452,7 +452,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
 /// entries too. Time stands still or takes steps of up to a minute, and the wall clock sometimes
 /// runs backwards.
 fn contexts() -> impl Iterator<Item = Context> {
-    let mut random = Random(0);
+    let mut random = Random::new(0);
     let mut index = 0;
     let mut term = 1;
     let mut elapsed = Duration::ZERO;

@@ -248,9 +248,8 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     #[doc(alias = "crash")]
     #[track_caller]
     pub fn kill(&mut self, id: u64) {
-        let position = self.position(id);
         let seed = self.host.network.random.next();
-        self.host.nodes[position].cut_power(seed);
+        self.node_mut(id).cut_power(seed);
     }
 
     /// Starts a node from its directory, after [killing](Self::kill) it if it runs.
@@ -318,8 +317,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     /// the state has storage of its own, empty that before the restart.
     #[track_caller]
     pub fn wipe(&mut self, id: u64) {
-        let position = self.position(id);
-        self.host.nodes[position].wipe();
+        self.node_mut(id).wipe();
     }
 
     /// Starts a new or [wiped](Self::wipe) node, as [`Builder::join`](crate::server::Builder::join)
@@ -329,8 +327,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         if self.host.nodes.iter().all(|node| node.id.value() != id) {
             self.host.add(NodeId::new(id));
         }
-        let position = self.position(id);
-        let node = &mut self.host.nodes[position];
+        let node = self.node_mut(id);
         assert!(
             !node.is_running() && node.directory.files().is_empty(),
             "there is a node {id} already; to let it join again, call `wipe({id})` first"
@@ -453,6 +450,12 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     #[track_caller]
     fn node(&self, id: u64) -> &Node {
         &self.host.nodes[self.position(id)]
+    }
+
+    #[track_caller]
+    fn node_mut(&mut self, id: u64) -> &mut Node {
+        let position = self.position(id);
+        &mut self.host.nodes[position]
     }
 }
 

@@ -15,7 +15,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use clocks::Instant;
-use node_io::peer::Contact;
 use node_io::testing::{Fault, SimulatedDirectory};
 use quorum::NodeId;
 
@@ -393,15 +392,12 @@ impl Host {
         }
 
         // Tell both ends of each long transfer that it advances, as the TCP transport does.
-        for (from, to) in network.poll_contacts() {
-            let ends = [(to, from, Contact::Sending), (from, to, Contact::Receiving)];
-            for (id, peer, contact) in ends {
-                let node = self.nodes.iter_mut().find(|node| node.id == id);
-                if let Some(process) = node.and_then(|node| node.process.as_mut()) {
-                    process.due = network.now;
-                    let now = process.clock(network.now);
-                    process.replica.handle_contact(now, peer, contact);
-                }
+        for (id, peer, contact) in network.poll_contacts() {
+            let node = self.nodes.iter_mut().find(|node| node.id == id);
+            if let Some(process) = node.and_then(|node| node.process.as_mut()) {
+                process.due = network.now;
+                let now = process.clock(network.now);
+                process.replica.handle_contact(now, peer, contact);
             }
         }
 

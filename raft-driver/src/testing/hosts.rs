@@ -20,7 +20,6 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime};
 
 use clocks::Instant;
-use node_io::peer::Contact;
 use node_io::testing::{Fault, SimulatedDirectory};
 use quorum::NodeId;
 
@@ -155,6 +154,11 @@ impl Machine {
             self.stop = Some(stop);
         }
     }
+}
+
+/// The process of the host `id`, if it runs.
+fn process_of(machines: &mut BTreeMap<u64, Machine>, id: u64) -> Option<&mut Process> {
+    machines.get_mut(&id)?.process.as_deref_mut()
 }
 
 /// [Hosts of many groups](crate::server::host) in one thread, with virtual time, a simulated
@@ -373,21 +377,16 @@ impl Hosts {
         }
 
         // Tell both ends of each long transfer that it advances, as the TCP transport does.
-        for (from, to) in network.poll_contacts() {
-            let ends = [(to, from, Contact::Sending), (from, to, Contact::Receiving)];
-            for (id, peer, contact) in ends {
-                let machine = self.machines.get_mut(&id.value());
-                if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {
-                    let now = process.clock(network.now);
-                    process.node.handle_contact(now, peer, contact);
-                }
+        for (id, peer, contact) in network.poll_contacts() {
+            if let Some(process) = process_of(&mut self.machines, id.value()) {
+                let now = process.clock(network.now);
+                process.node.handle_contact(now, peer, contact);
             }
         }
 
         // A frame for a host that is down is lost.
         while let Some(frame) = network.poll() {
-            let machine = self.machines.get_mut(&frame.to.value());
-            if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {
+            if let Some(process) = process_of(&mut self.machines, frame.to.value()) {
                 // The node may reply at once, so the network has to know who is sending.
                 network.sender = frame.to;
                 process.due = network.now.max(process.busy_until);

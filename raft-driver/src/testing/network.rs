@@ -11,6 +11,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
 
+use clocks::Jitter;
+use node_io::peer::Contact;
 use quorum::NodeId;
 
 use crate::network::Link;
@@ -35,15 +37,16 @@ pub struct Chaos {
     pub congestion: f64,
 }
 
-/// The SplitMix64 random number generator.
-pub(super) struct Random(pub(super) u64);
+/// The random choices of a simulation.
+pub(super) struct Random(Jitter);
 
 impl Random {
+    pub(super) const fn new(seed: u64) -> Self {
+        Random(Jitter::new(seed))
+    }
+
     pub(super) const fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.next_u64()
     }
 
     /// A number in `0..=max`.
@@ -109,7 +112,7 @@ pub(super) struct Network {
     pub(super) sender: NodeId,
     /// Whether all links report that they are busy. It is drawn again for each turn.
     pub(super) is_congested: bool,
-    pub(super) in_flight: BinaryHeap<Reverse<Frame>>,
+    in_flight: BinaryHeap<Reverse<Frame>>,
     /// The number of frames sent so far.
     sent: u64,
     /// The buffers of delivered frames, for reuse.
@@ -120,7 +123,7 @@ impl Network {
     pub(super) fn new(seed: u64) -> Self {
         Network {
             now: 0,
-            random: Random(seed),
+            random: Random::new(seed),
             latency: (100, 100),
             loss: 0.0,
             chaos: Chaos::default(),
@@ -149,6 +152,12 @@ impl Network {
         self.in_flight.peek().map_or(u64::MAX, |frame| frame.0.due)
     }
 
+    /// The frames in flight, each with its sender and receiver.
+    pub(super) fn frames(&self) -> impl Iterator<Item = (u64, u64, &[u8])> {
+        let frames = self.in_flight.iter().map(|entry| &entry.0);
+        frames.map(|frame| (frame.from.value(), frame.to.value(), &frame.bytes[..]))
+    }
+
     /// The next frame that has arrived. Frames whose link was cut while they travelled are dropped.
     pub(super) fn poll(&mut self) -> Option<Frame> {
         while self.next_arrival() <= self.now {
@@ -171,9 +180,9 @@ impl Network {
         *idle_at - self.now
     }
 
-    /// Returns the sender and the receiver of each link that is still transmitting, so that both
-    /// can be told of the progress. It returns nothing until the next interval has passed.
-    pub(super) fn poll_contacts(&mut self) -> Vec<(NodeId, NodeId)> {
+    /// Returns both ends of each link that is still transmitting, each with its peer and what that
+    /// peer is doing. It returns nothing until the next interval has passed.
+    pub(super) fn poll_contacts(&mut self) -> Vec<(NodeId, NodeId, Contact)> {
         if self.now < self.next_contact {
             return Vec::new();
         }
@@ -188,6 +197,7 @@ impl Network {
         let links = self.idle_at.keys().copied();
         links
             .filter(|(from, to)| self.connects(*from, *to))
+            .flat_map(|(from, to)| [(to, from, Contact::Sending), (from, to, Contact::Receiving)])
             .collect()
     }
 

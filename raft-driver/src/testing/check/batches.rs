@@ -36,7 +36,7 @@ impl<S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Check<'
         }
         self.split(&steps, || 1)?;
         for seed in 0..RANDOM_SPLITS {
-            let mut random = Random(seed);
+            let mut random = Random::new(seed);
             let len_max = 2 << seed;
             let len = || usize::try_from(1 + random.next() % len_max).unwrap_or(1);
             self.split(&steps, len)?;

@@ -62,20 +62,19 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     /// Gives a node's clock a drift: from its next start on, it counts `rate` microseconds in a
     /// second. A rate of 1,000,000 is exact.
     pub fn set_clock_rate(&mut self, id: u64, rate: u64) {
-        let position = self.position(id);
-        self.host.nodes[position].clock_rate = rate;
+        self.node_mut(id).clock_rate = rate;
     }
 
     /// Suspends a node's machine. Its monotonic clock stands still, and frames for it are lost.
     pub fn suspend(&mut self, id: u64) {
-        let position = self.position(id);
-        self.host.nodes[position].suspend(self.host.network.now);
+        let now = self.host.network.now;
+        self.node_mut(id).suspend(now);
     }
 
     /// Resumes a [suspended](Self::suspend) machine. Only its wall clock shows the lost time.
     pub fn resume(&mut self, id: u64) {
-        let position = self.position(id);
-        self.host.nodes[position].resume(self.host.network.now);
+        let now = self.host.network.now;
+        self.node_mut(id).resume(now);
     }
 
     /// The node's consensus protocol, while it runs and has a cluster.
@@ -106,24 +105,21 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
 
     /// Tells a node, if it runs, that the process of `peer` has ended, as the TCP transport would.
     pub fn report_down(&mut self, id: u64, peer: u64) {
-        let position = self.position(id);
         let now = self.host.network.now;
-        self.host.nodes[position].report_down(NodeId::new(peer), now);
+        self.node_mut(id).report_down(NodeId::new(peer), now);
     }
 
     /// The frames in flight, each with its sender and receiver.
     pub fn frames(&self) -> impl Iterator<Item = (u64, u64, &[u8])> {
-        let frames = self.host.network.in_flight.iter().map(|entry| &entry.0);
-        frames.map(|frame| (frame.from.value(), frame.to.value(), &frame.bytes[..]))
+        self.host.network.frames()
     }
 
     /// Delays a node's jobs of one kind: `journal`, `apply`, `save`, `receive` or `fetch`. With
     /// `Duration::MAX` they hang until this method sets another delay.
     pub fn delay_jobs(&mut self, id: u64, kind: &str, delay: Duration) {
-        let position = self.position(id);
         let kind = Job::KINDS.iter().position(|name| *name == kind);
         let kind = kind.expect("a kind of job");
         let now = self.host.network.now;
-        self.host.nodes[position].delay_jobs(kind, micros(delay), now);
+        self.node_mut(id).delay_jobs(kind, micros(delay), now);
     }
 }

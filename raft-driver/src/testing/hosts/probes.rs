@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorum::NodeId;
 
-use super::Hosts;
+use super::{Hosts, process_of};
 use crate::testing::network::{Chaos, micros};
 
 #[doc(hidden)]
@@ -34,8 +34,7 @@ impl Hosts {
     /// apply nothing more. Replicas that an earlier call has made hang resume, unless they are
     /// listed again.
     pub fn hang(&mut self, id: u64, replicas: &[u32]) {
-        let machine = self.machines.get_mut(&id);
-        if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {
+        if let Some(process) = process_of(&mut self.machines, id) {
             process.hung_replicas = replicas.iter().copied().collect();
             for task in mem::take(&mut process.hung_tasks) {
                 process.schedule(task, false, &mut self.network);
@@ -46,8 +45,7 @@ impl Hosts {
 
     /// Tells a host, if it runs, that the process of `peer` has ended, as the TCP transport would.
     pub fn report_down(&mut self, id: u64, peer: u64) {
-        let machine = self.machines.get_mut(&id);
-        if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {
+        if let Some(process) = process_of(&mut self.machines, id) {
             let now = process.clock(self.network.now);
             process.node.handle_peer_down(now, NodeId::new(peer));
             process.due = self.network.now;
@@ -56,8 +54,7 @@ impl Hosts {
 
     /// The frames in flight, each with its sender and receiver.
     pub fn frames(&self) -> impl Iterator<Item = (u64, u64, &[u8])> {
-        let frames = self.network.in_flight.iter().map(|entry| &entry.0);
-        frames.map(|frame| (frame.from.value(), frame.to.value(), frame.bytes.as_slice()))
+        self.network.frames()
     }
 
     /// Whether frames of one host reach the other.
