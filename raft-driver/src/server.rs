@@ -48,12 +48,13 @@ pub(crate) mod codec;
 pub(crate) mod commands;
 mod digest;
 mod envelope;
-mod error;
+pub(crate) mod error;
 mod event;
 mod handle;
 pub mod host;
 pub(crate) mod job;
 mod keys;
+mod machine;
 #[cfg(test)]
 mod models;
 pub(crate) mod offline;

@@ -4,7 +4,8 @@
 //! effect. A [`Stop`] ends the whole node, and all its calls with it.
 
 use std::any::Any;
-use std::{fmt, io};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::{error, fmt, io};
 
 use quorum::NodeId;
 use raft_core::error::{HandleError, RestoreError};
@@ -131,8 +132,8 @@ impl fmt::Display for Error {
     }
 }
 
-impl std::error::Error for Error {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+impl error::Error for Error {
+    fn source(&self) -> Option<&(dyn error::Error + 'static)> {
         match self {
             Error::Stopped(stop) => Some(stop),
             _ => None,
@@ -232,7 +233,7 @@ impl Stop {
 
     /// Converts the payload of a caught panic. A payload that is already a `Stop` is returned as it
     /// is.
-    pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Self {
+    fn panicked(panic: &(dyn Any + Send)) -> Self {
         if let Some(stop) = panic.downcast_ref::<Stop>() {
             return stop.clone();
         }
@@ -246,6 +247,14 @@ impl Stop {
     pub(crate) fn storage(error: impl Into<io::Error>) -> Self {
         let error = error.into();
         Stop::Storage(error.kind(), error.to_string())
+    }
+
+    pub(super) fn network(error: io::Error) -> Self {
+        Stop::Network(error.to_string())
+    }
+
+    pub(super) fn no_thread(error: &io::Error) -> Self {
+        Stop::Internal(format!("a thread cannot be started: {error}"))
     }
 }
 
@@ -272,7 +281,7 @@ impl fmt::Display for Stop {
     }
 }
 
-impl std::error::Error for Stop {}
+impl error::Error for Stop {}
 
 impl From<Stop> for io::Error {
     fn from(stop: Stop) -> Self {
@@ -295,4 +304,22 @@ impl From<RestoreError> for Stop {
     fn from(error: RestoreError) -> Self {
         Stop::Internal(error.to_string())
     }
+}
+
+/// Calls `run`, and turns a panic into an error.
+pub(super) fn catch_panic<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
+}
+
+pub(crate) fn invalid_input(why: impl Into<Box<dyn error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, why)
+}
+
+pub(crate) fn invalid_data(why: impl Into<Box<dyn error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+/// Puts `prefix` before an error's message, and keeps its kind.
+pub(crate) fn prefixed(prefix: impl fmt::Display, error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{prefix}: {error}"))
 }

@@ -12,7 +12,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::io::ErrorKind;
 use std::mem;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -24,10 +23,11 @@ use super::links::{GroupBacklog, GroupLink, Links};
 use super::pace::Pace;
 use crate::data::REJOIN;
 use crate::network::Link;
+use crate::server::error::catch_panic;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::{Budget, Hosted, Turn};
 use crate::server::shared::Shared;
-use crate::server::{Error, Stop, Waiting};
+use crate::server::{Error, Machine, Stop, Waiting};
 
 /// How soon a replica retries a link that was busy.
 pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(2);
@@ -148,10 +148,9 @@ impl Table {
         }
     }
 
-    /// The slot and the entry of a group's replica on this host.
-    pub(super) fn of_group(&self, group: u32) -> Option<(u32, &Entry)> {
-        let slot = *self.slots.get(&group)?;
-        Some((slot, self.entries.get(&slot)?))
+    /// The entry of a group's replica on this host.
+    pub(super) fn of_group(&self, group: u32) -> Option<&Entry> {
+        self.entries.get(self.slots.get(&group)?)
     }
 
     /// How many of the users' groups have a member here.
@@ -259,10 +258,10 @@ impl Table {
         };
 
         // Unwind safety: after a panic the replica is only halted.
-        let result = catch_unwind(AssertUnwindSafe(|| call(replica, turn)));
+        let result = catch_panic(|| call(replica, turn));
         let was_busy = link.was_busy.get();
         entry.update_counts(&mut self.counts);
-        match result.unwrap_or_else(|panic| Err(Stop::panicked(&*panic))) {
+        match result {
             Ok(value) => Some((value, was_busy)),
             Err(stop) => {
                 self.stop(slot, stop);
@@ -325,6 +324,11 @@ impl Entry {
         if new != self.counted {
             counts.replace(mem::replace(&mut self.counted, new), new);
         }
+    }
+
+    /// The protocol of the replica, if it runs and has joined its group.
+    pub(super) fn raft(&self) -> Option<&Machine> {
+        self.replica.as_ref()?.raft()
     }
 }
 

@@ -7,15 +7,16 @@
 //! while the catalog's group is unavailable.
 
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::mem;
 use std::sync::{Arc, Mutex};
 
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{Catalog, Command};
+use super::catalog::{Catalog, Command, Group};
 use super::journal::{Commit, Journal};
 use crate::network::lock;
+use crate::server::error::invalid_data;
 use crate::server::prelude::*;
 use crate::server::{Context, StateMachine};
 
@@ -75,6 +76,7 @@ impl StateMachine for State {
 }
 
 /// The copy, and the updates on their way into it: from `waiting` through `writing` to `catalog`.
+#[derive(Default)]
 pub(super) struct View {
     /// The random id of the host's directory.
     pub(super) disk: u64,
@@ -96,7 +98,7 @@ pub(super) struct View {
 
 fn invalid(why: impl ToString) -> io::Error {
     let why = format!("the host's catalog is unreadable: {}", why.to_string());
-    io::Error::new(ErrorKind::InvalidData, why)
+    invalid_data(why)
 }
 
 impl View {
@@ -104,13 +106,7 @@ impl View {
     pub(super) fn open(journal: &mut Journal, disk: u64) -> io::Result<Self> {
         let mut view = View {
             disk,
-            catalog: None,
-            recent: VecDeque::new(),
-            received: None,
-            waiting: Vec::new(),
-            writing: Vec::new(),
-            whole_bytes: 0,
-            commands_bytes: 0,
+            ..Self::default()
         };
 
         let stream = journal.stream(STREAM);
@@ -144,6 +140,10 @@ impl View {
     /// The version of the durable copy, or zero if there is none.
     pub(super) fn version(&self) -> u64 {
         self.catalog.as_ref().map_or(0, |catalog| catalog.version)
+    }
+
+    pub(super) fn group(&self, id: u32) -> Option<&Group> {
+        self.catalog.as_ref()?.groups.get(&id)
     }
 
     /// Returns the catalog if it lists `host` with this directory. Until then the host must not act

@@ -34,6 +34,7 @@ const LOAN_BYTES_MAX: usize = 4 << 20;
 /// The log is kept for a member that has been silent for less than this.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 
+#[derive(Default)]
 pub(super) struct Outgoing {
     /// The worker that reads from the disk. `None` while its job runs. Afterwards it keeps its task
     /// until the result has been sent.
@@ -52,21 +53,13 @@ pub(super) struct Outgoing {
     /// The member for which the last job has read snapshot chunks. `None` if that job has read
     /// entries.
     last_receiver: Option<NodeId>,
-    /// Whether the link is shared with other groups. If so, each job reads only one chunk's worth.
-    pub(super) shares_link: bool,
 }
 
 impl Outgoing {
     pub(super) fn new(fetcher: Fetcher) -> Self {
         Outgoing {
             fetcher: Some(Box::new(fetcher)),
-            fetches: VecDeque::new(),
-            transfers: BTreeMap::new(),
-            needing_snapshot: BTreeSet::new(),
-            term: Term::ZERO,
-            unreadable: LogIndex::ZERO,
-            last_receiver: None,
-            shares_link: false,
+            ..Self::default()
         }
     }
 
@@ -157,8 +150,9 @@ impl Outgoing {
 
         // Keep the log for the members that can still catch up from it, and after each snapshot
         // that is being sent.
-        let responsive =
-            Env::followers(raft).filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
+        let responsive = raft
+            .followers()
+            .filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
         let matched = responsive
             .map(|(_, progress)| progress.matched)
             .filter(|matched| *matched >= start);
@@ -204,7 +198,7 @@ impl Outgoing {
         }
 
         if self.fetcher.is_some()
-            && let Some(task) = self.next_task(link, store)
+            && let Some(task) = self.next_task(env, link, store)
             && let Some(mut fetcher) = self.fetcher.take()
         {
             fetcher.task = Some(task);
@@ -246,8 +240,9 @@ impl Outgoing {
 
     /// Chooses the next read. Reads of old entries alternate with reads of snapshot chunks, and the
     /// members take turns.
-    fn next_task(&mut self, link: &dyn Link, store: &Store) -> Option<Task> {
-        let (chunks, entries_bytes) = if self.shares_link {
+    fn next_task(&mut self, env: &Env, link: &dyn Link, store: &Store) -> Option<Task> {
+        // On a host the link is shared with other groups, so each job reads only one chunk's worth.
+        let (chunks, entries_bytes) = if env.is_hosted() {
             (1, CHUNK_BYTES_MAX)
         } else {
             (CHUNKS_PER_READ, LOAN_BYTES_MAX)

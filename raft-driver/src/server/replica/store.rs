@@ -87,8 +87,6 @@ pub(super) struct Store {
     /// The snapshots that the last pruning has kept.
     pruned: Vec<Snapshot>,
     pub(super) quota: Quota,
-    /// The setting `snapshot_log_bytes_min`.
-    log_bytes_min: u64,
     /// For a state on disk: its applied index when the node started. It cannot be frozen at an
     /// earlier entry. `None` for a state in memory.
     applied_at_start: Option<LogIndex>,
@@ -110,7 +108,7 @@ pub(super) struct Store {
     is_disk_full: bool,
     /// Whether the shared journal of a host of many groups is too long. If so, this group is to
     /// make a snapshot and drop its log, even if a member needs that log.
-    pub(super) is_shedding: bool,
+    is_shedding: bool,
 }
 
 impl Store {
@@ -118,7 +116,6 @@ impl Store {
         (log, index): (Log, Index),
         (storage, saver): (Storage, Saver),
         snapshot: Option<StoredSnapshot>,
-        log_bytes_min: u64,
         applied_at_start: Option<LogIndex>,
         mut quota: Quota,
     ) -> Self {
@@ -139,7 +136,6 @@ impl Store {
             planned: None,
             pruned: Vec::new(),
             quota,
-            log_bytes_min,
             applied_at_start,
             is_snapshot_wanted: false,
             may_export: true,
@@ -305,22 +301,22 @@ impl Store {
 
     /// Queues a frozen state for the save job, as a snapshot, a backup or a digest.
     pub(super) fn handle_frozen(&mut self, output: Output) {
-        match (output, mem::replace(&mut self.saving, Saving::Idle)) {
-            (Output::Snapshot(export), Saving::Freezing(last, content, roster)) => {
-                self.tasks.push_back(Task::Snapshot(export, roster, last));
-                self.saving = Saving::Writing(content);
-            }
-            (Output::Backup(export, backup, reply), saving) => {
+        match output {
+            Output::Snapshot(export) => match mem::replace(&mut self.saving, Saving::Idle) {
+                Saving::Freezing(last, content, roster) => {
+                    self.tasks.push_back(Task::Snapshot(export, roster, last));
+                    self.saving = Saving::Writing(content);
+                }
+                saving => self.saving = saving,
+            },
+            Output::Backup(export, backup, reply) => {
                 self.tasks.push_back(Task::Backup(export, backup, reply));
-                self.saving = saving;
             }
-            (Output::Digest(hash, index), saving) => {
+            Output::Digest(hash, index) => {
                 // A later digest supersedes one that has not begun.
                 self.tasks.retain(|task| !matches!(task, Task::Digest(..)));
                 self.tasks.push_back(Task::Digest(hash, index));
-                self.saving = saving;
             }
-            (Output::Snapshot(_), saving) => self.saving = saving,
         }
     }
 

@@ -29,8 +29,8 @@ impl Store {
         // independent of the size of the state.
         let is_requested = !self.requests.is_empty();
         let log_bytes = self.index.bytes_since(last);
-        let is_long =
-            log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
+        let is_long = log_bytes >= size.max(env.settings.snapshot_log_bytes_min)
+            || self.quota.wants_snapshot(env, log_bytes);
         let is_needed = is_long || self.is_shedding || (self.has_copy() && !self.is_sending);
 
         // A member needs the whole state. Otherwise a checkpoint is enough for a state on disk.
@@ -89,7 +89,8 @@ impl Store {
         // After the cut, a follower that is slightly behind would have to be served from the disk.
         // So wait up to one heartbeat interval for it, unless the window is running out of room.
         let is_behind = |matched| (base.index..index).contains(&matched);
-        let has_lagging_follower = Env::followers(raft)
+        let has_lagging_follower = raft
+            .followers()
             .any(|(node, progress)| is_behind(progress.matched) && env.is_heard(raft, node));
         if has_lagging_follower
             && env.now < until
