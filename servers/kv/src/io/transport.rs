@@ -291,6 +291,16 @@ impl Links {
         self.links.get(&peer)
     }
 
+    /// The link to a peer, if the peer can be sent to.
+    pub fn connected(&self, peer: NodeId) -> Option<&Rc<Link>> {
+        self.find(peer).filter(|link| link.is_connected())
+    }
+
+    /// Whether a peer can be sent to.
+    pub fn is_connected(&self, peer: NodeId) -> bool {
+        self.connected(peer).is_some()
+    }
+
     /// Each peer with its link.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Link)> {
         self.links.iter().map(|(peer, link)| (*peer, &**link))

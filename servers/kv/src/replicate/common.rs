@@ -272,12 +272,6 @@ impl Common {
             }
     }
 
-    pub(super) fn is_connected(&self, node: NodeId) -> bool {
-        self.links
-            .find(node)
-            .is_some_and(|link| link.is_connected())
-    }
-
     /// The time by which the next turn must run, or `None` if nothing is scheduled.
     pub(super) fn deadline(&self) -> Option<Clock> {
         let deadlines = [
@@ -336,21 +330,22 @@ impl Common {
 
     /// The status of another member, without its voting right and progress, which the engine adds.
     pub(super) fn peer_facts(&self, node: NodeId) -> PeerFacts {
-        let link = self.links.find(node);
+        // A member without a link is reported like one that was never connected.
+        let link = self.links.find(node).cloned().unwrap_or_default();
         PeerFacts {
             id: node.value(),
             client: self.store.address(node.value()).map(|known| {
                 let (host, port) = known.client_host_and_port();
                 (host.into(), port)
             }),
-            is_connected: link.is_some_and(|link| link.is_connected()),
+            is_connected: link.is_connected(),
             health: self.health.of(node.value()),
-            connected: link.and_then(|link| link.connected()),
-            connections: link.map_or(0, |link| link.connections()),
-            failures: link.map_or(0, |link| link.failures()),
-            queued: link.map_or(0, |link| link.queued()),
-            contact: link.and_then(|link| link.contact()),
-            reads: link.and_then(|link| link.reads()),
+            connected: link.connected(),
+            connections: link.connections(),
+            failures: link.failures(),
+            queued: link.queued(),
+            contact: link.contact(),
+            reads: link.reads(),
             ..PeerFacts::default()
         }
     }

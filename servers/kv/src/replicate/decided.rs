@@ -280,11 +280,9 @@ impl Common {
             // The peer is the one that must stop, or its history has not arrived. Its message is
             // dropped, unless it cannot send a history at all.
             Some(Ordering::Greater) | None => {
-                let link = self.links.find(peer);
+                let link = self.links.connected(peer);
                 // A peer that does not know this node's versions sends no history either.
-                Ok(link.is_some_and(|link| {
-                    link.is_connected() && (!has_history(link) || link.is_incoming_legacy.get())
-                }))
+                Ok(link.is_some_and(|link| !has_history(link) || link.is_incoming_legacy.get()))
             }
         }
     }

@@ -223,7 +223,7 @@ impl Engine {
     fn compact(&mut self) -> anyhow::Result<bool> {
         let raft = &self.raft;
         let members = raft.members().map(|member| member.identity.node);
-        let connected = members.filter(|node| self.common.is_connected(*node));
+        let connected = members.filter(|node| self.common.links.is_connected(*node));
         let matched: Vec<u64> = connected
             .filter_map(|node| Some(raft.matched(node)?.value()))
             .collect();

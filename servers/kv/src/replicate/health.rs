@@ -172,7 +172,7 @@ pub(crate) fn receive_report(engine: &dyn Replica, from: NodeId, frame: &[u8]) -
     }
 
     // A node that can send but not receive falls behind, so it counts as silent.
-    if common.is_connected(from) {
+    if common.links.is_connected(from) {
         inner.reports.insert(from.value(), (health, 0));
     }
 

@@ -302,9 +302,7 @@ impl Engine {
     }
 
     fn is_voter(&self) -> bool {
-        // The machine identifies a member by its rank in id order.
-        let rank = self.state.members.rank_of(self.own.node);
-        rank.is_some_and(|rank| self.state.members.voters().contains(rank))
+        self.state.members.is_voter(self.own.node)
     }
 
     /// Whether `members` includes this incarnation of the node.
@@ -315,14 +313,8 @@ impl Engine {
 
     /// The other voters that are connected, and so could take over the leadership.
     fn candidates(&self) -> impl Iterator<Item = NodeId> {
-        let members = self.state.members.iter();
-        let others = members.filter(|member| member.node != self.own.node);
-        let connected_voters = others.filter(|member| {
-            let link = self.common.links.find(member.node);
-            member.standing == state::Standing::Voter
-                && link.is_some_and(|link| link.is_connected())
-        });
-        connected_voters.map(|member| member.node)
+        let voters = self.state.members.voter_ids();
+        voters.filter(|node| *node != self.own.node && self.common.links.is_connected(*node))
     }
 
     /// The candidate with the most decided slots. The lowest id breaks a tie.

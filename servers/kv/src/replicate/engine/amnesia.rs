@@ -35,7 +35,7 @@ pub(super) fn intercept(
 ) -> anyhow::Result<bool> {
     // On the leader: the sender rejects an append for lack of an entry that it had acknowledged.
     if let Some(disputed) = raft.disputed(from, frame)
-        && let Some(link) = links.find(from).filter(|link| link.is_connected())
+        && let Some(link) = links.connected(from)
     {
         link.push_parts(&[&encode(&disputed)]);
     }

@@ -179,7 +179,7 @@ pub(super) fn candidates(raft: &Machine, links: &Links) -> impl Iterator<Item = 
         .filter(|member| can_succeed(member.standing))
         .map(|member| member.identity.node)
         .filter(move |node| *node != own)
-        .filter(|node| links.find(*node).is_some_and(|link| link.is_connected()))
+        .filter(|node| links.is_connected(*node))
 }
 
 /// The candidate with the highest match index. The lowest id breaks a tie.

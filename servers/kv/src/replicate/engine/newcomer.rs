@@ -50,8 +50,7 @@ impl Newcomer<'_> {
         if let Some(known) = other_incarnation {
             // Followers send each other no frames, so a connection also counts as a sign of life.
             // A connection ends when its pings go unanswered.
-            let is_connected = links.find(node).is_some_and(|link| link.is_connected());
-            let advice = if is_connected || answers(links, node) {
+            let advice = if links.is_connected(node) || answers(links, node) {
                 "and answers: run `kv join` with another id".to_owned()
             } else {
                 format!(
@@ -66,8 +65,8 @@ impl Newcomer<'_> {
         }
 
         // Neither of the new node's addresses may be a peer or client address of another member.
-        let others = members.iter().filter(|known| known.node != node);
-        others.into_iter().find_map(|other| {
+        let mut others = members.iter().filter(|known| known.node != node);
+        others.find_map(|other| {
             let known = store.address(other.node.value())?;
             let own = [self.peer, self.client];
             let taken = own

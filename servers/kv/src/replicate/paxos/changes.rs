@@ -50,14 +50,8 @@ impl Engine {
     /// Returns an error text if `next` changes the voters, and no majority of the new voters has
     /// responded recently. Such a change would make the group unavailable.
     fn quorum_objection(&self, next: &Members) -> Option<String> {
-        let voters_of = |members: &Members| -> Vec<NodeId> {
-            let voters = members
-                .iter()
-                .filter(|member| member.standing == Standing::Voter);
-            voters.map(|member| member.node).collect()
-        };
-        let current_voters = voters_of(&self.state.members);
-        let next_voters = voters_of(next);
+        let current_voters = Vec::from_iter(self.state.members.voter_ids());
+        let next_voters = Vec::from_iter(next.voter_ids());
 
         let is_responsive =
             |node: &&NodeId| **node == self.own.node || answers(&self.common.links, **node);

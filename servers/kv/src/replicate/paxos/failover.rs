@@ -17,7 +17,6 @@ use quorum::NodeId;
 
 use super::Engine;
 use super::message::{Body, WAIVER_VERSION};
-use super::send::send;
 
 /// The waivers that this node has received as a follower, and sent as the leader.
 #[derive(Debug, Default)]
@@ -37,16 +36,14 @@ impl Engine {
             return self.waivers.sent.clear();
         };
 
-        let progress = self.own_progress();
-        let links = &self.common.links;
-        for (node, link) in links.iter() {
+        for (node, link) in self.common.links.iter() {
             // Each new connection gets the waiver again, because the member may have restarted.
             let waiver = (ballot, link.connections());
             if link.is_connected()
                 && link.reads_messages.get() >= WAIVER_VERSION
                 && self.waivers.sent.insert(node, waiver) != Some(waiver)
             {
-                send(links, progress, node, &Body::Waiver(ballot));
+                self.send_all([(node, Body::Waiver(ballot))]);
             }
         }
     }

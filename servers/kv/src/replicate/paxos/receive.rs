@@ -19,11 +19,11 @@ use super::Engine;
 use super::batch::{WITHOUT_BALLOT, first_ballot};
 use super::machine::{self, write_index};
 use super::message::{self, Body, PIECE_BYTES_MAX, Progress};
-use super::send::send;
+
 use super::state::{Members, State};
 use crate::io::storage::Done;
 use crate::replicate::amnesia;
-use crate::replicate::common::LOADING;
+use crate::replicate::common::{Common, LOADING};
 use crate::replicate::decided::Run;
 use crate::replicate::engine::readiness::Readiness;
 
@@ -98,18 +98,9 @@ impl Engine {
                 self.offer(from)
             }
             Body::Fetch(snapshot, offset) => {
-                let progress = self.own_progress();
-                if let Some(piece) =
-                    self.common
-                        .log
-                        .chunk(offset, PIECE_BYTES_MAX, &self.common.storage)
-                {
-                    send(
-                        &self.common.links,
-                        progress,
-                        from,
-                        &Body::Piece(snapshot, offset, &piece),
-                    );
+                let Common { log, storage, .. } = &mut self.common;
+                if let Some(piece) = log.chunk(offset, PIECE_BYTES_MAX, storage) {
+                    self.send_all([(from, Body::Piece(snapshot, offset, &piece))]);
                 }
             }
             Body::Piece(snapshot, offset, data) => {

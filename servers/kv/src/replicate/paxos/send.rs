@@ -97,8 +97,7 @@ impl Engine {
             .map_err(|error| anyhow!(error))?
         {
             let node = members.node_at(frame.to);
-            let link = node.and_then(|node| self.common.links.find(node));
-            let Some(link) = link.filter(|link| link.is_connected()) else {
+            let Some(link) = node.and_then(|node| self.common.links.connected(node)) else {
                 continue;
             };
 
@@ -121,7 +120,7 @@ impl Engine {
     }
 
     /// Sends each message to its node, with this node's current progress.
-    pub(super) fn send_all(&self, messages: impl IntoIterator<Item = (NodeId, Body<'static>)>) {
+    pub(super) fn send_all<'a>(&self, messages: impl IntoIterator<Item = (NodeId, Body<'a>)>) {
         for (to, body) in messages {
             send(&self.common.links, self.own_progress(), to, &body);
         }
@@ -174,7 +173,7 @@ impl Engine {
 
 /// Sends a message if its receiver is connected, and drops it otherwise. Callers rely on retries.
 pub(super) fn send(links: &Links, progress: Progress, to: NodeId, body: &Body<'_>) {
-    let Some(link) = links.find(to).filter(|link| link.is_connected()) else {
+    let Some(link) = links.connected(to) else {
         return;
     };
     let payload = match body {

@@ -108,6 +108,18 @@ impl Members {
         }
     }
 
+    /// The ids of the voters.
+    pub(super) fn voter_ids(&self) -> impl Iterator<Item = NodeId> {
+        let voters = self
+            .iter()
+            .filter(|member| member.standing == Standing::Voter);
+        voters.map(|member| member.node)
+    }
+
+    pub(super) fn is_voter(&self, node: NodeId) -> bool {
+        self.voter_ids().any(|voter| voter == node)
+    }
+
     /// The ranks of the voters.
     pub(super) fn voters(&self) -> MemberSet {
         self.ranks_where(|standing| standing == Standing::Voter)

@@ -220,8 +220,7 @@ impl Engine {
         }
 
         if let Request::Lead(to) = request {
-            let member = self.state.members.find(to);
-            if member.is_none_or(|member| member.standing != Standing::Voter) {
+            if !self.state.members.is_voter(to) {
                 return refuse(&format!("ERR node {to} has no vote"));
             }
             if to == self.own.node {

@@ -344,7 +344,7 @@ impl Engine {
     fn matched(&self) -> Vec<u64> {
         let nodes = self.state.members.iter().map(|member| member.node);
         let connected =
-            nodes.filter(|node| self.leadership.is_some() && self.common.is_connected(*node));
+            nodes.filter(|node| self.leadership.is_some() && self.common.links.is_connected(*node));
         let held = connected.map(|node| self.machine.held(self.state.members.rank_of(node)?));
         held.map(|held| held.map_or(0, Slot::number)).collect()
     }
@@ -395,7 +395,7 @@ impl Engine {
                     && peers.any(|(node, peer)| {
                         peer.epoch == epoch
                             && peer.decided < self.applied.number()
-                            && self.common.is_connected(*node)
+                            && self.common.links.is_connected(*node)
                     })
             }
             None => {
