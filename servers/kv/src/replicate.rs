@@ -28,6 +28,7 @@ pub mod info;
 mod log;
 pub(crate) mod long;
 pub mod metrics;
+pub mod orders;
 mod pacing;
 pub mod paxos;
 pub(crate) mod quota;

@@ -117,10 +117,14 @@ impl ReplyHandle {
         }
     }
 
+    /// Writes a reply that needs no budget.
+    pub fn fill(&self, write: impl FnOnce(&mut Encoder<'_>)) {
+        self.outbox.fill(self.place, self.protocol, write);
+    }
+
     /// Answers with the error `text`.
     pub fn refuse(&self, text: &str) {
-        self.outbox
-            .fill(self.place, self.protocol, |encoder| encoder.error(text));
+        self.fill(|encoder| encoder.error(text));
     }
 
     /// Handles a request that was aborted because a key had changed.
@@ -130,15 +134,14 @@ impl ReplyHandle {
     /// and is answered with null.
     pub fn try_again(&self, job: Option<&Job>) {
         let Some(job) = job else {
-            let null = |encoder: &mut Encoder<'_>| encoder.null_array();
-            return self.outbox.fill(self.place, self.protocol, null);
+            return self.fill(|encoder| encoder.null_array());
         };
 
         let mut inner = self.outbox.0.borrow_mut();
         let is_last = self.place.0 + 1 == inner.first + inner.slots.len() as u64;
         inner.retry = is_last.then(|| job.clone());
         drop(inner);
-        self.outbox.fill(self.place, self.protocol, |encoder| {
+        self.fill(|encoder| {
             // If the job is retried, this slot stays empty, and the retry gives the reply.
             if !is_last {
                 encoder.error("TRYAGAIN a key changed while the script was in flight");

@@ -15,7 +15,7 @@ use anyhow::Context;
 use clocks::Instant;
 use node_io::journal::Position;
 use quorum::NodeId;
-use raft_core::{GroupId, LogIndex, Snapshot};
+use raft_core::{LogIndex, Snapshot};
 use resp::encode::Encoder;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::info;
@@ -36,6 +36,7 @@ use super::metrics::Metrics;
 use super::pacing::Pacing;
 use crate::base::watch::Watch;
 use crate::io::settings::Settings;
+use crate::io::slots::Node;
 use crate::io::storage::{Done, Failure, Opened, Storage, Trouble};
 use crate::io::transport::Links;
 use crate::state::archive::Origin;
@@ -287,14 +288,14 @@ impl Common {
     pub(super) fn back_up(
         &mut self,
         request: Backup,
-        group: GroupId,
-        applied: LogIndex,
+        facts: &RaftFacts,
         encoder: &mut Encoder<'_>,
     ) {
         let latest = Origin {
-            group: group.value(),
+            group: facts.group,
             snapshot: self.log.latest(),
         };
+        let applied = LogIndex::new(facts.applied);
         self.backups
             .answer(request, applied, latest, &self.storage, encoder);
     }
@@ -326,6 +327,31 @@ impl Common {
             is_loading: self.is_loading || self.may_lack_data(),
             raft,
         }
+    }
+
+    /// The part of the replication state that does not depend on the protocol.
+    pub(super) fn raft_facts(&self) -> RaftFacts {
+        let snapshot = self.log.latest();
+        RaftFacts {
+            id: self.settings.id,
+            snapshot: snapshot.last.index.value(),
+            snapshot_len: snapshot.size,
+            version: self.links.version(),
+            health: self.health.of(self.settings.id),
+            ..RaftFacts::default()
+        }
+    }
+
+    /// A member as clients see it, or `None` if its address is not in the map yet.
+    pub(super) fn node(&self, member: NodeId) -> Option<Node> {
+        let id = member.value();
+        let (host, port) = self.store.address(id)?.client_host_and_port();
+        Some(Node {
+            id,
+            host: host.to_owned(),
+            port,
+            health: self.health.of(id),
+        })
     }
 
     /// The status of another member, without its voting right and progress, which the engine adds.

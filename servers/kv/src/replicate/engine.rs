@@ -12,7 +12,6 @@
 //! library's `Instant`.
 //!
 //! - `input`: peer frames and storage completions.
-//! - `requests`: client reads and writes.
 //! - `pending`: writes that wait for their entry to be applied.
 //! - `reads`: reads that wait for leadership to be confirmed.
 //! - `members`: membership changes; `newcomer`: joins that are refused.
@@ -24,7 +23,7 @@
 //! - `amnesia`: members that have lost acknowledged entries.
 //! - `readiness`: whether clients should be sent here.
 //! - `events`, `status`: logging and status reports.
-//! - `replica`: the interface to the rest of the server.
+//! - `replica`: the interface to the rest of the server, with client reads and writes.
 
 mod amnesia;
 mod catch_up;
@@ -39,7 +38,7 @@ pub(crate) mod pending;
 pub(crate) mod readiness;
 pub(crate) mod reads;
 mod replica;
-mod requests;
+
 mod slow_links;
 pub(crate) mod status;
 mod thrift;
@@ -58,7 +57,7 @@ use crate::io::storage::CUT_SIZE;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::{APPLY_MAX, Common, LOADING};
 use crate::replicate::cuts::Window;
-use crate::replicate::replica::Replica as _;
+use crate::replicate::replica::{Replica as _, settle_writes};
 use crate::state::operation::{Change, Operation, version_of};
 use crate::state::store::FETCHED_MAX;
 use catch_up::CatchUp;
@@ -67,9 +66,6 @@ use machine::Machine;
 use members::Members;
 use reads::Reads;
 use thrift::Thrift;
-
-/// The delay before reads that got no ReadIndex ticket ask for one again.
-const READ_RETRY_DELAY: core::time::Duration = core::time::Duration::from_millis(10);
 
 /// A Raft node together with its map, its storage, and the requests that wait for it.
 #[derive(Debug)]
@@ -133,22 +129,9 @@ impl Engine {
         self.common.watch.now()
     }
 
-    /// The latest time for the next call of [`Engine::pump`].
-    pub fn deadline(&self) -> Option<Clock> {
-        let raft = self.raft.poll_timeout();
-        let raft = raft.map(|at| self.common.watch.when(at));
-        let reads = self
-            .reads
-            .want_ticket()
-            .then(|| Clock::now() + READ_RETRY_DELAY);
-        let members = self.members.deadline();
-        let leadership = self.leadership.deadline();
-        let deadlines = [raft, self.common.deadline(), reads, members, leadership];
-        deadlines
-            .into_iter()
-            .chain([self.thrift.deadline()])
-            .flatten()
-            .min()
+    /// The term in which this node leads, if any.
+    fn leader_term(&self) -> Option<Term> {
+        self.raft.is_leader().then(|| self.raft.term())
     }
 
     /// Takes one turn: does all work that is due. Returns whether clients that found no room should
@@ -208,7 +191,8 @@ impl Engine {
         if let Some(fault) = self.raft.fault() {
             bail!("the Raft node has stopped: {fault}");
         }
-        self.settle();
+        self.dismiss_reads();
+        settle_writes(self, self.leader_term());
         self.detect_own_removal();
 
         // A waiting request can proceed if the window has room again, if a leadership transfer has
@@ -283,8 +267,7 @@ impl Engine {
         let can_confirm = self.raft.is_leader() && self.reads.term() == self.raft.term();
         let must_reject = !can_confirm && !self.leadership.is_vacant(&self.raft);
         if must_reject && !self.reads.is_empty() {
-            let redirect = self.redirection();
-            self.reads.refuse(&redirect);
+            self.reads.refuse(&self.redirection(None));
         }
     }
 
@@ -295,7 +278,7 @@ impl Engine {
 
         // The map's version of operations covers only applied entries. A new leader also sends the
         // unapplied ones that it inherited, so it scans them once per term.
-        let leader_term = self.raft.is_leader().then(|| self.raft.term());
+        let leader_term = self.leader_term();
         if leader_term.is_some() && leader_term != self.versions_scanned_in {
             let mut index = self.raft.delivered().next();
             while let Some(entry) = self.raft.entry(index) {
@@ -388,36 +371,6 @@ impl Engine {
         }
         self.common.is_behind = applied_count == APPLY_MAX || store.is_turn_over();
         Ok(())
-    }
-
-    /// Answers the reads and writes that this node can no longer complete.
-    fn settle(&mut self) {
-        self.dismiss_reads();
-        if let Some(overwritten) = self.common.pending.take_overwritten() {
-            // Other entries were committed at their indices, so these writes never take effect, and
-            // the clients can safely retry them.
-            let text = self.redirection();
-            overwritten
-                .into_iter()
-                .for_each(|reply_to| reply_to.refuse(&text));
-        }
-
-        // A follower that cannot store entries applies no more until its disk has room, so it will
-        // not learn the outcomes of its pending writes.
-        if self.common.trouble.text().is_some() && !self.raft.is_leader() {
-            self.common.pending.give_up_from(LogIndex::ZERO);
-        }
-
-        let leader_term = self.raft.is_leader().then(|| self.raft.term());
-        self.common.pending.settle(leader_term, Clock::now());
-    }
-
-    /// Answers all waiting clients at once, without waiting for the outcome of their requests.
-    pub fn give_up(&mut self) {
-        self.common.pending.give_up_from(LogIndex::ZERO);
-        self.members.give_up();
-        self.leadership.give_up();
-        self.reads.refuse("TRYAGAIN this node is ending");
     }
 }
 

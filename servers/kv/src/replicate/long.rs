@@ -199,13 +199,7 @@ pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
     let common = engine.common_mut();
     match outbox.poll_take(&mut Context::from_waker(Waker::noop())) {
         _ if taken == Taken::NoRoom => common.long.unsent = Some(unsent),
-        Poll::Ready(refusal) => {
-            reply_to
-                .outbox
-                .fill(reply_to.place, reply_to.protocol, |encoder| {
-                    encoder.encoded(&refusal)
-                })
-        }
+        Poll::Ready(refusal) => reply_to.fill(|encoder| encoder.encoded(&refusal)),
         Poll::Pending if is_last => {
             // The client gets the reply to the last part.
             common.pending.readdress_last(unsent.reply_to);

@@ -57,7 +57,7 @@ use crate::io::settings::Timing;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::Common;
 use crate::replicate::engine::reads::Reads;
-use admin::AdminRequests;
+use crate::replicate::orders::{Order, Waiting};
 use amnesia::Suspects;
 use batch::{Batch, BatchBuilder};
 use catch_up::LogReads;
@@ -128,8 +128,10 @@ pub struct Engine {
     /// The heartbeat round in flight that confirms the leadership for waiting reads.
     read_ticket: Option<ReadTicket>,
     timing: Timing,
-    /// The operators' requests to change the members or the leader.
-    admin: AdminRequests,
+    /// The operators' orders to change the members or the leader. Each transfer names its target.
+    orders: Waiting<Order>,
+    /// The slot of the latest address change that this leader has batched.
+    address_slot: Option<Slot>,
     /// This leader has proposed a stop, or found one in its log, so it can propose nothing more.
     is_stopping: bool,
     /// Once a stop is applied: the next members, and until when a leader delays entering their
@@ -195,7 +197,8 @@ impl Engine {
             reads: Reads::default(),
             read_ticket: None,
             timing: restored.timing,
-            admin: AdminRequests::default(),
+            orders: Waiting::default(),
+            address_slot: None,
             is_stopping: false,
             next_epoch: None,
             changed_at: None,
@@ -292,7 +295,7 @@ impl Engine {
         self.next_batch.clear();
         self.proposed.clear();
         self.withdrawals += 1;
-        self.admin.forget_address_change();
+        self.address_slot = None;
     }
 
     /// The id of write `number` in the batch that this leader is building.

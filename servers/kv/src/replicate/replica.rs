@@ -14,9 +14,12 @@ use std::rc::Rc;
 use std::time::Instant as Clock;
 
 use quorum::NodeId;
-use raft_core::{GroupId, Identity, LogIndex};
+use raft_core::{GroupId, Identity, Incarnation, LogIndex, Term};
 
-use crate::base::outbox::Outbox;
+use super::engine::newcomer::Newcomer;
+use super::engine::status::encode_status;
+use super::orders::{Order, Request};
+use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::timestamp::Now;
 use crate::base::version::Version;
 use crate::io::pubsub::Hub;
@@ -93,6 +96,9 @@ pub trait Replica: Debug {
 
     /// All members, including this node.
     fn members(&self) -> Vec<NodeId>;
+
+    /// Each member with the name of its standing, such as `Voter`.
+    fn standings(&self) -> Vec<(Identity, String)>;
 
     /// The map, as far as this node has applied it.
     fn store(&self) -> &Store {
@@ -222,8 +228,44 @@ pub trait Replica: Debug {
         Now::read(self.store().clock())
     }
 
-    /// Submits an operator's `RAFT.*` command.
-    fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol);
+    /// Executes an operator's `RAFT.*` command. Any node answers queries, and the other commands
+    /// become [orders](Self::take_order).
+    fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol) {
+        let reply_to = ReplyHandle::reserve(outbox, 0, protocol);
+        let order = match *command {
+            Raft::Info => return reply_to.fill(|encoder| encoder.text(&self.raft_facts().text())),
+            Raft::Status => return reply_to.fill(|encoder| encode_status(self, encoder)),
+            Raft::Backup(request) => {
+                let facts = self.raft_facts();
+                return reply_to
+                    .fill(|encoder| self.common_mut().back_up(request, &facts, encoder));
+            }
+            Raft::Add {
+                id,
+                incarnation,
+                peer,
+                client,
+            } => {
+                let Ok(incarnation) = u32::try_from(incarnation) else {
+                    return reply_to.refuse("ERR an incarnation has 32 bits");
+                };
+                Order::Change(Request::Add(Newcomer {
+                    identity: Identity::new(NodeId::new(id), Incarnation::new(incarnation)),
+                    peer: peer.into(),
+                    client: client.into(),
+                }))
+            }
+            Raft::Remove { id } => Order::Change(Request::Remove(NodeId::new(id))),
+            Raft::Demote { id } => Order::Change(Request::Demote(NodeId::new(id))),
+            Raft::Promote { id } => Order::Change(Request::Promote(NodeId::new(id))),
+            Raft::Transfer { to } => Order::Transfer(to.map(NodeId::new)),
+        };
+        self.take_order(order, reply_to);
+    }
+
+    /// Starts a change of the members or of the leader, which only the leader accepts. The operator
+    /// is answered when it has succeeded, failed or timed out.
+    fn take_order(&mut self, order: Order, reply_to: ReplyHandle);
 
     /// Like `operate`, but refuses to remove or demote a voter if the remaining voters that are
     /// healthy and caught up would be no majority.
@@ -231,9 +273,10 @@ pub trait Replica: Debug {
         if let Raft::Remove { id } | Raft::Demote { id } = *command
             && let Some(text) = self.common().health.objection_to_removal(id)
         {
-            return outbox.reply(|out| Encoder::new(out, protocol).error(&text));
+            refuse(outbox, protocol, &text);
+        } else {
+            self.operate(command, outbox, protocol);
         }
-        self.operate(command, outbox, protocol);
     }
 
     /// The group as clients see it.
@@ -250,19 +293,16 @@ pub trait Replica: Debug {
     /// The reason why no clients should be sent to this node now, or `None` if it is ready.
     fn obstacle(&self) -> Option<String>;
 
-    /// Writes the error for a request that only the leader can serve: a redirection that names the
-    /// hash slot of `key`, if a leader is known.
-    fn redirect(&self, key: Option<&[u8]>, out: &mut Vec<u8>, protocol: Protocol) {
-        let slot = super::gate::own_slot(self.store().shard(), key);
-        Encoder::new(out, protocol).error(&self.topology().redirection(slot));
+    /// Answers a request that only the leader can serve with the [redirection](Self::redirection).
+    fn redirect(&self, key: Option<&[u8]>, outbox: &Outbox, protocol: Protocol) -> Taken {
+        refuse(outbox, protocol, &self.redirection(key))
     }
 
-    /// The error text of `redirect`, for requests whose key is no longer at hand.
-    fn redirection(&self) -> String {
-        let mut out = Vec::new();
-        self.redirect(None, &mut out, Protocol::Resp2);
-        let text = String::from_utf8_lossy(&out);
-        text.trim_start_matches('-').trim_end().to_owned()
+    /// The error for a request that only the leader can serve: a redirection that names the hash
+    /// slot of `key`, if a leader is known.
+    fn redirection(&self, key: Option<&[u8]>) -> String {
+        let slot = super::gate::own_slot(self.store().shard(), key);
+        self.topology().redirection(slot)
     }
 
     // ----- for the transport -----
@@ -351,4 +391,32 @@ pub trait Replica: Debug {
 
     /// Drops the replica and returns its storage, so that the writes in flight can finish.
     fn into_storage(self: Box<Self>) -> Storage;
+}
+
+/// Answers a request with an error.
+pub(super) fn refuse(outbox: &Outbox, protocol: Protocol, text: &str) -> Taken {
+    outbox.reply(|out| Encoder::new(out, protocol).error(text));
+    Taken::Yes
+}
+
+/// Answers the writes that this node can no longer complete. `leader_term` is the term in which it
+/// leads, if any.
+pub(super) fn settle_writes(engine: &mut impl Replica, leader_term: Option<Term>) {
+    // These writes never take effect, so their clients can safely retry them at the leader.
+    if let Some(overwritten) = engine.common_mut().pending.take_overwritten() {
+        let text = engine.redirection(None);
+        for reply_to in overwritten {
+            reply_to.refuse(&text);
+        }
+    }
+
+    // A follower that cannot store entries applies no more until its disk has room, so it will not
+    // learn the outcomes of its pending writes.
+    let Common {
+        pending, trouble, ..
+    } = engine.common_mut();
+    if trouble.text().is_some() && leader_term.is_none() {
+        pending.give_up_from(LogIndex::ZERO);
+    }
+    pending.settle(leader_term, Clock::now());
 }

@@ -209,9 +209,8 @@ impl Service<'_> {
     /// Answers with a redirection to the leader, which also aborts an open transaction.
     fn redirect(&mut self, key: Option<&[u8]>) -> Served {
         self.session.transaction.refuse();
-        let protocol = self.session.protocol();
-        let engine = &*self.engine;
-        self.outbox.reply(|out| engine.redirect(key, out, protocol));
+        self.engine
+            .redirect(key, self.outbox, self.session.protocol());
         PROCEED
     }
 

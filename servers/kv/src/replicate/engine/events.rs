@@ -1,8 +1,8 @@
 //! Logs the Raft node's events and reacts to them.
 //!
 //! The engine calls these methods in each turn. Most events are only logged or counted. The module
-//! also notices the node's own removal, and gives up the leadership when the node cannot serve or
-//! is shutting down. The *window* is the log's tail in memory.
+//! also notices the node's own removal, and gives up the leadership when the node cannot serve.
+//! The *window* is the log's tail in memory.
 
 use raft_core::{DropReason, Event, Role};
 use tracing::{debug, error, info, warn};
@@ -124,14 +124,5 @@ impl Engine {
         {
             warn!("cannot transfer leadership to node {to}: {refused}");
         }
-    }
-
-    /// Starts a leadership transfer to the most up-to-date member, unless one is in progress.
-    /// Returns whether a transfer is now in progress.
-    pub fn hand_over(&mut self) -> bool {
-        let now = self.now();
-        self.raft.transferring_to().is_some()
-            || successor(&self.raft, &self.common.links)
-                .is_some_and(|to| self.raft.transfer(now, to).is_ok())
     }
 }

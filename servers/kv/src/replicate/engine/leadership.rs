@@ -20,12 +20,7 @@ use super::machine::Machine;
 use crate::base::outbox::ReplyHandle;
 use crate::base::watch::Watch;
 use crate::io::transport::Links;
-
-/// How long an operator waits for the result of a transfer. It exceeds the Raft node's own timeout.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How often to check whether the successor leads, while an operator waits.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+use crate::replicate::orders::{NO_SUCCESSOR, Step, Waiting};
 
 /// How long clients wait for the successor to announce itself after this node has voted for it.
 const VACANCY_TIME_MAX: Duration = Duration::from_secs(1);
@@ -33,22 +28,14 @@ const VACANCY_TIME_MAX: Duration = Duration::from_secs(1);
 /// The state of leadership transfers, and of the requests that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
-    /// The operators that wait for the result of a transfer.
-    waiting: Vec<Waiting>,
+    /// The operators that wait for the result of a transfer, each with its target.
+    pub(super) waiting: Waiting<NodeId>,
     /// The target of the latest transfer, whether or not it succeeded.
     last_target: Option<NodeId>,
     /// Until when clients wait if this node loses leadership, during and after a transfer.
     vacancy_end: Option<Clock>,
     /// When this node campaigns because it has started as the only voter.
     campaign_at: Option<Clock>,
-}
-
-/// An operator's transfer request.
-#[derive(Debug)]
-struct Waiting {
-    to: NodeId,
-    reply_to: ReplyHandle,
-    deadline: Clock,
 }
 
 impl Leadership {
@@ -86,22 +73,17 @@ impl Leadership {
         reply_to: ReplyHandle,
     ) {
         let Some(to) = to.or_else(|| successor(raft, links)) else {
-            return reply_to.refuse("ERR no other member that could lead is connected");
+            return reply_to.refuse(NO_SUCCESSOR);
         };
         match raft.transfer(now, to) {
-            Ok(()) => self.waiting.push(Waiting {
-                to,
-                reply_to,
-                deadline: Clock::now() + TRANSFER_TIMEOUT,
-            }),
+            Ok(()) => self.waiting.push(to, reply_to),
             Err(refused) => reply_to.refuse(&format!("ERR {refused}")),
         }
     }
 
     /// When the engine must next call this module.
     pub(super) fn deadline(&self) -> Option<Clock> {
-        let check = (!self.waiting.is_empty()).then(|| Clock::now() + CHECK_INTERVAL);
-        [check, self.vacancy_end, self.campaign_at]
+        [self.waiting.deadline(), self.vacancy_end, self.campaign_at]
             .into_iter()
             .flatten()
             .min()
@@ -137,38 +119,21 @@ impl Leadership {
 
     /// Answers the operators whose transfers have succeeded, failed or timed out.
     pub(super) fn tick(&mut self, raft: &Machine) {
-        let now = Clock::now();
-        // A request is kept only while its outcome is open.
-        self.waiting.retain(|request| {
-            let Waiting {
-                to,
-                reply_to,
-                deadline,
-            } = request;
+        self.waiting.advance(|to, is_overdue| {
             if raft.leader() == Some(*to) {
-                reply_to
-                    .outbox
-                    .fill(reply_to.place, reply_to.protocol, |encoder| encoder.ok());
+                Step::Done
             } else if raft.is_leader() && raft.transferring_to().is_none() {
-                reply_to.refuse(&format!(
+                Step::Refused(format!(
                     "ERR node {to} did not take over in time; this node goes on"
-                ));
+                ))
             } else if let Some(other) = raft.leader().filter(|_| !raft.is_leader()) {
-                reply_to.refuse(&format!("ERR node {other} leads instead of node {to}"));
-            } else if now >= *deadline {
-                reply_to.refuse("UNCERTAIN the leader is unknown");
+                Step::Refused(format!("ERR node {other} leads instead of node {to}"))
+            } else if is_overdue {
+                Step::Refused("UNCERTAIN the leader is unknown".into())
             } else {
-                return true;
+                Step::Wait
             }
-            false
         });
-    }
-
-    /// Tells all waiting operators that the outcome is unknown, because this node is shutting down.
-    pub(super) fn give_up(&mut self) {
-        for Waiting { reply_to, .. } in self.waiting.drain(..) {
-            reply_to.refuse("UNCERTAIN this node is ending");
-        }
     }
 }
 

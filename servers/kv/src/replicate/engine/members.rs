@@ -8,10 +8,7 @@
 //! Addresses are part of the replicated *map* (the key-value state), not of Raft's configuration.
 //! To *announce* an address is to propose it as an entry. A leader is *established* once it has
 //! committed an entry of its own term, and `delivered` is Raft's applied index. `Instant` is a time
-//! on the Raft node's clock, and `Clock` is the standard library's `Instant`.
-
-use core::time::Duration;
-use std::time::Instant as Clock;
+//! on the Raft node's clock.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -26,59 +23,27 @@ use crate::base::timestamp::Now;
 use crate::base::version::Version;
 use crate::io::settings::Settings;
 use crate::io::transport::Links;
+use crate::replicate::orders::{LEADERSHIP_LOST, Request, Step, Waiting};
 use crate::state::operation::{Change as MapChange, Operation};
 use crate::state::store::Store;
 
 /// A new node is promoted to voter when it lags by at most this many entries.
 const PROMOTION_LAG_MAX: u64 = 1000;
 
-/// How long an operator waits for an answer.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The delay before a step that was not possible is tried again.
-const RETRY_DELAY: Duration = Duration::from_millis(20);
-
-/// The membership change that an operator requests.
-#[derive(Clone, Debug)]
-pub(super) enum Request {
-    /// Add a node, with its addresses for other nodes and for clients.
-    Add {
-        identity: Identity,
-        peer: Box<str>,
-        client: Box<str>,
-    },
-    Remove(NodeId),
-    /// Make a voter a learner, which is not promoted again automatically.
-    Demote(NodeId),
-    /// Make a demoted learner a voter again, once it has caught up.
-    Promote(NodeId),
-}
-
 /// An operator's request, and its progress.
 #[derive(Debug)]
-struct Task {
+pub(super) struct Task {
     request: Request,
-    reply_to: ReplyHandle,
-    deadline: Clock,
     /// The first step is proposed or done: recording the node's address, or whether it should vote.
     is_announced: bool,
     /// The entry that must commit for the request to complete, once this leader has appended it.
     accepted: Option<EntryId>,
 }
 
-/// The result of advancing a task in one turn.
-enum Step {
-    /// The task is not complete. A later turn continues it.
-    Wait,
-    Done,
-    /// The task has ended with this error reply.
-    Refused(String),
-}
-
 /// Pending membership requests.
 #[derive(Debug, Default)]
 pub(super) struct Members {
-    tasks: Vec<Task>,
+    pub(super) tasks: Waiting<Task>,
     /// The term in which this node, as leader, has announced its own address.
     announced_in: Option<Term>,
     /// The latest entry that records a new address of another member.
@@ -89,32 +54,19 @@ impl Members {
     /// Queues an operator's request. `reply_to` is answered when it has succeeded, failed or timed
     /// out.
     pub(super) fn submit(&mut self, request: Request, reply_to: ReplyHandle) {
-        self.tasks.push(Task {
+        let task = Task {
             request,
-            reply_to,
-            deadline: Clock::now() + CHANGE_TIMEOUT,
             is_announced: false,
             accepted: None,
-        });
-    }
-
-    /// Tells all waiting operators that the outcome is unknown, because this node is shutting down.
-    pub(super) fn give_up(&mut self) {
-        for task in self.tasks.drain(..) {
-            task.reply_to.refuse("UNCERTAIN this node is ending");
-        }
-    }
-
-    /// When to try the pending requests again.
-    pub(super) fn deadline(&self) -> Option<Clock> {
-        (!self.tasks.is_empty()).then(|| Clock::now() + RETRY_DELAY)
+        };
+        self.tasks.push(task, reply_to);
     }
 
     /// Advances all requests. An established leader also keeps the addresses up to date, and
     /// promotes the learners that have caught up.
     pub(super) fn tick(
         &mut self,
-        raft_now: Instant,
+        now: Instant,
         raft: &mut Machine,
         store: &Store,
         settings: &Settings,
@@ -123,32 +75,17 @@ impl Members {
         if raft.is_established() {
             self.announce_self(raft, store, settings);
             self.announce_moves(raft, store, links);
-            promote(raft_now, raft, store);
+            promote(now, raft, store);
         }
 
-        let now = Clock::now();
-        self.tasks.retain_mut(|task| {
-            let step = match task.step(raft_now, raft, store, links) {
-                Step::Wait if now >= task.deadline => Step::Refused(match task.accepted {
-                    Some(_) => "UNCERTAIN the change is in the log and not complete yet".into(),
-                    None => "TRYAGAIN the change was not possible in time".into(),
-                }),
-                step => step,
-            };
-            match step {
-                Step::Wait => return true,
-                Step::Done => {
-                    let ReplyHandle {
-                        outbox,
-                        place,
-                        protocol,
-                    } = &task.reply_to;
-                    outbox.fill(*place, *protocol, |encoder| encoder.ok());
-                }
-                Step::Refused(text) => task.reply_to.refuse(&text),
-            }
-            false
-        });
+        let step = |task: &mut Task, is_overdue| match task.step(now, raft, store, links) {
+            Step::Wait if is_overdue => Step::Refused(match task.accepted {
+                Some(_) => "UNCERTAIN the change is in the log and not complete yet".into(),
+                None => "TRYAGAIN the change was not possible in time".into(),
+            }),
+            step => step,
+        };
+        self.tasks.advance(step);
     }
 
     /// Once per term, proposes the leader's own addresses if the map lacks them, and drops the
@@ -194,26 +131,19 @@ impl Task {
         }
         if !raft.is_leader() {
             return Step::Refused(if self.is_announced {
-                "UNCERTAIN the leadership was lost during the change".into()
+                LEADERSHIP_LOST.into()
             } else {
                 "TRYAGAIN this node stepped down; nothing changed".into()
             });
         }
 
         let change = match &self.request {
-            Request::Add {
-                identity,
-                peer,
-                client,
-            } => {
-                let is_member = raft
-                    .members()
-                    .any(|member| member.identity.node == identity.node);
-                let newcomer = Newcomer {
-                    identity: *identity,
+            Request::Add(newcomer) => {
+                let Newcomer {
+                    identity,
                     peer,
                     client,
-                };
+                } = newcomer;
                 let members: Vec<Identity> = raft.members().map(|member| member.identity).collect();
                 if let Some(objection) = newcomer.objection(&members, links, store) {
                     return Step::Refused(objection);
@@ -226,7 +156,7 @@ impl Task {
                     return Step::Wait;
                 }
                 self.is_announced = true;
-                if is_member {
+                if members.contains(identity) {
                     // The node is already a member, so only its address may change. Wait until the
                     // log is applied up to its current end, which includes the address.
                     self.accepted = Some(raft.last()).filter(|last| last.term == raft.term());
@@ -285,12 +215,12 @@ impl Task {
                     links.remove(*node);
                     forget(raft, store, node.value());
                 }
-                Request::Add { .. } if raft.delivered() < accepted.index => return Step::Wait,
-                Request::Add {
+                Request::Add(_) if raft.delivered() < accepted.index => return Step::Wait,
+                Request::Add(Newcomer {
                     identity,
                     peer,
                     client,
-                } => {
+                }) => {
                     let node = identity.node.value();
                     if !is_known(store, node, peer, client) {
                         // The map had this address when the node was announced, but an entry in
@@ -298,9 +228,7 @@ impl Task {
                         if let Some(again) = propose_address(raft, store, node, peer, client) {
                             self.accepted = Some(again);
                         } else if !raft.is_leader() {
-                            return Step::Refused(
-                                "UNCERTAIN the leadership was lost during the change".into(),
-                            );
+                            return Step::Refused(LEADERSHIP_LOST.into());
                         }
                         return Step::Wait;
                     }
@@ -322,7 +250,7 @@ impl Task {
         if is_same_term && raft.is_leader() {
             Step::Wait
         } else {
-            Step::Refused("UNCERTAIN the leadership was lost during the change".into())
+            Step::Refused(LEADERSHIP_LOST.into())
         }
     }
 }

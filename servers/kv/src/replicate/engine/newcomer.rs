@@ -26,15 +26,16 @@ pub(crate) fn answers(links: &Links, node: NodeId) -> bool {
 }
 
 /// A node that an operator wants to add.
-pub(crate) struct Newcomer<'a> {
+#[derive(Clone, Debug)]
+pub struct Newcomer {
     pub(crate) identity: Identity,
     /// Its address for other nodes.
-    pub(crate) peer: &'a str,
+    pub(crate) peer: Box<str>,
     /// Its address for clients.
-    pub(crate) client: &'a str,
+    pub(crate) client: Box<str>,
 }
 
-impl Newcomer<'_> {
+impl Newcomer {
     /// Returns the error for the operator if this node must not be added to `members`, or `None` if
     /// it may join.
     pub(crate) fn objection(
@@ -68,10 +69,10 @@ impl Newcomer<'_> {
         let mut others = members.iter().filter(|known| known.node != node);
         others.find_map(|other| {
             let known = store.address(other.node.value())?;
-            let own = [self.peer, self.client];
+            let own = [&self.peer, &self.client];
             let taken = own
                 .into_iter()
-                .find(|address| [&*known.peer, &*known.client].contains(address))?;
+                .find(|address| [&known.peer, &known.client].contains(address))?;
             Some(format!("ERR node {} is the one at {taken}", other.node))
         })
     }
@@ -98,12 +99,12 @@ mod tests {
         };
         let stamp = Timestamp(1);
         store.apply(&Operation { stamp, change });
-        let ask = |node, incarnation, peer, client, links: &Links| {
+        let ask = |node, incarnation, peer: &str, client: &str, links: &Links| {
             let identity = identity(node, incarnation);
             let newcomer = Newcomer {
                 identity,
-                peer,
-                client,
+                peer: peer.into(),
+                client: client.into(),
             };
             newcomer.objection(&members, links, &store)
         };

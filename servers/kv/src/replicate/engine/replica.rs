@@ -1,6 +1,7 @@
 //! Implements `Replica`, the server's interface to a consensus protocol, for the Raft engine.
 //!
-//! The methods are documented on the trait, in [`replica`](crate::replicate::replica). Most only
+//! The methods are documented on the trait, in [`replica`](crate::replicate::replica). A write is
+//! proposed at once, and a read waits for the leadership to be confirmed. Most other methods only
 //! forward to the Raft node, or to the engine's other modules.
 //!
 //! Where a method seems to call itself, it calls the inherent method of the same name, which takes
@@ -10,20 +11,36 @@ use std::rc::Rc;
 use std::time::Instant as Clock;
 
 use quorum::NodeId;
+use raft_core::error::ProposeError;
 use raft_core::{EntryKind, GroupId, Identity, LogIndex};
 
 use super::Engine;
+use super::leadership::successor;
 use super::readiness::Readiness;
-use crate::base::outbox::Outbox;
+use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
 use crate::replicate::info::RaftFacts;
-use crate::replicate::replica::{Outlook, Replica, Taken};
+use crate::replicate::orders::Order;
+use crate::replicate::replica::{Outlook, Replica, Taken, refuse};
 use crate::state::answer::{PendingRead, Reply};
-use crate::state::command::{Raft, Write};
+use crate::state::command::Write;
 use resp::Protocol;
+
+/// The delay before reads that got no ReadIndex ticket ask for one again.
+const READ_RETRY_DELAY: core::time::Duration = core::time::Duration::from_millis(10);
+
+impl Engine {
+    /// Whether requests must wait: for the successor after a leadership transfer, for a write that
+    /// enters the log in parts, or for this leader to load a snapshot.
+    fn is_unsettled(&self) -> bool {
+        self.leadership.is_vacant(&self.raft)
+            || self.common.long.is_busy()
+            || (self.common.is_loading && self.raft.is_leader())
+    }
+}
 
 impl Replica for Engine {
     fn common(&self) -> &Common {
@@ -47,6 +64,13 @@ impl Replica for Engine {
         members.map(|member| member.identity.node).collect()
     }
 
+    fn standings(&self) -> Vec<(Identity, String)> {
+        let members = self.raft.members();
+        members
+            .map(|member| (member.identity, format!("{:?}", member.standing)))
+            .collect()
+    }
+
     fn applied(&self) -> LogIndex {
         self.applied
     }
@@ -62,7 +86,57 @@ impl Replica for Engine {
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        self.write(write, reply, outbox, protocol)
+        let refuse = |text: &str| refuse(outbox, protocol, text);
+        if self.is_unsettled() {
+            return Taken::NoRoom;
+        }
+
+        // A leader that cannot store writes refuses them, unless it is transferring its leadership:
+        // the write then waits for the successor.
+        let is_staying = self.raft.is_leader() && self.raft.transferring_to().is_none();
+        if let Some(trouble) = self.common.trouble.refuses(write, &self.common.storage)
+            && is_staying
+        {
+            return refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
+        }
+
+        // A script's write keeps the time at which the script ran, so that the same keys count as
+        // expired.
+        let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
+
+        // Refuse an operation that some member could not decode, and any write while a restored
+        // group waits for its members.
+        if self.raft.is_leader()
+            && let Some(objection) = self.objection(operation.change.version())
+        {
+            return refuse(&objection);
+        }
+
+        self.payload.clear();
+        operation.encode(&mut self.payload);
+        match self.raft.propose(&self.payload) {
+            Ok(id) => {
+                let reply_to = ReplyHandle::reserve(outbox, reply.size(), protocol);
+                self.common.pending.push(id, reply_to, reply);
+                Taken::Yes
+            }
+            Err(ProposeError::NotLeader { .. }) => {
+                self.redirect(write.first_key(), outbox, protocol)
+            }
+            // The in-memory log is full. Ask for a compaction, after which the write is retried.
+            Err(ProposeError::Full) => {
+                self.common.cuts.note_window_full();
+                Taken::NoRoom
+            }
+            // The write is retried after more entries have committed, or after the transfer: at the
+            // successor, or here if the transfer fails.
+            Err(ProposeError::Uncommitted { .. } | ProposeError::Transferring { .. }) => {
+                Taken::NoRoom
+            }
+            Err(refused @ (ProposeError::TooLarge { .. } | ProposeError::Faulted(_))) => {
+                refuse(&format!("ERR {refused}"))
+            }
+        }
     }
 
     fn read(
@@ -72,7 +146,20 @@ impl Replica for Engine {
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        self.read(pending_read, key, outbox, protocol)
+        if self.is_unsettled() {
+            return Taken::NoRoom;
+        }
+        if !self.raft.is_leader() {
+            return self.redirect(key, outbox, protocol);
+        }
+
+        let reply_to = ReplyHandle::reserve(outbox, pending_read.size(), protocol);
+        // The read will see exactly the entries that are in the log now.
+        let position = self.raft.last().index;
+        let log_time = self.common.store.clock();
+        self.reads
+            .park(position, self.raft.term(), log_time, pending_read, reply_to);
+        Taken::Yes
     }
 
     fn outlook(&mut self) -> Outlook {
@@ -112,8 +199,18 @@ impl Replica for Engine {
         u64::from(self.raft.term().value())
     }
 
-    fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol) {
-        self.operate(command, outbox, protocol);
+    fn take_order(&mut self, order: Order, reply_to: ReplyHandle) {
+        if !self.raft.is_leader() {
+            return reply_to.refuse(&self.redirection(None));
+        }
+        let now = self.now();
+        match order {
+            Order::Change(request) => self.members.submit(request, reply_to),
+            Order::Transfer(to) => {
+                self.leadership
+                    .transfer(&mut self.raft, now, &self.common.links, to, reply_to)
+            }
+        }
     }
 
     fn topology(&self) -> Topology {
@@ -137,13 +234,11 @@ impl Replica for Engine {
     }
 
     fn unreachable(&mut self, peer: NodeId) -> anyhow::Result<()> {
-        let now = self.now();
-        Ok(self.raft.handle_unreachable(now, peer)?)
+        Ok(self.raft.handle_unreachable(self.now(), peer)?)
     }
 
     fn peer_down(&mut self, peer: NodeId) {
-        let now = self.now();
-        self.raft.handle_peer_down(now, peer);
+        self.raft.handle_peer_down(self.now(), peer);
     }
 
     fn report(&mut self, done: Done) -> anyhow::Result<()> {
@@ -151,7 +246,21 @@ impl Replica for Engine {
     }
 
     fn deadline(&self) -> Option<Clock> {
-        self.deadline()
+        let raft = self.raft.poll_timeout();
+        let raft = raft.map(|at| self.common.watch.when(at));
+        let reads = self
+            .reads
+            .want_ticket()
+            .then(|| Clock::now() + READ_RETRY_DELAY);
+        let deadlines = [
+            raft,
+            reads,
+            self.common.deadline(),
+            self.members.tasks.deadline(),
+            self.leadership.deadline(),
+            self.thrift.deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     fn pump(&mut self) -> anyhow::Result<bool> {
@@ -159,7 +268,10 @@ impl Replica for Engine {
     }
 
     fn hand_over(&mut self) -> bool {
-        self.hand_over()
+        let now = self.now();
+        self.raft.transferring_to().is_some()
+            || successor(&self.raft, &self.common.links)
+                .is_some_and(|to| self.raft.transfer(now, to).is_ok())
     }
 
     fn other_leader(&self) -> Option<NodeId> {
@@ -167,7 +279,10 @@ impl Replica for Engine {
     }
 
     fn give_up(&mut self) {
-        self.give_up();
+        self.common.pending.give_up_from(LogIndex::ZERO);
+        self.members.tasks.give_up();
+        self.leadership.waiting.give_up();
+        self.reads.refuse("TRYAGAIN this node is ending");
     }
 
     fn into_storage(self: Box<Self>) -> Storage {

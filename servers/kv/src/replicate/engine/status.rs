@@ -1,44 +1,27 @@
-//! A Raft node's status reports on itself and its group, and the dispatch of operator commands.
+//! A Raft node's status reports on itself and its group.
 //!
 //! The reports feed `CLUSTER SLOTS`, `INFO`, `RAFT.INFO`, `RAFT.STATUS`, `/readyz` and the metrics.
-//! Membership changes go on to `members`, and leadership transfers to `leadership`. A member's
-//! *standing* is its role in the configuration, such as voter or learner.
+//! A member's *standing* is its role in the configuration, such as voter or learner.
 
-use core::time::Duration;
-use std::rc::Rc;
+use core::fmt::Display;
 
-use clocks::Instant;
 use quorum::NodeId;
-use raft_core::{CatchingUp, Identity, Incarnation, Role, Standing};
+use raft_core::{CatchingUp, Role, Standing};
 
 use super::Engine;
-use super::members::Request;
 use super::readiness::Conditions;
-use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::protocol::Protocol;
 use crate::base::version::Version;
-use crate::io::slots::{Health, Node, Topology};
-use crate::replicate::common::Common;
+use crate::io::slots::{Health, Topology};
 use crate::replicate::info::{PeerFacts, RaftFacts};
-use crate::replicate::replica::Replica as _;
-use crate::state::command::Raft;
-use resp::Protocol as RespVersion;
+use crate::replicate::replica::Replica;
 use resp::encode::Encoder;
 
 impl Engine {
     /// The group as clients see it.
     pub fn topology(&self) -> Topology {
         let members = self.raft.members();
-        let nodes = members.filter_map(|member| {
-            let id = member.identity.node.value();
-            let (host, port) = self.common.store.address(id)?.client_host_and_port();
-            Some(Node {
-                id,
-                host: host.to_owned(),
-                port,
-                health: self.common.health.of(id),
-            })
-        });
+        let nodes = members.filter_map(|member| self.common.node(member.identity.node));
 
         // A removed node never learns the next leader, so it names the target of its transfer.
         let successor = self
@@ -51,20 +34,18 @@ impl Engine {
             own_id: self.common.settings.id,
             leader: leader.map(NodeId::value),
             last_leader: self.leader_contact.map(|(leader, _)| leader.value()),
-            term: u64::from(self.raft.term().value()),
+            term: self.term_number(),
             nodes: nodes.collect(),
         }
     }
 
     /// The protocol's part of the node's status.
     pub fn raft_facts(&self) -> RaftFacts {
-        let snapshot = self.common.log.latest();
         RaftFacts {
             protocol: Protocol::Raft,
             group: self.raft.group().value(),
-            id: self.common.settings.id,
             role: role(self.raft.role()),
-            term: u64::from(self.raft.term().value()),
+            term: self.term_number(),
             leader: self.raft.leader().map(NodeId::value),
             commit: self.raft.commit().value(),
             applied: self.applied.value(),
@@ -74,11 +55,8 @@ impl Engine {
             is_voter: self.raft.is_voter(),
             window_used: self.raft.log_bytes() as u64,
             window_len: self.raft.log_bytes_max() as u64,
-            snapshot: snapshot.last.index.value(),
-            snapshot_len: snapshot.size,
-            version: self.common.links.version(),
-            health: self.common.health.of(self.common.settings.id),
             peers: self.peers().collect(),
+            ..self.common.raft_facts()
         }
     }
 
@@ -114,7 +92,7 @@ impl Engine {
                 .members()
                 .any(|member| member.identity.node == own),
             leader,
-            silence: contact.map(|(_, at)| self.since(at)),
+            silence: contact.map(|(_, at)| self.now().saturating_since(at).into()),
             trouble: self.common.storage_trouble(),
             applied: self.applied,
         };
@@ -131,130 +109,52 @@ impl Engine {
         }
         Some(progress)
     }
-
-    /// The time that has passed since `at` on the Raft node's clock.
-    fn since(&self, at: Instant) -> Duration {
-        let micros = self.now().as_micros().saturating_sub(at.as_micros());
-        Duration::from_micros(micros)
-    }
-
-    /// Executes an operator's command. Any node answers queries, but only the leader accepts
-    /// membership changes and leadership transfers.
-    pub fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: RespVersion) {
-        let request = match *command {
-            Raft::Info => {
-                let text = self.raft_facts().text();
-                return outbox.reply(|out| Encoder::new(out, protocol).text(&text));
-            }
-            Raft::Status => {
-                outbox.reply(|out| self.status(&mut Encoder::new(out, protocol)));
-                return;
-            }
-            Raft::Backup(backup) => {
-                let group = self.raft.group();
-                let applied = self.applied;
-                return outbox.reply(|out| {
-                    self.common
-                        .back_up(backup, group, applied, &mut Encoder::new(out, protocol))
-                });
-            }
-            Raft::Add {
-                id,
-                incarnation,
-                peer,
-                client,
-            } => {
-                let Ok(incarnation) = u32::try_from(incarnation) else {
-                    let text = "ERR an incarnation has 32 bits";
-                    return outbox.reply(|out| Encoder::new(out, protocol).error(text));
-                };
-                Request::Add {
-                    identity: Identity::new(NodeId::new(id), Incarnation::new(incarnation)),
-                    peer: peer.into(),
-                    client: client.into(),
-                }
-            }
-            Raft::Remove { id } => Request::Remove(NodeId::new(id)),
-            Raft::Demote { id } => Request::Demote(NodeId::new(id)),
-            Raft::Promote { id } => Request::Promote(NodeId::new(id)),
-            Raft::Transfer { to } => return self.transfer(to.map(NodeId::new), outbox, protocol),
-        };
-
-        if !self.raft.is_leader() {
-            return outbox.reply(|out| self.redirect(None, out, protocol));
-        }
-        let reply_to = ReplyHandle::reserve(outbox, 0, protocol);
-        self.members.submit(request, reply_to);
-    }
-
-    /// Starts a leadership transfer for an operator, to `to` or else to the most up-to-date member.
-    fn transfer(&mut self, to: Option<NodeId>, outbox: &Rc<Outbox>, protocol: RespVersion) {
-        if !self.raft.is_leader() {
-            return outbox.reply(|out| self.redirect(None, out, protocol));
-        }
-        let reply_to = ReplyHandle::reserve(outbox, 0, protocol);
-        let now = self.now();
-        self.leadership
-            .transfer(&mut self.raft, now, &self.common.links, to, reply_to);
-    }
-
-    /// Answers `RAFT.STATUS`.
-    fn status(&self, encoder: &mut Encoder<'_>) {
-        let members = self.raft.members().map(|member| {
-            let identity = member.identity;
-            (identity, format!("{:?}", member.standing))
-        });
-        encode_status(&self.raft_facts(), members, &self.common, encoder);
-    }
 }
 
 /// Encodes the reply to `RAFT.STATUS` for either protocol. A node that wants to join sends this
-/// command first. `members` yields each member with the name of its standing, such as `Voter`.
-pub(crate) fn encode_status(
-    facts: &RaftFacts,
-    members: impl Iterator<Item = (Identity, String)>,
-    common: &Common,
-    encoder: &mut Encoder<'_>,
-) {
+/// command first.
+pub(crate) fn encode_status(engine: &(impl Replica + ?Sized), encoder: &mut Encoder<'_>) {
+    let common = engine.common();
+    let facts = &engine.raft_facts();
     let leader = facts
         .leader
         .map_or(String::new(), |leader| leader.to_string());
     let is_ready = facts.health == Health::Online && common.storage_trouble().is_none();
-    let fields = [
-        ("group", format!("{:016x}", facts.group)),
-        ("protocol", facts.protocol.name().to_owned()),
-        ("release", server_kit::RELEASE.to_string()),
-        ("id", facts.id.to_string()),
-        ("role", facts.role.to_owned()),
-        ("term", facts.term.to_string()),
-        ("leader", leader),
-        ("commit", facts.commit.to_string()),
-        ("applied", facts.applied.to_string()),
-        ("last", facts.last.to_string()),
-        ("durable", facts.durable.to_string()),
-        ("window", facts.window_len.to_string()),
-        ("window-used", facts.window_used.to_string()),
-        ("snapshot", facts.snapshot.to_string()),
-        ("snapshot-bytes", facts.snapshot_len.to_string()),
+    let fields: [(&str, &dyn Display); _] = [
+        ("group", &format!("{:016x}", facts.group)),
+        ("protocol", &facts.protocol.name()),
+        ("release", &server_kit::RELEASE),
+        ("id", &facts.id),
+        ("role", &facts.role),
+        ("term", &facts.term),
+        ("leader", &leader),
+        ("commit", &facts.commit),
+        ("applied", &facts.applied),
+        ("last", &facts.last),
+        ("durable", &facts.durable),
+        ("window", &facts.window_len),
+        ("window-used", &facts.window_used),
+        ("snapshot", &facts.snapshot),
+        ("snapshot-bytes", &facts.snapshot_len),
         // The version of operations that the log has, and the latest that this node can decode.
-        ("version", facts.version.to_string()),
-        ("reads", Version::LATEST.to_string()),
+        ("version", &facts.version),
+        ("reads", &Version::LATEST),
         // The phase of the group's bootstrap.
-        ("founding", common.founding.to_string()),
-        ("ready", u8::from(is_ready).to_string()),
-        ("health", common.health.group().to_string()),
+        ("founding", &common.founding),
+        ("ready", &u8::from(is_ready)),
+        ("health", &common.health.group()),
     ];
 
     // The additional field is the list of members.
     encoder.map(fields.len() + 1);
     for (name, value) in fields {
         encoder.bulk(name.as_bytes());
-        encoder.bulk(value.as_bytes());
+        encoder.bulk(value.to_string().as_bytes());
     }
 
     encoder.bulk(b"members");
     encoder.array(facts.members);
-    for (identity, standing) in members {
+    for (identity, standing) in engine.standings() {
         let id = identity.node.value();
         let incarnation = identity.incarnation;
         let address = common.store.address(id);
@@ -315,12 +215,19 @@ fn role(role: Role) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use core::time::Duration;
+
+    use clocks::Instant;
+
     use super::*;
+
     use crate::io::settings::{Changes, Settings, Timing};
+    use crate::replicate::common::Common;
     use crate::replicate::engine::machine::Machine;
     use crate::replicate::setup;
     use raft_core::{
-        Append, Body, Config, Entries, EntryId, GroupId, LogIndex, Message, Raft, Round, Term, wire,
+        Append, Body, Config, Entries, EntryId, GroupId, Incarnation, LogIndex, Message, Raft,
+        Round, Term, wire,
     };
 
     const WINDOW_BYTES: usize = 64 * 1024;

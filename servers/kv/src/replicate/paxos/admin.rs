@@ -1,90 +1,20 @@
-//! Operators' requests to change the members or the leader.
+//! The members that an operator's request asks for.
 //!
-//! The Paxos engine queues the requests here, and `changes` carries them out. Each membership
-//! change ends the *epoch*, a period of fixed membership, and the next epoch begins with the new
-//! members.
+//! `changes` carries out the requests. Each membership change ends the *epoch*, a period of fixed
+//! membership, and the next epoch begins with the new members.
 //!
 //! A member's `Standing` is its role. A new node is a `Newcomer`: a learner that a separate change
 //! makes a voter once it has caught up. A plain `Learner` stays one.
 
-use std::time::{Duration, Instant};
-
-use paxos_core::multi::Slot;
-use quorum::NodeId;
 use raft_core::{Identity, Incarnation};
 
 use super::state::{MemberInfo, Members, Standing};
-use crate::base::outbox::ReplyHandle;
 use crate::replicate::engine::machine::MEMBERS_MAX;
+use crate::replicate::engine::newcomer::Newcomer;
+use crate::replicate::orders::Request;
 
 /// A new node is promoted to voter when it lags by at most this many slots.
 pub(super) const PROMOTION_LAG_MAX: u64 = 64;
-
-/// How long an operator waits for an answer.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How often to check whether a request has completed.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-
-/// An operator's request.
-#[derive(Clone, Debug)]
-pub(super) enum Request {
-    /// Add this member, with its addresses for peers and for clients.
-    Add(MemberInfo, Box<str>, Box<str>),
-    /// Remove this member.
-    Remove(NodeId),
-    /// Make this member a learner.
-    Demote(NodeId),
-    /// Make this member a voter, once it has caught up.
-    Promote(NodeId),
-    /// Transfer the leadership to this member.
-    Lead(NodeId),
-}
-
-/// A request whose operator waits for the reply.
-#[derive(Debug)]
-pub(super) struct PendingRequest {
-    pub(super) request: Request,
-    pub(super) reply_to: ReplyHandle,
-    pub(super) deadline: Instant,
-}
-
-/// The requests and the address change that are in progress.
-#[derive(Debug, Default)]
-pub(super) struct AdminRequests {
-    pub(super) pending: Vec<PendingRequest>,
-    /// The slot of the latest address change that this leader has batched.
-    pub(super) address_slot: Option<Slot>,
-}
-
-impl AdminRequests {
-    /// Queues a request, which times out after `CHANGE_TIMEOUT`.
-    pub(super) fn push(&mut self, request: Request, reply_to: ReplyHandle) {
-        let deadline = Instant::now() + CHANGE_TIMEOUT;
-        self.pending.push(PendingRequest {
-            request,
-            reply_to,
-            deadline,
-        });
-    }
-
-    /// Forgets the latest address change, because its batch may never be proposed.
-    pub(super) fn forget_address_change(&mut self) {
-        self.address_slot = None;
-    }
-
-    /// Tells all waiting operators that the outcome is unknown, because the node is shutting down.
-    pub(super) fn give_up(&mut self) {
-        for pending in self.pending.drain(..) {
-            pending.reply_to.refuse("UNCERTAIN this node is ending");
-        }
-    }
-
-    /// When to check the pending requests again.
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        (!self.pending.is_empty()).then(|| Instant::now() + CHECK_INTERVAL)
-    }
-}
 
 /// The membership after a request. It equals `members` if the request changes nothing.
 ///
@@ -97,9 +27,9 @@ pub(super) fn members_after(members: &Members, request: &Request) -> Result<Memb
     };
 
     let next = match request {
-        Request::Add(member, ..) => match members.find(member.node) {
-            Some(known) if known.incarnation != member.incarnation => {
-                let node = member.node;
+        Request::Add(Newcomer { identity: new, .. }) => match members.find(new.node) {
+            Some(known) if identity(known) != *new => {
+                let node = new.node;
                 let incarnation = known.incarnation;
                 return Err(format!(
                     "ERR node {node} is a member in another incarnation, {incarnation}; RAFT.NODE REMOVE {node} first"
@@ -109,7 +39,11 @@ pub(super) fn members_after(members: &Members, request: &Request) -> Result<Memb
             None if members.len() == MEMBERS_MAX => {
                 return Err(format!("ERR a group has at most {MEMBERS_MAX} members"));
             }
-            None => members.with(*member),
+            None => members.with(MemberInfo {
+                node: new.node,
+                incarnation: new.incarnation.value(),
+                standing: Standing::Newcomer,
+            }),
         },
         Request::Remove(node) => members.without(find(*node)?.node),
         Request::Demote(node) => match find(*node)? {
@@ -127,7 +61,6 @@ pub(super) fn members_after(members: &Members, request: &Request) -> Result<Memb
                 ..member
             }),
         },
-        Request::Lead(_) => members.clone(),
     };
 
     if next.voters().is_empty() {
@@ -144,6 +77,8 @@ pub(super) fn identity(member: &MemberInfo) -> Identity {
 
 #[cfg(test)]
 mod tests {
+    use quorum::NodeId;
+
     use super::*;
 
     #[test]
@@ -155,7 +90,14 @@ mod tests {
             incarnation: 8,
             standing: Standing::Newcomer,
         };
-        let add = Request::Add(member, "peer".into(), "client".into());
+        let request = |member| {
+            Request::Add(Newcomer {
+                identity: identity(&member),
+                peer: "peer".into(),
+                client: "client".into(),
+            })
+        };
+        let add = request(member);
         let both = members_after(&alone, &add).unwrap();
         assert_eq!(both.find(two), Some(&member));
         assert_eq!(members_after(&both, &add).as_ref(), Ok(&both));
@@ -164,10 +106,7 @@ mod tests {
             incarnation: 9,
             ..member
         };
-        let refused = members_after(
-            &both,
-            &Request::Add(reincarnated, "peer".into(), "client".into()),
-        );
+        let refused = members_after(&both, &request(reincarnated));
         assert!(refused.unwrap_err().contains("in another incarnation, 8"));
 
         for request in [Request::Remove(one), Request::Demote(one)] {

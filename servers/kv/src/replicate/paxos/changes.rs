@@ -7,19 +7,18 @@
 //! The leader also keeps each member's addresses in the *map* (the replicated key-value state), so
 //! that all nodes can connect to the member and redirect clients to it.
 //!
-//! `status` checks an operator's request with `objection_to` and queues it. `turn` then calls
+//! `requests` checks an operator's request with `objection_to` and queues it. `turn` then calls
 //! `update_addresses` and `advance_admin_requests` in each pass of the engine.
-
-use std::time::Instant as Clock;
 
 use quorum::NodeId;
 use raft_core::Identity;
 
 use super::Engine;
-use super::admin::{PROMOTION_LAG_MAX, PendingRequest, Request, identity, members_after};
+use super::admin::{PROMOTION_LAG_MAX, identity, members_after};
 use super::state::{MemberInfo, Members, Standing};
 use crate::base::version::Version;
 use crate::replicate::engine::newcomer::{Newcomer, answers};
+use crate::replicate::orders::{LEADERSHIP_LOST, Order, Request, Step};
 use crate::replicate::replica::Replica as _;
 use crate::state::operation::{Change, Operation};
 
@@ -28,12 +27,7 @@ impl Engine {
     /// the request may proceed.
     pub(super) fn objection_to(&self, request: &Request) -> Option<String> {
         let members = &self.state.members;
-        if let Request::Add(member, peer, client) = request {
-            let newcomer = Newcomer {
-                identity: identity(member),
-                peer,
-                client,
-            };
+        if let Request::Add(newcomer) = request {
             let identities: Vec<Identity> = members.iter().map(identity).collect();
             let objection = newcomer.objection(&identities, &self.common.links, &self.common.store);
             if objection.is_some() {
@@ -94,26 +88,26 @@ impl Engine {
             self.stop(&next);
         }
 
-        let requests = core::mem::take(&mut self.admin.pending);
-        let waiting = requests
-            .into_iter()
-            .filter(|pending| !self.reply_if_done(pending));
-        self.admin.pending = waiting.collect();
+        let mut orders = core::mem::take(&mut self.orders);
+        orders.advance(|order, is_overdue| self.outcome_of(order, is_overdue));
+        self.orders = orders;
+    }
+
+    /// The membership changes that operators wait for.
+    fn requests(&self) -> impl Iterator<Item = &Request> {
+        self.orders.tasks().filter_map(|order| match order {
+            Order::Change(request) => Some(request),
+            Order::Transfer(_) => None,
+        })
     }
 
     /// Returns the members of the next epoch, or `None` if no change is due. Operators' requests
     /// come before promotions.
     fn next_members(&mut self) -> Option<Members> {
         let members = self.state.members.clone();
-        let requests: Vec<Request> = self
-            .admin
-            .pending
-            .iter()
-            .map(|pending| pending.request.clone())
-            .collect();
-        for request in requests {
-            if let Request::Add(member, peer, client) = &request
-                && !self.publish_address(member.node, peer, client)
+        for request in Vec::from_iter(self.requests().cloned()) {
+            if let Request::Add(new) = &request
+                && !self.publish_address(new.identity.node, &new.peer, &new.client)
             {
                 // All nodes must know the new node's addresses before it becomes a member.
                 return None;
@@ -141,48 +135,40 @@ impl Engine {
         }))
     }
 
-    /// Replies to the operator if the request has succeeded or failed. Returns whether it replied.
-    fn reply_if_done(&mut self, pending: &PendingRequest) -> bool {
-        let PendingRequest {
-            request,
-            reply_to,
-            deadline,
-        } = pending;
+    /// Whether an order has succeeded or failed.
+    fn outcome_of(&self, order: &Order, is_overdue: bool) -> Step {
         let members = &self.state.members;
+
         // Success is judged by the state, so it does not matter which leader has made the change.
-        let is_done = match request {
-            Request::Lead(node) => self.leader() == Some(*node),
-            Request::Remove(node) => members.find(*node).is_none(),
-            Request::Add(member, ..) => members.find(member.node).is_some_and(|known| {
-                known.incarnation == member.incarnation
-                    && self.common.store.address(member.node.value()).is_some()
-            }),
-            Request::Demote(_) | Request::Promote(_) => {
+        let is_done = match order {
+            Order::Transfer(to) => self.leader() == *to,
+            Order::Change(Request::Remove(node)) => members.find(*node).is_none(),
+            Order::Change(Request::Add(Newcomer { identity: new, .. })) => {
+                members.find(new.node).map(identity) == Some(*new)
+                    && self.common.store.address(new.node.value()).is_some()
+            }
+            Order::Change(request @ (Request::Demote(_) | Request::Promote(_))) => {
                 members_after(members, request).as_ref() == Ok(members)
             }
         };
         if is_done {
-            let ok = |encoder: &mut resp::encode::Encoder<'_>| encoder.ok();
-            reply_to.outbox.fill(reply_to.place, reply_to.protocol, ok);
-            return true;
+            return Step::Done;
+        }
+        if let Order::Change(request) = order
+            && let Err(text) = members_after(members, request)
+        {
+            return Step::Refused(text);
         }
 
         // After a timeout or a loss of leadership the outcome is uncertain: the change may have
         // been proposed, and may still be decided.
-        let text = match members_after(members, request) {
-            Err(text) => text,
-            Ok(_) if Clock::now() >= *deadline => "UNCERTAIN that was not possible in time".into(),
-            Ok(_)
-                if self.leadership.is_none()
-                    && !self.is_in_transition()
-                    && self.leader().is_some() =>
-            {
-                "UNCERTAIN the leadership was lost during the change".into()
-            }
-            Ok(_) => return false,
-        };
-        reply_to.refuse(&text);
-        true
+        if is_overdue {
+            Step::Refused("UNCERTAIN that was not possible in time".into())
+        } else if self.leadership.is_none() && !self.is_in_transition() && self.leader().is_some() {
+            Step::Refused(LEADERSHIP_LOST.into())
+        } else {
+            Step::Wait
+        }
     }
 
     /// Returns whether the map has these addresses for `node`. If it does not, tries to add a write
@@ -202,9 +188,9 @@ impl Engine {
     fn forget_non_members(&mut self) {
         let known = self.common.store.addresses().map(|(node, _)| node);
         let is_being_added = |node: u64| {
-            let mut requests = self.admin.pending.iter().map(|pending| &pending.request);
-            requests
-                .any(|request| matches!(request, Request::Add(new, ..) if new.node.value() == node))
+            self.requests().any(
+                |request| matches!(request, Request::Add(new) if new.identity.node.value() == node),
+            )
         };
         let non_members = known.filter(|node| {
             self.state.members.find(NodeId::new(*node)).is_none() && !is_being_added(*node)
@@ -219,11 +205,7 @@ impl Engine {
     /// decode such a change, so there is no version check.
     fn batch_address_change(&mut self, change: Change<'_>) {
         debug_assert_eq!(change.version(), Version::FIRST);
-        if self
-            .admin
-            .address_slot
-            .is_some_and(|slot| self.applied <= slot)
-        {
+        if self.address_slot.is_some_and(|slot| self.applied <= slot) {
             return;
         }
 
@@ -231,7 +213,7 @@ impl Engine {
         // If the batch is full, a later turn tries again.
         if self.next_batch.add(&Operation { stamp, change }).is_ok() {
             // The batch that is being built will be proposed in the slot at the end of the log.
-            self.admin.address_slot = Some(self.machine.window().end);
+            self.address_slot = Some(self.machine.window().end);
         }
     }
 }

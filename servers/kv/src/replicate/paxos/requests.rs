@@ -15,8 +15,10 @@ use std::time::Instant as Clock;
 use quorum::NodeId;
 use raft_core::{GroupId, Identity, LogIndex};
 
+use super::admin::identity;
 use super::batch::{AddError, BATCH_BYTES_MAX, Operations};
 use super::machine::{self, write_index};
+use super::state::Standing;
 use super::{Engine, VACANCY_TIME_MAX};
 use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::io::script::Horizon;
@@ -24,11 +26,11 @@ use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
 use crate::replicate::info::RaftFacts;
-use crate::replicate::replica::{Outlook, Replica, Taken};
+use crate::replicate::orders::{NO_SUCCESSOR, Order};
+use crate::replicate::replica::{Outlook, Replica, Taken, refuse};
 use crate::state::answer::{PendingRead, Reply};
-use crate::state::command::{Raft, Write};
+use crate::state::command::Write;
 use resp::Protocol;
-use resp::encode::Encoder;
 
 impl Engine {
     /// Defers a request. Its client retries after a turn has reported that there is room.
@@ -63,6 +65,17 @@ impl Replica for Engine {
             .collect()
     }
 
+    fn standings(&self) -> Vec<(Identity, String)> {
+        let name = |standing| match standing {
+            Standing::Voter => "Voter",
+            Standing::Newcomer | Standing::Learner => "Learner",
+        };
+        let members = self.state.members.iter();
+        members
+            .map(|member| (identity(member), name(member.standing).to_owned()))
+            .collect()
+    }
+
     fn applied(&self) -> LogIndex {
         write_index(self.applied, 0)
     }
@@ -83,7 +96,7 @@ impl Replica for Engine {
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        let refuse = |text: &str| outbox.reply(|out| Encoder::new(out, protocol).error(text));
+        let refuse = |text: &str| refuse(outbox, protocol, text);
         self.update_leadership();
         if self.is_in_transition() || self.common.long.is_busy() {
             return self.defer();
@@ -95,21 +108,18 @@ impl Replica for Engine {
         if let Some(trouble) = self.common.trouble.refuses(write, &self.common.storage)
             && (self.leadership.is_some() || is_stalled_without_leader)
         {
-            refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
-            return Taken::Yes;
+            return refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
         }
 
         let Some(leadership) = self.leadership else {
-            outbox.reply(|out| self.redirect(write.first_key(), out, protocol));
-            return Taken::Yes;
+            return self.redirect(write.first_key(), outbox, protocol);
         };
 
         // A transaction or a script has fixed its timestamp already. Other writes get the current
         // time.
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
         if let Some(objection) = self.objection(operation.change.version()) {
-            refuse(&objection);
-            return Taken::Yes;
+            return refuse(&objection);
         }
 
         match self.next_batch.add(&operation) {
@@ -118,13 +128,13 @@ impl Replica for Engine {
                 self.common
                     .pending
                     .push(self.write_id(leadership, number), reply_to, reply);
+                Taken::Yes
             }
-            Err(AddError::BatchFull) => return self.defer(),
+            Err(AddError::BatchFull) => self.defer(),
             Err(AddError::TooLarge) => refuse(&format!(
                 "ERR the write is too large: it may have at most {BATCH_BYTES_MAX} bytes"
             )),
         }
-        Taken::Yes
     }
 
     fn read(
@@ -139,8 +149,7 @@ impl Replica for Engine {
             return self.defer();
         }
         if self.leadership.is_none() {
-            outbox.reply(|out| self.redirect(key, out, protocol));
-            return Taken::Yes;
+            return self.redirect(key, outbox, protocol);
         }
 
         // The read must see every write that was accepted before it, even those not proposed yet.
@@ -214,8 +223,37 @@ impl Replica for Engine {
         machine::term(&self.state.members, &self.machine)
     }
 
-    fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol) {
-        self.take_command(command, outbox, protocol);
+    fn take_order(&mut self, mut order: Order, reply_to: ReplyHandle) {
+        match &mut order {
+            Order::Change(request) => {
+                // Each membership change is followed by an election. A further change may wait for
+                // its result.
+                if self.leadership.is_none() && !self.is_in_transition() {
+                    return reply_to.refuse(&self.redirection(None));
+                }
+                if let Some(text) = self.objection_to(request) {
+                    return reply_to.refuse(&text);
+                }
+            }
+            Order::Transfer(target) => {
+                *target = target.or_else(|| self.best_successor());
+                let Some(to) = *target else {
+                    return reply_to.refuse(NO_SUCCESSOR);
+                };
+                if self.leadership.is_none() {
+                    return reply_to.refuse(&self.redirection(None));
+                }
+                if !self.state.members.is_voter(to) {
+                    return reply_to.refuse(&format!("ERR node {to} has no vote"));
+                }
+                if to == self.own.node {
+                    return reply_to.refuse(&format!("ERR node {to} leads already"));
+                }
+                self.hand_over_to(to);
+            }
+        }
+
+        self.orders.push(order, reply_to);
     }
 
     fn topology(&self) -> Topology {
@@ -254,7 +292,7 @@ impl Replica for Engine {
     fn deadline(&self) -> Option<Clock> {
         let timeout = self.machine.poll_timeout().max(self.timeouts_from());
         let machine = Some(self.common.watch.when(timeout));
-        let deadlines = [machine, self.common.deadline(), self.admin.deadline()];
+        let deadlines = [machine, self.common.deadline(), self.orders.deadline()];
         deadlines.into_iter().flatten().min()
     }
 
@@ -273,10 +311,8 @@ impl Replica for Engine {
     }
 
     fn give_up(&mut self) {
-        self.common
-            .pending
-            .give_up_from(write_index(paxos_core::multi::Slot::ZERO, 0));
-        self.admin.give_up();
+        self.common.pending.give_up_from(LogIndex::ZERO);
+        self.orders.give_up();
         self.reads.refuse("TRYAGAIN this node is ending");
     }
 

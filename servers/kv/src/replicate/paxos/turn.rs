@@ -19,12 +19,11 @@ use super::machine::{SLOTS, write_index};
 use super::message::Body;
 use super::state::Members;
 use super::{Engine, STOP_DELAY_MAX, UNDECIDED_MAX};
-use crate::base::outbox::ReplyHandle;
 use crate::replicate::common::APPLY_MAX;
 use crate::replicate::cuts::Window;
 use crate::replicate::engine::readiness::Readiness;
 use crate::replicate::engine::reads::Proof;
-use crate::replicate::replica::Replica as _;
+use crate::replicate::replica::{Replica as _, settle_writes};
 use crate::state::operation::Operation;
 use crate::state::store::FETCHED_MAX;
 
@@ -84,8 +83,9 @@ impl Engine {
         self.exchange_offers();
 
         // Answer the requests that cannot complete, and update this node's readiness for clients.
-        self.reject_failed_requests();
+        self.reject_stale_reads();
         let term = self.term();
+        settle_writes(self, self.leadership.map(|_| term));
         let applied = write_index(self.applied, 0);
         let decided = self
             .leadership
@@ -265,29 +265,8 @@ impl Engine {
     pub(super) fn reject_stale_reads(&mut self) {
         let is_proof_possible = self.leadership.is_some() && self.reads.term() == self.term();
         if !self.reads.is_empty() && !is_proof_possible && !self.is_in_transition() {
-            let redirect = self.redirection();
-            self.reads.refuse(&redirect);
+            self.reads.refuse(&self.redirection(None));
         }
-    }
-
-    /// Replies to the requests that cannot complete on this node.
-    pub(super) fn reject_failed_requests(&mut self) {
-        self.reject_stale_reads();
-
-        // These writes certainly have not taken effect, so their clients can retry at the leader.
-        if let Some(overwritten) = self.common.pending.take_overwritten() {
-            let text = self.redirection();
-            let refuse = |reply_to: ReplyHandle| reply_to.refuse(&text);
-            overwritten.into_iter().for_each(refuse);
-        }
-
-        if self.common.trouble.text().is_some() && self.leadership.is_none() {
-            // Nothing more is applied here until the disk has room, so the outcome stays unknown.
-            self.common.pending.give_up_from(LogIndex::ZERO);
-        }
-
-        let leader_term = self.leadership.map(|_| self.term());
-        self.common.pending.settle(leader_term, Clock::now());
     }
 
     /// Hands the next record to the journal, unless a write is in flight or a failed one is waiting

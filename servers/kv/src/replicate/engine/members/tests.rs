@@ -1,11 +1,7 @@
-use std::rc::Rc;
-
 use clocks::Instant;
 use raft_core::{Committed, Config, Incarnation, Raft};
 
 use super::*;
-use crate::base::outbox::Outbox;
-use resp::Protocol;
 
 /// A leader that is its group's only voter, and its map.
 struct Rig {
@@ -67,19 +63,12 @@ fn add() -> Task {
         node: NodeId::new(2),
         incarnation: Incarnation::new(5),
     };
-    let outbox = Rc::<Outbox>::default();
     Task {
-        request: Request::Add {
+        request: Request::Add(Newcomer {
             identity,
             peer: "here:1".into(),
             client: "here:2".into(),
-        },
-        reply_to: ReplyHandle {
-            place: outbox.reserve(0),
-            outbox,
-            protocol: Protocol::Resp2,
-        },
-        deadline: Clock::now() + CHANGE_TIMEOUT,
+        }),
         is_announced: false,
         accepted: None,
     }
