@@ -32,7 +32,7 @@ pub(super) fn members_after(members: &Members, request: &Request) -> Result<Memb
                 let node = new.node;
                 let incarnation = known.incarnation;
                 return Err(format!(
-                    "ERR node {node} is a member in another incarnation, {incarnation}; RAFT.NODE REMOVE {node} first"
+                    "ERR node {node} is a member in another incarnation, {incarnation}"
                 ));
             }
             Some(_) => members.clone(),

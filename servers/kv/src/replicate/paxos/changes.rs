@@ -157,7 +157,8 @@ impl Engine {
         if let Order::Change(request) = order
             && let Err(text) = members_after(members, request)
         {
-            return Step::Refused(text);
+            // An earlier order has made this one impossible. Advise as if it had arrived just now.
+            return Step::Refused(self.objection_to(request).unwrap_or(text));
         }
 
         // After a timeout or a loss of leadership the outcome is uncertain: the change may have
