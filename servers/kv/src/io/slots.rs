@@ -287,19 +287,18 @@ impl Map {
         let failed_runs = self.runs.iter().filter(|(_, id)| has_failed(id));
         let failed: usize = failed_runs.map(|(slots, _)| slots.count()).sum();
 
-        [
-            format!("cluster_state:{state}"),
-            format!("cluster_slots_assigned:{SLOTS}"),
-            format!("cluster_slots_ok:{}", usize::from(SLOTS) - failed),
-            "cluster_slots_pfail:0".to_owned(),
-            format!("cluster_slots_fail:{failed}"),
-            format!("cluster_known_nodes:{nodes}"),
-            format!("cluster_size:{size}"),
-            format!("cluster_current_epoch:{term}"),
-            format!("cluster_my_epoch:{term}"),
-            String::new(),
-        ]
-        .join("\r\n")
+        let ok = usize::from(SLOTS) - failed;
+        format!(
+            "cluster_state:{state}\r\n\
+             cluster_slots_assigned:{SLOTS}\r\n\
+             cluster_slots_ok:{ok}\r\n\
+             cluster_slots_pfail:0\r\n\
+             cluster_slots_fail:{failed}\r\n\
+             cluster_known_nodes:{nodes}\r\n\
+             cluster_size:{size}\r\n\
+             cluster_current_epoch:{term}\r\n\
+             cluster_my_epoch:{term}\r\n"
+        )
     }
 }
 

@@ -8,7 +8,7 @@ mod raft;
 mod replication;
 mod usage;
 
-use core::fmt::{self, Write as _};
+use core::fmt::Display;
 use core::time::Duration;
 
 use crate::io::session::REDIS_VERSION;
@@ -17,7 +17,7 @@ use resp::decode::Args;
 pub use usage::Usage;
 
 /// A node's state at one moment.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Facts {
     /// The time since the process started.
     pub uptime: Duration,
@@ -46,17 +46,21 @@ pub struct Facts {
 impl Facts {
     /// The text of the named `sections`, or of all if none is named.
     pub fn text(&self, sections: Args<'_>, usage: &Usage) -> String {
-        type Section<'a> = &'a dyn Fn(&Facts, &mut String) -> fmt::Result;
-        let all: [(&str, Section<'_>); 9] = [
-            ("Server", &Facts::server),
-            ("Clients", &|facts, out| facts.clients(usage, out)),
-            ("Memory", &|_, out| usage.write_memory(out)),
-            ("Persistence", &Facts::persistence),
-            ("Stats", &Facts::stats),
-            ("Replication", &Facts::replication),
-            ("Cluster", &|_, out| usage.write_cluster(out)),
-            ("Keyspace", &Facts::keyspace),
-            ("Raft", &Facts::raft),
+        let clients = lines(&[
+            ("connected_clients", &self.clients),
+            ("blocked_clients", &usage.blocked_clients),
+        ]);
+        let stats = lines(&[("total_commands_processed", &self.commands)]);
+        let all = [
+            ("Server", self.server()),
+            ("Clients", clients),
+            ("Memory", usage.memory()),
+            ("Persistence", self.persistence()),
+            ("Stats", stats),
+            ("Replication", self.raft.replication()),
+            ("Cluster", usage.cluster()),
+            ("Keyspace", self.keyspace()),
+            ("Raft", self.raft()),
         ];
 
         // Each of these names selects all sections.
@@ -69,88 +73,75 @@ impl Facts {
                 })
         };
 
-        let mut text = String::new();
-        for (title, section) in all {
-            if !is_named(title) {
-                continue;
-            }
-            if !text.is_empty() {
-                text.push_str("\r\n");
-            }
-            text.push_str(&format!("# {title}\r\n"));
-            // Writing into a string cannot fail.
-            let _ = section(self, &mut text);
-        }
-        text
+        let named = all.iter().filter(|(title, _)| is_named(title));
+        let named = named.map(|(title, lines)| format!("# {title}\r\n{lines}"));
+        Vec::from_iter(named).join("\r\n")
     }
 
-    fn server(&self, out: &mut String) -> fmt::Result {
-        write!(out, "redis_version:{REDIS_VERSION}\r\n")?;
-        write!(out, "kv_version:{}\r\n", env!("CARGO_PKG_VERSION"))?;
-        write!(out, "kv_release:{}\r\n", server_kit::RELEASE)?;
-        write!(out, "redis_mode:cluster\r\n")?;
-        write!(out, "arch_bits:{}\r\n", usize::BITS)?;
-        write!(out, "process_id:{}\r\n", std::process::id())?;
-        write!(out, "tcp_port:{}\r\n", self.port)?;
-        write!(out, "uptime_in_seconds:{}\r\n", self.uptime.as_secs())
+    fn server(&self) -> String {
+        lines(&[
+            ("redis_version", &REDIS_VERSION),
+            ("kv_version", &env!("CARGO_PKG_VERSION")),
+            ("kv_release", &server_kit::RELEASE),
+            ("redis_mode", &"cluster"),
+            ("arch_bits", &usize::BITS),
+            ("process_id", &std::process::id()),
+            ("tcp_port", &self.port),
+            ("uptime_in_seconds", &self.uptime.as_secs()),
+        ])
     }
 
-    fn clients(&self, usage: &Usage, out: &mut String) -> fmt::Result {
-        write!(out, "connected_clients:{}\r\n", self.clients)?;
-        write!(out, "blocked_clients:{}\r\n", usage.blocked_clients)
-    }
-
-    fn persistence(&self, out: &mut String) -> fmt::Result {
+    fn persistence(&self) -> String {
         let status = match self.write_error {
             None => "ok",
             Some(_) => "err",
         };
-        write!(out, "loading:{}\r\n", u8::from(self.is_loading))?;
-        // The write-ahead log is reported as Redis's append-only file (AOF).
-        write!(out, "aof_enabled:1\r\n")?;
-        write!(out, "aof_last_write_status:{status}\r\n")?;
+        let mut text = lines(&[
+            ("loading", &u8::from(self.is_loading)),
+            // The write-ahead log is reported as Redis's append-only file (AOF).
+            ("aof_enabled", &1),
+            ("aof_last_write_status", &status),
+        ]);
         if let Some(error) = &self.write_error {
-            let line = error.replace(['\r', '\n'], " ");
-            write!(out, "aof_last_write_error:{line}\r\n")?;
+            text += &lines(&[("aof_last_write_error", &error.replace(['\r', '\n'], " "))]);
         }
-        write!(out, "bytes_on_disk:{}\r\n", self.bytes_on_disk)
+        text + &lines(&[("bytes_on_disk", &self.bytes_on_disk)])
     }
 
-    fn stats(&self, out: &mut String) -> fmt::Result {
-        write!(out, "total_commands_processed:{}\r\n", self.commands)
-    }
-
-    fn replication(&self, out: &mut String) -> fmt::Result {
-        self.raft.write_replication(out)
-    }
-
-    fn keyspace(&self, out: &mut String) -> fmt::Result {
-        let keys = self.keys;
+    fn keyspace(&self) -> String {
         let expires = self.keys_expiring;
-        match keys {
-            0 => Ok(()),
-            _ => write!(out, "db0:keys={keys},expires={expires},avg_ttl=0\r\n"),
+        match self.keys {
+            0 => String::new(),
+            keys => format!("db0:keys={keys},expires={expires},avg_ttl=0\r\n"),
         }
     }
 
-    fn raft(&self, out: &mut String) -> fmt::Result {
+    fn raft(&self) -> String {
         let raft = &self.raft;
-        write!(out, "raft_group:{:016x}\r\n", raft.group)?;
-        write!(out, "raft_protocol:{}\r\n", raft.protocol.name())?;
-        write!(out, "raft_id:{}\r\n", raft.id)?;
-        write!(out, "raft_role:{}\r\n", raft.role)?;
-        write!(out, "raft_term:{}\r\n", raft.term)?;
-        match raft.leader {
-            Some(leader) => write!(out, "raft_leader_id:{leader}\r\n")?,
-            None => write!(out, "raft_leader_id:\r\n")?,
-        }
-        write!(out, "raft_commit:{}\r\n", raft.commit)?;
-        write!(out, "raft_applied:{}\r\n", raft.applied)?;
-        write!(out, "raft_last:{}\r\n", raft.last)?;
-        write!(out, "raft_members:{}\r\n", raft.members)?;
-        write!(out, "raft_reads:linearizable\r\n")?;
-        write!(out, "raft_reads_readonly:from this node, possibly old\r\n")
+        let leader = raft
+            .leader
+            .map_or(String::new(), |leader| leader.to_string());
+        lines(&[
+            ("raft_group", &format!("{:016x}", raft.group)),
+            ("raft_protocol", &raft.protocol.name()),
+            ("raft_id", &raft.id),
+            ("raft_role", &raft.role),
+            ("raft_term", &raft.term),
+            ("raft_leader_id", &leader),
+            ("raft_commit", &raft.commit),
+            ("raft_applied", &raft.applied),
+            ("raft_last", &raft.last),
+            ("raft_members", &raft.members),
+            ("raft_reads", &"linearizable"),
+            ("raft_reads_readonly", &"from this node, possibly old"),
+        ])
     }
+}
+
+/// Formats each field as a line `name:value`.
+fn lines(fields: &[(&str, &dyn Display)]) -> String {
+    let line = |(name, value): &(&str, &dyn Display)| format!("{name}:{value}\r\n");
+    fields.iter().map(line).collect()
 }
 
 #[cfg(test)]

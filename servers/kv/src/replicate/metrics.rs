@@ -12,8 +12,6 @@
 //! seconds, sizes in bytes. No label takes more values than there are members, roles or kinds of
 //! snapshot.
 
-use core::time::Duration;
-
 use std::time::UNIX_EPOCH;
 
 use prometheus::core::Collector;
@@ -83,7 +81,7 @@ impl Metrics {
     /// # Errors
     /// Prometheus rejects a name or a bucket, which would be a bug in this program.
     pub fn new() -> prometheus::Result<Self> {
-        let counter = |name, help| IntCounter::new(name, help);
+        let counter = IntCounter::new;
         let times = |name: &str, help: &str| {
             Histogram::with_opts(HistogramOpts::new(name, help).buckets(SECONDS.to_vec()))
         };
@@ -139,7 +137,7 @@ impl Metrics {
         peer_gauges(&facts.raft, &mut families)?;
         member_gauges(facts, &mut families)?;
 
-        let counters = [
+        let stored: [&dyn Collector; _] = [
             &self.connections,
             &self.commands,
             &self.turns,
@@ -148,12 +146,15 @@ impl Metrics {
             &self.dropped,
             &self.candidacies,
             &self.leader_changes,
+            &self.snapshots,
+            &self.longest_turn,
+            &self.commit_time,
+            &self.sync_time,
         ];
-        families.extend(counters.into_iter().flat_map(Collector::collect));
-        families.extend(self.snapshots.collect());
-        families.extend(self.longest_turn.collect());
-        families.extend(self.commit_time.collect());
-        families.extend(self.sync_time.collect());
+        families.extend(stored.into_iter().flat_map(Collector::collect));
+
+        // A family without samples, such as a single node's peer gauges, cannot be encoded.
+        families.retain(|family| !family.get_metric().is_empty());
 
         families.sort_by(|a, b| a.name().cmp(b.name()));
         let health = facts.health.gauges(NodeId::new(facts.raft.id));
@@ -163,7 +164,6 @@ impl Metrics {
 
 /// Adds the gauges about the process, its keys and its disk.
 fn server_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Result<()> {
-    let uptime = facts.uptime.as_secs();
     let write_error = u64::from(facts.write_error.is_some());
     let version = env!("CARGO_PKG_VERSION");
     gauge(
@@ -177,7 +177,7 @@ fn server_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Resu
         (
             "kv_uptime_seconds",
             "Time since the process started.",
-            uptime,
+            facts.uptime.as_secs(),
         ),
         ("kv_clients", "Clients connected.", facts.clients as u64),
         ("kv_keys", "Keys in memory.", facts.keys as u64),
@@ -414,7 +414,7 @@ fn peer_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
         (
             "raft_peer_lag_entries",
             "Entries that the peer lacks.",
-            |peer, raft| peer.lag(raft),
+            PeerFacts::lag,
         ),
     ];
 
@@ -426,19 +426,21 @@ fn peer_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
     }
 
     // This gauge has fractions, so it cannot use `gauge`.
-    let name = "raft_peer_contact_seconds";
-    let heard = peers().filter_map(|(peer, id)| Some(([id.as_str()], peer.contact?)));
     let contact = prometheus::GaugeVec::new(
-        Opts::new(name, "Time since the peer's last message."),
+        Opts::new(
+            "raft_peer_contact_seconds",
+            "Time since the peer's last message.",
+        ),
         &["peer"],
     )?;
-    for (labels, since) in heard {
-        let silence: Duration = since;
-        contact
-            .get_metric_with_label_values(&labels)?
-            .set(silence.as_secs_f64());
+    for (peer, id) in peers() {
+        if let Some(silence) = peer.contact {
+            contact
+                .get_metric_with_label_values(&[id])?
+                .set(silence.as_secs_f64());
+        }
     }
-    push(out, contact.collect());
+    out.extend(contact.collect());
     Ok(())
 }
 
@@ -455,18 +457,8 @@ fn gauge<'a, const LABELS: usize>(
         let value = i64::try_from(value).unwrap_or(i64::MAX);
         gauge.get_metric_with_label_values(&labels)?.set(value);
     }
-    push(out, gauge.collect());
+    out.extend(gauge.collect());
     Ok(())
-}
-
-/// Adds the families that have samples. An empty one, such as a single node's peer gauges, cannot
-/// be encoded.
-fn push(out: &mut Vec<MetricFamily>, families: Vec<MetricFamily>) {
-    out.extend(
-        families
-            .into_iter()
-            .filter(|family| !family.get_metric().is_empty()),
-    );
 }
 
 #[cfg(test)]

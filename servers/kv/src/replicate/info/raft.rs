@@ -6,17 +6,18 @@
 //! Each engine fills in a [`RaftFacts`] on request. `INFO`, `ROLE`, `RAFT.STATUS`, the metrics and
 //! the health checks all read it.
 
-use core::fmt::{self, Write as _};
+use core::fmt;
 use core::time::Duration;
 
 use raft_core::MemberProgress;
 
+use super::lines;
 use crate::base::protocol::Protocol;
 use crate::base::version::Version;
 use crate::io::slots::Health;
 
 /// A node's replication state. A Paxos node reports its state in these terms too.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct RaftFacts {
     /// The consensus protocol.
     pub protocol: Protocol,
@@ -59,7 +60,7 @@ pub struct RaftFacts {
 }
 
 /// Another member, as this node sees it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct PeerFacts {
     /// The member's id.
     pub id: u64,
@@ -95,57 +96,45 @@ impl PeerFacts {
 
     /// How many entries of the leader's log it is not known to have; only a leader knows.
     pub fn lag(&self, raft: &RaftFacts) -> Option<u64> {
-        Some(raft.last.saturating_sub(self.progress?.matched.value()))
+        Some(raft.last.saturating_sub(self.matched()?))
     }
 }
 
 impl RaftFacts {
     /// The text of `RAFT.INFO`.
     pub fn text(&self) -> String {
-        let mut text = String::new();
-        // Writing into a string cannot fail.
-        let _ = self.write(&mut text);
-        text
-    }
-
-    fn write(&self, out: &mut String) -> fmt::Result {
         let voters = self.peers.iter().filter(|peer| peer.is_voter).count();
         // As in RedisRaft, -1 means that no leader is known.
         let leader = self
             .leader
             .map_or(-1, |leader| i64::try_from(leader).unwrap_or(i64::MAX));
 
-        write!(out, "# Raft\r\n")?;
-        write!(out, "node_id:{}\r\n", self.id)?;
-        write!(out, "state:up\r\n")?;
-        write!(out, "role:{}\r\n", self.role)?;
-        write!(out, "is_voting:{}\r\n", yes_or_no(self.is_voter))?;
-        write!(out, "leader_id:{leader}\r\n")?;
-        write!(out, "current_term:{}\r\n", self.term)?;
-        write!(out, "num_nodes:{}\r\n", self.members)?;
-        write!(
-            out,
-            "num_voting_nodes:{}\r\n",
-            voters + usize::from(self.is_voter)
-        )?;
+        let mut raft = lines(&[
+            ("node_id", &self.id),
+            ("state", &"up"),
+            ("role", &self.role),
+            ("is_voting", &yes_or_no(self.is_voter)),
+            ("leader_id", &leader),
+            ("current_term", &self.term),
+            ("num_nodes", &self.members),
+            ("num_voting_nodes", &(voters + usize::from(self.is_voter))),
+        ]);
         for (number, peer) in self.peers.iter().enumerate() {
-            write!(out, "node{number}:{peer}\r\n")?;
+            raft += &format!("node{number}:{peer}\r\n");
         }
 
-        write!(out, "\r\n# Log\r\n")?;
-        write!(
-            out,
-            "log_entries:{}\r\n",
-            self.last.saturating_sub(self.snapshot)
-        )?;
-        write!(out, "current_index:{}\r\n", self.last)?;
-        write!(out, "commit_index:{}\r\n", self.commit)?;
-        write!(out, "last_applied_index:{}\r\n", self.applied)?;
-        write!(out, "cache_memory_size:{}\r\n", self.window_used)?;
-
-        write!(out, "\r\n# Snapshot\r\n")?;
-        write!(out, "snapshot_index:{}\r\n", self.snapshot)?;
-        write!(out, "snapshot_size:{}\r\n", self.snapshot_len)
+        let log = lines(&[
+            ("log_entries", &self.last.saturating_sub(self.snapshot)),
+            ("current_index", &self.last),
+            ("commit_index", &self.commit),
+            ("last_applied_index", &self.applied),
+            ("cache_memory_size", &self.window_used),
+        ]);
+        let snapshot = lines(&[
+            ("snapshot_index", &self.snapshot),
+            ("snapshot_size", &self.snapshot_len),
+        ]);
+        format!("# Raft\r\n{raft}\r\n# Log\r\n{log}\r\n# Snapshot\r\n{snapshot}")
     }
 }
 
@@ -163,10 +152,14 @@ impl fmt::Display for PeerFacts {
         // -1 means that no connection was ever made.
         let since = self.connected.map(|since| i64::try_from(since.as_secs()));
         let since = since.map_or(-1, |since| since.unwrap_or(i64::MAX));
-        let id = self.id;
+        let Self {
+            id,
+            failures,
+            connections,
+            ..
+        } = self;
         let voting = yes_or_no(self.is_voter);
-        let failures = self.failures;
-        let connections = self.connections;
+
         write!(
             formatter,
             "id={id},state={state},voting={voting},addr={host},port={port},last_conn_secs={since},\

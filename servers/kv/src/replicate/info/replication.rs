@@ -4,8 +4,7 @@
 //! The leader is the master and the other members are its replicas. A replication offset is a log
 //! index. This module formats the reply to `ROLE`, and the section `Replication` of `INFO`.
 
-use core::fmt::{self, Write as _};
-
+use super::lines;
 use super::raft::{PeerFacts, RaftFacts};
 use crate::io::slots::Health;
 use resp::encode::Encoder;
@@ -19,14 +18,31 @@ impl RaftFacts {
         self.leader == Some(self.id) && self.role == "leader"
     }
 
-    /// The leader, with its host and port for clients, if they are known.
-    fn master(&self) -> Option<(&PeerFacts, &str, u16)> {
-        let master = self
-            .peers
-            .iter()
-            .find(|peer| Some(peer.id) == self.leader)?;
-        let (host, port) = master.client.as_ref()?;
-        Some((master, host, *port))
+    /// The state of the link to the leader, the leader's host and port for clients, and the seconds
+    /// since its last message.
+    ///
+    /// The state is spelled as in `ROLE`: `connect` if the leader is unknown or silent, `sync` while
+    /// this node is catching up, and otherwise `connected`.
+    fn master(&self) -> (&'static str, &str, u16, u64) {
+        let master = self.peers.iter().find(|peer| Some(peer.id) == self.leader);
+        let Some(
+            master @ PeerFacts {
+                client: Some((host, port)),
+                ..
+            },
+        ) = master
+        else {
+            return ("connect", "", 0, 0);
+        };
+        let silence = silence_seconds(master);
+        let state = if master.contact.is_none() || silence >= SILENCE_SECONDS_MAX {
+            "connect"
+        } else if self.health == Health::Loading {
+            "sync"
+        } else {
+            "connected"
+        };
+        (state, host, *port, silence)
     }
 
     /// The other members that are reachable, with their hosts and ports for clients.
@@ -36,19 +52,6 @@ impl RaftFacts {
             let (host, port) = peer.client.as_ref()?;
             Some((peer, &**host, *port))
         })
-    }
-
-    /// The state of the link to the leader, as `ROLE` spells it: `connect` if the leader is silent,
-    /// `sync` while this node is catching up, and otherwise `connected`.
-    fn link_state(&self, master: &PeerFacts) -> &'static str {
-        let is_heard = master.contact.is_some() && silence_seconds(master) < SILENCE_SECONDS_MAX;
-        if !is_heard {
-            "connect"
-        } else if self.health == Health::Loading {
-            "sync"
-        } else {
-            "connected"
-        }
     }
 
     /// Answers `ROLE`.
@@ -73,10 +76,7 @@ impl RaftFacts {
             return;
         }
 
-        let (state, host, port) = match self.master() {
-            Some((master, host, port)) => (self.link_state(master), host, port),
-            None => ("connect", "", 0),
-        };
+        let (state, host, port, _) = self.master();
         // A replica's reply: its role, the master's host and port, the link's state, and its
         // offset.
         encoder.array(5);
@@ -87,16 +87,13 @@ impl RaftFacts {
         encoder.integer(number(self.applied));
     }
 
-    /// Writes the section `Replication` of `INFO`.
-    pub(super) fn write_replication(&self, out: &mut String) -> fmt::Result {
-        let offset = if self.is_leader() {
-            self.last
-        } else {
-            self.applied
-        };
-        if self.is_leader() {
-            write!(out, "role:master\r\n")?;
-            write!(out, "connected_slaves:{}\r\n", self.replicas().count())?;
+    /// The section `Replication` of `INFO`.
+    pub(super) fn replication(&self) -> String {
+        let (text, offset) = if self.is_leader() {
+            let mut text = lines(&[
+                ("role", &"master"),
+                ("connected_slaves", &self.replicas().count()),
+            ]);
             for (number, (peer, host, port)) in self.replicas().enumerate() {
                 let offset = peer.matched().unwrap_or(0);
                 let lag = silence_seconds(peer);
@@ -106,35 +103,32 @@ impl RaftFacts {
                     Health::Online => "online",
                     Health::Loading | Health::Failed => "send_bulk",
                 };
-                write!(
-                    out,
+                text += &format!(
                     "slave{number}:ip={host},port={port},state={state},offset={offset},lag={lag}\r\n"
-                )?;
+                );
             }
+            (text, self.last)
         } else {
-            let (status, host, port, silence) = match self.master() {
-                Some((master, host, port)) => {
-                    (self.link_state(master), host, port, silence_seconds(master))
-                }
-                None => ("connect", "", 0, 0),
-            };
-            let is_syncing = u8::from(status == "sync");
-            let status = match status {
-                "connected" => "up",
-                _ => "down",
-            };
-            write!(
-                out,
-                "role:slave\r\nmaster_host:{host}\r\nmaster_port:{port}\r\n"
-            )?;
-            write!(out, "master_link_status:{status}\r\n")?;
-            write!(out, "master_last_io_seconds_ago:{silence}\r\n")?;
-            write!(out, "master_sync_in_progress:{is_syncing}\r\n")?;
-            write!(out, "slave_repl_offset:{offset}\r\n")?;
-            write!(out, "slave_read_only:1\r\nconnected_slaves:0\r\n")?;
-        }
-        write!(out, "master_replid:{:040x}\r\n", self.group)?;
-        write!(out, "master_repl_offset:{offset}\r\n")
+            let (state, host, port, silence) = self.master();
+            let status = if state == "connected" { "up" } else { "down" };
+            let text = lines(&[
+                ("role", &"slave"),
+                ("master_host", &host),
+                ("master_port", &port),
+                ("master_link_status", &status),
+                ("master_last_io_seconds_ago", &silence),
+                ("master_sync_in_progress", &u8::from(state == "sync")),
+                ("slave_repl_offset", &self.applied),
+                ("slave_read_only", &1),
+                ("connected_slaves", &0),
+            ]);
+            (text, self.applied)
+        };
+
+        text + &lines(&[
+            ("master_replid", &format!("{:040x}", self.group)),
+            ("master_repl_offset", &offset),
+        ])
     }
 }
 
@@ -175,8 +169,7 @@ mod tests {
             ..RaftFacts::default()
         };
         assert_eq!(role(&facts), "*3 $6 master :9 *1 *3 $1 h $1 7 $1 0 ");
-        let mut text = String::new();
-        facts.write_replication(&mut text).unwrap();
+        let text = facts.replication();
         let expected = "role:master\r\nconnected_slaves:1\r\nslave0:ip=h,port=7,state=online,offset=0,lag=0\r\n";
         assert!(text.starts_with(expected), "{text}");
 
@@ -187,8 +180,7 @@ mod tests {
         assert_eq!(role(&facts), "*5 $5 slave $1 h :7 $7 connect :8 ");
         facts.leader = None;
         assert_eq!(role(&facts), "*5 $5 slave $0  :0 $7 connect :8 ");
-        text.clear();
-        facts.write_replication(&mut text).unwrap();
+        let text = facts.replication();
         assert!(text.contains(
             "role:slave\r\nmaster_host:\r\nmaster_port:0\r\nmaster_link_status:down\r\n"
         ));

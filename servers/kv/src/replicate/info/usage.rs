@@ -4,11 +4,12 @@
 //! the parts of the node that the replication engine does not know. It also carries a few other
 //! figures of those parts, such as a shard's counters.
 
-use core::fmt::{self, Write as _};
 use std::time::SystemTime;
 
+use super::lines;
+
 /// The use of memory at one moment. Sizes are in bytes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Usage {
     /// The memory that the keys and their values take.
     pub map: usize,
@@ -32,24 +33,28 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Writes the section `Cluster` of `INFO`.
-    pub(super) fn write_cluster(&self, out: &mut String) -> fmt::Result {
-        write!(out, "cluster_enabled:1\r\n")?;
-        self.shard
-            .iter()
-            .try_for_each(|(name, _, value)| write!(out, "shard_{name}:{value}\r\n"))
+    /// The section `Cluster` of `INFO`.
+    pub(super) fn cluster(&self) -> String {
+        let mut text = lines(&[("cluster_enabled", &1)]);
+        for (name, _, value) in &self.shard {
+            text += &format!("shard_{name}:{value}\r\n");
+        }
+        text
     }
 
-    /// Writes the section `Memory` of `INFO`.
-    pub(super) fn write_memory(&self, out: &mut String) -> fmt::Result {
+    /// The section `Memory` of `INFO`.
+    pub(super) fn memory(&self) -> String {
+        let mut text = String::new();
         let resident = self.resident.map(|bytes| ("used_memory_rss", bytes));
         let sizes = [("used_memory", self.map), ("maxmemory", self.map_max)];
         for (name, bytes) in sizes.into_iter().chain(resident) {
             let mebibytes = bytes as f64 / f64::from(1 << 20);
-            write!(out, "{name}:{bytes}\r\n{name}_human:{mebibytes:.2}M\r\n")?;
+            text += &format!("{name}:{bytes}\r\n{name}_human:{mebibytes:.2}M\r\n");
         }
-        write!(out, "maxmemory_policy:noeviction\r\n")?;
-        write!(out, "number_of_cached_scripts:{}\r\n", self.scripts)?;
-        write!(out, "mem_clients_normal:{}\r\n", self.clients)
+        text + &lines(&[
+            ("maxmemory_policy", &"noeviction"),
+            ("number_of_cached_scripts", &self.scripts),
+            ("mem_clients_normal", &self.clients),
+        ])
     }
 }

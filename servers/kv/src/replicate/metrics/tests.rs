@@ -1,3 +1,5 @@
+use core::time::Duration;
+
 use clocks::Instant;
 use raft_core::{CatchingUp, LogIndex, MemberProgress};
 
