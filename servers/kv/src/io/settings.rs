@@ -55,7 +55,7 @@ pub struct Settings {
 }
 
 /// Changes to a node's addresses. A field that is `None` keeps its stored value.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Changes {
     /// The new address on which to listen for clients.
     pub listen: Option<SocketAddr>,
@@ -70,13 +70,7 @@ pub struct Changes {
 impl Changes {
     /// Whether there are no changes.
     pub fn is_empty(&self) -> bool {
-        let Self {
-            listen,
-            peer_listen,
-            announce,
-            peer_announce,
-        } = self;
-        listen.is_none() && peer_listen.is_none() && announce.is_none() && peer_announce.is_none()
+        *self == Self::default()
     }
 }
 
@@ -127,9 +121,12 @@ impl Settings {
 
     /// Encodes the settings in the stored form that the module describes.
     pub(crate) fn encode(&self, kind: Kind) -> Vec<u8> {
-        let id = self.id;
-        let listen = self.listen;
-        let peer_listen = self.peer_listen;
+        let Self {
+            id,
+            listen,
+            peer_listen,
+            ..
+        } = self;
         let mut text = format!("{id} {listen} {peer_listen}");
         if let Kind::Paxos { group, incarnation } = kind {
             text += &format!(" paxos {group} {incarnation}");

@@ -152,12 +152,7 @@ pub(crate) fn create(
 pub(crate) fn first_record(mut raft: Machine) -> anyhow::Result<Vec<u8>> {
     let write = raft.poll_persist();
     let write = write.ok_or_else(|| anyhow!("a new node has nothing to store"))?;
-    let mut record = Vec::new();
-    let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
-    for part in write.record(&mut scratch) {
-        record.extend_from_slice(part);
-    }
-    Ok(record)
+    Ok(write.record(&mut [0; RECORD_HEADER_BYTES_MAX]).concat())
 }
 
 /// A node as restored from its data directory, before its engine starts.
@@ -213,7 +208,7 @@ impl RestoredNode {
                 Ok((Box::new(Engine::new(*raft, common)), reports))
             }
             Restored::Paxos(node) => {
-                info!("node {id} of group {}, which agrees by Paxos", node.group());
+                info!("node {id} of group {}, which agrees by Paxos", node.group);
                 Ok((Box::new(paxos::Engine::new(node, common)), reports))
             }
         }
@@ -287,15 +282,34 @@ impl Located {
             self.directory.set_settings(settings)?;
         }
 
-        let Kind::Paxos { group, incarnation } = self.kind else {
-            return self.open_raft(window_len, timing);
+        let (machine, index, base, identity) = match self.kind {
+            Kind::Raft => {
+                let (recovered, index) = self.replay_raft(window_len)?;
+                let config = self.settings.config(timing)?;
+                let base = recovered.snapshot();
+                let raft: Machine =
+                    Raft::restore(config, recovered, base.last.index, seed(), Instant::ZERO)
+                        .with_context(|| {
+                            format!("the journal in {} cannot be used", self.directory.shown())
+                        })?;
+                let identity = storage::identity(raft.group(), raft.identity());
+                (Restored::Raft(Box::new(raft)), index, base, identity)
+            }
+            Kind::Paxos { group, incarnation } => {
+                let (node, index, base) = paxos::setup::replay(
+                    &mut self.directory,
+                    &self.settings,
+                    (group, incarnation),
+                    timing,
+                )?;
+                let identity = storage::identity(node.group, node.own);
+                (Restored::Paxos(node), index, base, identity)
+            }
         };
-        let (node, stored) =
-            paxos::setup::open(self.directory, &self.settings, group, incarnation, timing)?;
         Ok(RestoredNode {
             settings: self.settings,
-            stored,
-            machine: Restored::Paxos(node),
+            stored: self.directory.rebuild(index, base, identity)?,
+            machine,
         })
     }
 
@@ -320,23 +334,6 @@ impl Located {
             );
         }
         Ok(history::pin(&mut folder, None)?)
-    }
-
-    /// Restores a Raft node from its journal, and rebuilds its map.
-    fn open_raft(mut self, window_len: usize, timing: Timing) -> anyhow::Result<RestoredNode> {
-        let (recovered, index) = self.replay_raft(window_len)?;
-        let config = self.settings.config(timing)?;
-        let base = recovered.snapshot();
-        let raft: Machine =
-            Raft::restore(config, recovered, base.last.index, seed(), Instant::ZERO).with_context(
-                || format!("the journal in {} cannot be used", self.directory.shown()),
-            )?;
-        let identity = storage::identity(raft.group(), raft.identity());
-        Ok(RestoredNode {
-            settings: self.settings,
-            stored: self.directory.rebuild(index, base, identity)?,
-            machine: Restored::Raft(Box::new(raft)),
-        })
     }
 
     /// Reads the journal of a Raft node. Returns the recovered log, and the journal's index.

@@ -8,6 +8,7 @@ use resp::decode::{Decoder, Limits};
 use tempfile::TempDir;
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use super::*;
 use crate::base::protocol::Protocol;
 use crate::base::version::Version;
 use crate::io::settings::{Changes, Settings, Timing};

@@ -109,16 +109,18 @@ pub(super) fn first_ballot(batch: &[u8]) -> u64 {
     u64::take(batch).map_or(WITHOUT_BALLOT, |(ballot, _)| ballot)
 }
 
-/// The version of operations that a peer must support to be sent this entry.
-pub(super) fn version(entry: &Entry<Batch>) -> Version {
-    let operations = match entry {
+/// The encoded writes of an entry.
+pub(super) fn operations(entry: &Entry<Batch>) -> impl Iterator<Item = &[u8]> {
+    let batch = match entry {
         Entry::Command(batch) => batch.read(),
         Entry::Noop | Entry::Stop(_) => None,
     };
-    let versions = operations
-        .into_iter()
-        .flat_map(|(_, writes)| writes.map(version_of));
-    versions.max().unwrap_or_default()
+    batch.into_iter().flat_map(|(_, operations)| operations)
+}
+
+/// The version of operations that a peer must support to be sent this entry.
+pub(super) fn version(entry: &Entry<Batch>) -> Version {
+    operations(entry).map(version_of).max().unwrap_or_default()
 }
 
 /// The bytes that an entry counts for in the window.

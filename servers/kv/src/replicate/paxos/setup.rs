@@ -15,23 +15,22 @@ use paxos_core::multi::{Entry, Slot};
 use quorum::NodeId;
 use raft_core::{GroupId, Identity, Incarnation, Snapshot};
 
-use super::batch::Batch;
+use super::batch::{self, Batch};
 use super::format::Records;
 use super::machine::{self, Machine, RecoveredLog, with_large_stack};
 use super::state::{Members, State};
 use crate::base::version::Version;
 use crate::io::settings::{Kind, Settings, Timing};
-use crate::io::storage::{self, DataDirectory, Format, Index, NewDirectory, Opened};
+use crate::io::storage::{self, DataDirectory, Format, Index, NewDirectory};
 use crate::replicate::setup::JournalSummary;
 use crate::state::operation::version_of;
-use crate::state::store::Store;
 
 /// A Paxos node as restored from its data directory, from which an engine is created.
 #[derive(Debug)]
 pub struct RestoredNode {
     /// This node's id and incarnation.
-    pub(super) own: Identity,
-    pub(super) group: GroupId,
+    pub(crate) own: Identity,
+    pub(crate) group: GroupId,
     pub(super) state: State,
     /// `paxos-core`'s state machine, with the replayed promise and votes.
     pub(super) machine: Box<Machine>,
@@ -43,11 +42,6 @@ pub struct RestoredNode {
 }
 
 impl RestoredNode {
-    /// The id of the node's group.
-    pub fn group(&self) -> GroupId {
-        self.group
-    }
-
     /// Summarises the node's journal in Raft's terms. The term of its last entry is the highest
     /// ballot in which it has voted.
     pub(crate) fn journal_summary(&self) -> JournalSummary {
@@ -75,11 +69,7 @@ impl RestoredNode {
     /// The operations of all accepted entries after the stored map, whether they are decided or
     /// not.
     pub(crate) fn operations(&self) -> impl Iterator<Item = &[u8]> {
-        let batches = self.votes().filter_map(|(_, entry)| match entry {
-            Entry::Command(batch) => batch.read(),
-            Entry::Noop | Entry::Stop(_) => None,
-        });
-        batches.flat_map(|(_, operations)| operations)
+        self.votes().flat_map(|(_, entry)| batch::operations(entry))
     }
 
     /// Encodes the first record of a new group whose only member is this node, and whose map is
@@ -160,22 +150,6 @@ fn create(
     directory.create(&identity, &settings, &record)
 }
 
-/// Restores the node, its storage and its map from a data directory.
-///
-/// # Errors
-/// A one-line message if the directory is in use or damaged.
-pub fn open(
-    mut directory: DataDirectory,
-    settings: &Settings,
-    group: u64,
-    incarnation: u32,
-    timing: Timing,
-) -> anyhow::Result<(RestoredNode, (Opened, Store))> {
-    let (node, index, base) = replay(&mut directory, settings, (group, incarnation), timing)?;
-    let identity = storage::identity(node.group, node.own);
-    Ok((node, directory.rebuild(index, base, identity)?))
-}
-
 /// Reads the journal without changing any file. Returns the node, the journal's index, and the
 /// position in the log at which the stored map ends.
 pub(crate) fn replay(
@@ -184,64 +158,52 @@ pub(crate) fn replay(
     (group, incarnation): (u64, u32),
     timing: Timing,
 ) -> anyhow::Result<(RestoredNode, Index, Snapshot)> {
-    with_large_stack(|| replay_on_this_thread(directory, settings, group, incarnation, timing))?
-}
+    with_large_stack(|| {
+        let mut recovered = RecoveredLog::blank();
+        let mut state = State::default();
+        let mut version = Version::FIRST;
+        let mut base = Snapshot::default();
+        let mut epoch_start = 0;
 
-/// The body of `replay`, which needs a large stack.
-fn replay_on_this_thread(
-    directory: &mut DataDirectory,
-    settings: &Settings,
-    group: u64,
-    incarnation: u32,
-    timing: Timing,
-) -> anyhow::Result<(RestoredNode, Index, Snapshot)> {
-    let mut recovered = RecoveredLog::blank();
-    let mut state = State::default();
-    let mut version = Version::FIRST;
-    let mut base = Snapshot::default();
-    let mut epoch_start = 0;
-
-    let index = directory.replay(&Records, |record| {
-        let (recorded, rest) = State::take(record).context("a record is invalid")?;
-        base = Records.base(record).unwrap_or_default().snapshot;
-        if recorded.members.epoch() > state.members.epoch() {
-            // Promises and votes of one epoch mean nothing in the next.
-            recovered = RecoveredLog::blank();
-            epoch_start = base.last.index.value();
-        }
-        state = recorded;
-        match rest {
+        let index = directory.replay(&Records, |record| {
+            let (recorded, rest) = State::take(record).context("a record is invalid")?;
+            base = Records.base(record).unwrap_or_default().snapshot;
+            if recorded.members.epoch() > state.members.epoch() {
+                // Promises and votes of one epoch mean nothing in the next.
+                recovered = RecoveredLog::blank();
+                epoch_start = base.last.index.value();
+            }
+            state = recorded;
             // A new node's first record has only the state.
-            [] => Ok(()),
-            rest => {
+            if !rest.is_empty() {
                 recovered.replay(rest).map_err(|error| anyhow!(error))?;
                 version = version.max(version_in(record));
-                Ok(())
             }
-        }
-    })?;
+            Ok(())
+        })?;
 
-    // The restored map will contain all slots before the base of the last record.
-    let applied = Slot::new(base.last.index.value());
-    let own = Identity::new(NodeId::new(settings.id), Incarnation::new(incarnation));
-    let machine = machine::restore(
-        recovered,
-        (&state.members, applied),
-        own.node,
-        Instant::ZERO,
-        timing,
-    )
-    .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
-    let node = RestoredNode {
-        own,
-        group: GroupId::new(group),
-        state,
-        machine,
-        epoch_start,
-        version,
-        timing,
-    };
-    Ok((node, index, base))
+        // The restored map will contain all slots before the base of the last record.
+        let applied = Slot::new(base.last.index.value());
+        let own = Identity::new(NodeId::new(settings.id), Incarnation::new(incarnation));
+        let machine = machine::restore(
+            recovered,
+            (&state.members, applied),
+            own.node,
+            Instant::ZERO,
+            timing,
+        )
+        .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
+        let node = RestoredNode {
+            own,
+            group: GroupId::new(group),
+            state,
+            machine,
+            epoch_start,
+            version,
+            timing,
+        };
+        Ok((node, index, base))
+    })?
 }
 
 /// Returns the latest version of an operation in a record. The node may have to send these

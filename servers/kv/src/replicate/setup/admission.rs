@@ -21,6 +21,7 @@ use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
 use crate::io::access::Access;
 use crate::io::settings::Settings;
+use crate::io::status::Status;
 use crate::replicate::founding::Founding;
 use resp::reply::Reply;
 
@@ -96,41 +97,25 @@ pub(super) async fn ask_group(member: &Endpoint, access: &Access) -> anyhow::Res
         }
     };
 
-    // The reply is a flat array of names and values.
-    let parse_status = |reply: &Reply<'_>| match reply {
-        Reply::Array(fields) => {
-            let find = |name: &[u8]| {
-                let position = fields
-                    .iter()
-                    .position(|field| *field == Reply::Bulk(name))?;
-                match fields.get(position + 1)? {
-                    Reply::Bulk(text) => Some(String::from_utf8_lossy(text).into_owned()),
-                    _ => None,
-                }
-            };
-            // A reply that names no protocol means Raft.
-            let protocol =
-                find(b"protocol").map_or(Some(Protocol::Raft), |name| Protocol::find(&name));
-            let phase = find(b"founding").and_then(|text| text.parse().ok());
-            match (find(b"group"), protocol) {
-                (Some(group), Some(protocol)) => Ok((group, protocol, phase.unwrap_or_default())),
-                (Some(_), None) => Err("it uses an unknown consensus protocol".to_owned()),
-                (None, _) => Err("it names no group".to_owned()),
-            }
-        }
-        Reply::Error(text) => Err(String::from_utf8_lossy(text).into_owned()),
-        _ => Err("it is not a kv node".to_owned()),
-    };
+    let untold = |text: &str| anyhow!("{member} does not tell its group: {text}");
+    let status = connection.call(&[b"RAFT.STATUS"], Status::parse).await?;
+    let status = status.map_err(|error| untold(&error.to_string()))?;
 
-    let answer = connection.call(&[b"RAFT.STATUS"], parse_status).await?;
-    let (text, protocol, phase) =
-        answer.map_err(|text| anyhow!("{member} does not tell its group: {text}"))?;
-    let number = u64::from_str_radix(&text, 16);
+    let group = status
+        .field("group")
+        .ok_or_else(|| untold("it names no group"))?;
+    // A reply that names no protocol means Raft.
+    let protocol = status
+        .field("protocol")
+        .map_or(Some(Protocol::Raft), Protocol::find);
+    let protocol = protocol.ok_or_else(|| untold("it uses an unknown consensus protocol"))?;
+    let phase = status.field("founding").and_then(|text| text.parse().ok());
+    let number = u64::from_str_radix(group, 16);
     let number = number.with_context(|| format!("{member} does not tell its group"))?;
     Ok(Group {
         id: GroupId::new(number),
         protocol,
-        phase,
+        phase: phase.unwrap_or_default(),
     })
 }
 
