@@ -316,11 +316,6 @@ impl Storage {
         &self.snapshots
     }
 
-    /// The total size of the files in the data directory.
-    pub fn bytes_on_disk(&self) -> u64 {
-        self.snapshots.bytes_on_disk()
-    }
-
     /// Waits for the queued records and jobs, and closes the journal.
     pub fn close(self) {
         // Each thread ends when its queue is closed and empty.

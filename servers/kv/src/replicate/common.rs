@@ -9,7 +9,7 @@
 //! `Instant`.
 
 use std::rc::Rc;
-use std::time::Instant as Clock;
+use std::time::{Duration, Instant as Clock};
 
 use anyhow::Context;
 use clocks::Instant;
@@ -304,8 +304,7 @@ impl Common {
     /// flight hangs.
     pub(super) fn storage_trouble(&self) -> Option<String> {
         self.trouble.text().map(str::to_owned).or_else(|| {
-            let busy_for = self.watch.now().saturating_since(self.storing?);
-            let busy_for = core::time::Duration::from_micros(busy_for.as_micros());
+            let busy_for = Duration::from(self.watch.now().saturating_since(self.storing?));
             (busy_for > STORING_TIME_MAX)
                 .then(|| format!("the disk has been busy for {} s", busy_for.as_secs()))
         })
@@ -321,7 +320,7 @@ impl Common {
             commands: self.metrics.commands.get(),
             keys: self.store.len(),
             keys_expiring: self.store.expiring_len(),
-            bytes_on_disk: self.storage.bytes_on_disk(),
+            bytes_on_disk: self.storage.snapshots().bytes_on_disk(),
             write_error: refusal.or_else(|| self.storage_trouble()),
             health: self.health.group(),
             is_loading: self.is_loading || self.may_lack_data(),

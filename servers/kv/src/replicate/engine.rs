@@ -38,7 +38,6 @@ pub(crate) mod pending;
 pub(crate) mod readiness;
 pub(crate) mod reads;
 mod replica;
-
 mod slow_links;
 pub(crate) mod status;
 mod thrift;
@@ -50,7 +49,7 @@ use anyhow::{Context, bail};
 use clocks::Instant;
 use node_io::Complaints;
 use quorum::NodeId;
-use raft_core::{Committed, EntryKind, LogIndex, Role, Term, Ticket};
+use raft_core::{Committed, LogIndex, Role, Term, Ticket};
 use tracing::{debug, info};
 
 use crate::io::storage::CUT_SIZE;
@@ -76,7 +75,7 @@ pub struct Engine {
     applied: LogIndex,
     /// The term of the entry `applied`, once this node has applied one. A leader has applied all
     /// entries of its predecessors when this equals the current term.
-    applied_term: raft_core::Term,
+    applied_term: Term,
     catch_up: CatchUp,
     reads: Reads,
     members: Members,
@@ -108,7 +107,7 @@ impl Engine {
             leadership: Leadership::new(&raft, &common.watch),
             common,
             applied: raft.delivered(),
-            applied_term: raft_core::Term::default(),
+            applied_term: Term::default(),
             raft,
             catch_up: CatchUp::default(),
             reads: Reads::default(),
@@ -280,13 +279,11 @@ impl Engine {
         // unapplied ones that it inherited, so it scans them once per term.
         let leader_term = self.leader_term();
         if leader_term.is_some() && leader_term != self.versions_scanned_in {
-            let mut index = self.raft.delivered().next();
-            while let Some(entry) = self.raft.entry(index) {
-                if entry.kind == EntryKind::Command {
-                    self.common.links.require(version_of(entry.payload));
-                }
-                index = index.next();
-            }
+            let mut version = self.common.links.version();
+            self.show_log(self.raft.delivered(), &mut |_, operation| {
+                version = version.max(version_of(operation));
+            });
+            self.common.links.require(version);
             self.versions_scanned_in = leader_term;
         }
     }

@@ -41,7 +41,7 @@ const ROLES: [&str; 5] = [
 ];
 
 /// The counters and histograms that a running node updates.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Metrics {
     /// Clients that have connected.
     pub connections: IntCounter,

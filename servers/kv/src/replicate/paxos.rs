@@ -16,7 +16,7 @@
 //! - `receive`, `turn`, `send`: input, processing and output.
 //! - `failover`: replacing a leader that is down without waiting for a timeout.
 //! - `amnesia`: members that have lost acknowledged slots.
-//! - `admin`, `changes`, `requests`, `status`: operator and client requests.
+//! - `admin`, `changes`, `requests`: operator and client requests, and status reports.
 //!
 //! A write is identified by the ballot and slot in which it was first proposed, so it is
 //! acknowledged whichever leader completed it, and never by mistake. In its [`EntryId`], the term
@@ -39,7 +39,6 @@ mod requests;
 mod send;
 pub mod setup;
 mod state;
-mod status;
 mod transfer;
 mod turn;
 
@@ -244,7 +243,7 @@ impl Engine {
             Role::Follower => {
                 let node = self.state.members.node_at(self.machine.leader()?)?;
                 let contact = self.common.links.find(node)?.contact()?;
-                let extra = Duration::from_micros(self.timing.extra_wait().as_micros());
+                let extra = Duration::from(self.timing.extra_wait());
                 (contact < SILENCE_MAX + extra).then_some(node)
             }
         }

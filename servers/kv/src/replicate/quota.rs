@@ -98,7 +98,6 @@ impl InFlight {
 }
 
 /// The quota's decision on a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Pass,
     Refuse,

@@ -29,7 +29,6 @@ use crate::io::slots::Topology;
 use crate::io::slow_log::SlowLog;
 use crate::io::storage::{Done, Storage};
 use crate::io::transport::Links;
-use crate::io::transport::handshake::Hello;
 use crate::replicate::common::Common;
 use crate::replicate::founding::Founding;
 use crate::replicate::info::{Facts, RaftFacts};
@@ -324,11 +323,6 @@ pub trait Replica: Debug {
 
     /// Reports evidence, which may be false, that a peer's process has ended.
     fn peer_down(&mut self, peer: NodeId);
-
-    /// Records the addresses in the handshake of a peer that has connected.
-    fn greet(&mut self, hello: &Hello) {
-        self.links().hint(hello);
-    }
 
     /// The address at which to dial a peer in this `attempt`, or `None` if none is known. The
     /// group, the operator and the peer itself may name different addresses after the peer has

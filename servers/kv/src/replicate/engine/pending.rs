@@ -175,11 +175,7 @@ impl Pending {
     /// Resolves all writes up to the committed entry `id`. Returns the write that was proposed as
     /// that entry, if there is one.
     fn resolve(&mut self, id: EntryId) -> Option<Waiting> {
-        while let Some(front) = self.writes.front() {
-            if front.id.index > id.index {
-                return None;
-            }
-            let write = self.writes.pop_front()?;
+        while let Some(write) = self.writes.pop_front_if(|write| write.id.index <= id.index) {
             if write.id == id {
                 return Some(write);
             }
@@ -228,10 +224,8 @@ impl Pending {
         }
 
         self.lost_at = None;
-        while self.writes.front().is_some_and(is_lost) {
-            if let Some(write) = self.writes.pop_front() {
-                write.reply_to.refuse(UNCERTAIN);
-            }
+        while let Some(write) = self.writes.pop_front_if(|write| is_lost(write)) {
+            write.reply_to.refuse(UNCERTAIN);
         }
     }
 
@@ -239,11 +233,8 @@ impl Pending {
     /// writes took effect, so their clients are told that the outcome is unknown.
     pub(crate) fn skip_to(&mut self, last: LogIndex) {
         self.hub.skip_to(last);
-        let is_covered = |write: &Waiting| write.id.index <= last;
-        while self.writes.front().is_some_and(is_covered) {
-            if let Some(write) = self.writes.pop_front() {
-                write.reply_to.refuse(UNCERTAIN);
-            }
+        while let Some(write) = self.writes.pop_front_if(|write| write.id.index <= last) {
+            write.reply_to.refuse(UNCERTAIN);
         }
     }
 

@@ -21,8 +21,8 @@ impl RaftFacts {
     /// The state of the link to the leader, the leader's host and port for clients, and the seconds
     /// since its last message.
     ///
-    /// The state is spelled as in `ROLE`: `connect` if the leader is unknown or silent, `sync` while
-    /// this node is catching up, and otherwise `connected`.
+    /// The state is spelled as in `ROLE`: `connect` if the leader is unknown or silent, `sync`
+    /// while this node is catching up, and otherwise `connected`.
     fn master(&self) -> (&'static str, &str, u16, u64) {
         let master = self.peers.iter().find(|peer| Some(peer.id) == self.leader);
         let Some(

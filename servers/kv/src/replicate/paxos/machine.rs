@@ -121,11 +121,6 @@ pub(super) fn write_index(slot: Slot, number: u64) -> LogIndex {
 
 /// The term that operators see. It grows with each leader: the epoch, followed by six decimal
 /// digits for the round.
-pub(super) fn term(members: &Members, machine: &Machine) -> u64 {
-    term_at(members, machine.ballot())
-}
-
-/// Like `term`, for a given ballot.
 pub(super) fn term_at(members: &Members, ballot: Option<Ballot>) -> u64 {
     const ROUNDS: u64 = 1_000_000;
     let round = ballot.map_or(0, |ballot| ballot.round());

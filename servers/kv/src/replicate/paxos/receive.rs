@@ -135,7 +135,7 @@ impl Engine {
     }
 
     /// Passes a frame of the current epoch to the machine.
-    pub(super) fn receive_frame(&mut self, from: NodeId, sender: Progress, frame: &[u8]) {
+    fn receive_frame(&mut self, from: NodeId, sender: Progress, frame: &[u8]) {
         let Some(rank) = self.state.members.rank_of(from) else {
             return;
         };
@@ -206,7 +206,7 @@ impl Engine {
                     self.common.load(&state.snapshot)?;
                     self.loading = Some(state);
                 }
-                let fetch = self.transfer.resume();
+                let fetch = self.transfer.next_request();
                 self.send_all(fetch);
             }
             Done::Loaded(loaded) => {

@@ -8,24 +8,30 @@
 //! The *machine* is `paxos-core`'s state machine, whose `window().end` is the slot of the next
 //! batch. A client's replies go to its *outbox*. Requests are *deferred* while the members or the
 //! leader change, and while a write that spans several entries (`common.long`) is in progress.
+//!
+//! Both engines have the same status reports, so these use Raft's terms: slots count as entries,
+//! and the term combines the *epoch* (the number of the membership) with the ballot's round.
 
 use std::rc::Rc;
-use std::time::Instant as Clock;
+use std::time::{Duration, Instant as Clock};
 
+use paxos_core::multi::Role;
 use quorum::NodeId;
-use raft_core::{GroupId, Identity, LogIndex};
+use raft_core::{CatchingUp, GroupId, Identity, LogIndex, MemberProgress};
 
 use super::admin::identity;
 use super::batch::{AddError, BATCH_BYTES_MAX, Operations};
 use super::machine::{self, write_index};
-use super::state::Standing;
+use super::state::{MemberInfo, Standing};
 use super::{Engine, VACANCY_TIME_MAX};
 use crate::base::outbox::{Outbox, ReplyHandle};
+use crate::base::protocol;
 use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
-use crate::replicate::info::RaftFacts;
+use crate::replicate::engine::readiness::Conditions;
+use crate::replicate::info::{PeerFacts, RaftFacts};
 use crate::replicate::orders::{NO_SUCCESSOR, Order};
 use crate::replicate::replica::{Outlook, Replica, Taken, refuse};
 use crate::state::answer::{PendingRead, Reply};
@@ -37,6 +43,46 @@ impl Engine {
     fn defer(&mut self) -> Taken {
         self.has_deferred = true;
         Taken::NoRoom
+    }
+
+    /// The state of each other member. Only a leader includes their replication progress.
+    fn peers(&self) -> Vec<PeerFacts> {
+        let others = self.state.members.iter();
+        let others = others.filter(|member| member.node != self.own.node);
+        let peer = |member: &MemberInfo| PeerFacts {
+            is_voter: member.standing == Standing::Voter,
+            progress: self
+                .leadership
+                .and_then(|_| self.member_progress(member.node)),
+            ..self.common.peer_facts(member.node)
+        };
+        others.map(peer).collect()
+    }
+
+    /// Translates a member's latest reported progress into Raft's form, or returns `None` if it has
+    /// reported none. Fields without a counterpart in Paxos get placeholder values.
+    fn member_progress(&self, node: NodeId) -> Option<MemberProgress> {
+        let peer = self.peer_progress.get(&node)?;
+        let rank = self.state.members.rank_of(node)?;
+        let index = LogIndex::new(peer.decided);
+        let is_behind_journal =
+            self.machine.lagging().contains(rank) && !self.common.log.reaches(peer.decided);
+        let needs_snapshot = is_behind_journal || peer.epoch < self.state.members.epoch();
+        let snapshot = self.common.log.latest().last.index;
+        Some(MemberProgress {
+            matched: index,
+            next: index.next(),
+            room: 0,
+            catching_up: if needs_snapshot {
+                CatchingUp::Snapshot {
+                    index: snapshot,
+                    stored: 0,
+                }
+            } else {
+                CatchingUp::Replicating
+            },
+            contact: self.now(),
+        })
     }
 }
 
@@ -220,7 +266,7 @@ impl Replica for Engine {
     }
 
     fn term_number(&self) -> u64 {
-        machine::term(&self.state.members, &self.machine)
+        machine::term_at(&self.state.members, self.machine.ballot())
     }
 
     fn take_order(&mut self, mut order: Order, reply_to: ReplyHandle) {
@@ -257,15 +303,64 @@ impl Replica for Engine {
     }
 
     fn topology(&self) -> Topology {
-        self.describe_group()
+        let members = self.state.members.iter();
+        let nodes = members.filter_map(|member| self.common.node(member.node));
+        Topology {
+            group: self.group.value(),
+            own_id: self.common.settings.id,
+            leader: self.leader().map(NodeId::value),
+            last_leader: self
+                .machine
+                .leader()
+                .and_then(|leader| self.state.members.node_at(leader))
+                .map(NodeId::value),
+            term: self.term_number(),
+            nodes: nodes.collect(),
+        }
     }
 
     fn raft_facts(&self) -> RaftFacts {
-        self.describe_node()
+        let decided = self.machine.chosen().number();
+        RaftFacts {
+            protocol: protocol::Protocol::Paxos,
+            group: self.group.value(),
+            role: match self.machine.role() {
+                Role::Follower => "follower",
+                Role::Candidate => "candidate",
+                Role::Leader => "leader",
+            },
+            term: self.term_number(),
+            leader: self.leader().map(NodeId::value),
+            commit: decided,
+            applied: self.applied.number(),
+            last: self.machine.window().end.number(),
+            // While a disk write is in flight, the slots decided since it began are not stored.
+            durable: self
+                .common
+                .storing
+                .map_or(decided, |_| self.decided_before_write),
+            members: self.state.members.len(),
+            is_voter: self.is_voter(),
+            window_used: self.window_used,
+            window_len: self.common.log.window_bytes(),
+            peers: self.peers(),
+            ..self.common.raft_facts()
+        }
     }
 
     fn obstacle(&self) -> Option<String> {
-        self.find_obstacle()
+        let leader = self.leader();
+        let link = leader.and_then(|leader| self.common.links.find(leader));
+        self.common.readiness.obstacle(Conditions {
+            own: self.own.node,
+            is_member: self.state.members.find(self.own.node).is_some(),
+            leader,
+            silence: link
+                .and_then(|link| link.contact())
+                .or(Some(Duration::ZERO)),
+            trouble: self.common.storage_trouble(),
+            applied: self.applied(),
+        })
     }
 
     fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {

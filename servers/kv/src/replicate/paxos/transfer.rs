@@ -98,9 +98,12 @@ impl Transfer {
         self.next_request()
     }
 
-    /// The request for the next chunk, and the node to send it to.
-    fn next_request(&mut self) -> Option<(NodeId, Body<'static>)> {
-        let incoming = self.incoming.as_mut()?;
+    /// The request for the next chunk, and the node to send it to, unless a chunk is being stored.
+    pub(super) fn next_request(&mut self) -> Option<(NodeId, Body<'static>)> {
+        let incoming = self
+            .incoming
+            .as_mut()
+            .filter(|incoming| !incoming.is_storing)?;
         incoming.asked_at = Clock::now();
         let fetch = Body::Fetch(incoming.state.snapshot, incoming.offset);
         Some((incoming.from, fetch))
@@ -186,14 +189,6 @@ impl Transfer {
                 None
             }
         }
-    }
-
-    /// The request that follows a stored chunk, if the transfer continues.
-    pub(super) fn resume(&mut self) -> Option<(NodeId, Body<'static>)> {
-        self.incoming
-            .as_ref()
-            .filter(|incoming| !incoming.is_storing)?;
-        self.next_request()
     }
 }
 

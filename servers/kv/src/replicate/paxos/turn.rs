@@ -86,11 +86,10 @@ impl Engine {
         self.reject_stale_reads();
         let term = self.term();
         settle_writes(self, self.leadership.map(|_| term));
-        let applied = write_index(self.applied, 0);
         let decided = self
             .leadership
             .map(|_| write_index(self.machine.chosen(), 0));
-        self.common.readiness.tick(term, applied, decided);
+        self.common.readiness.tick(term, self.applied(), decided);
         if self.common.readiness == Readiness::CaughtUp {
             self.ready_since.get_or_insert_with(Clock::now);
         }
@@ -186,7 +185,7 @@ impl Engine {
     }
 
     /// Proposes the next batch, unless too many slots are in flight or the window is full.
-    pub(super) fn propose(&mut self) {
+    fn propose(&mut self) {
         let Some(leadership) = self.leadership.filter(|_| !self.next_batch.is_empty()) else {
             return;
         };
@@ -211,25 +210,23 @@ impl Engine {
         }
     }
 
-    /// Proposes the stop that ends the epoch and names the `next` members. Returns whether the
-    /// machine accepted the proposal.
-    pub(super) fn stop(&mut self, next: &Members) -> bool {
+    /// Proposes the stop that ends the epoch and names the `next` members.
+    pub(super) fn stop(&mut self, next: &Members) {
         let mut bytes = Vec::new();
         next.encode(&mut bytes);
         self.is_stopping = self.machine.stop(Batch::new(&bytes)).is_ok();
-        self.is_stopping
     }
 
     /// Confirms the leadership for waiting reads: at once under a lease, and otherwise with one
     /// heartbeat round for all reads that arrived since the last round, as in Raft's `ReadIndex`. A
     /// *ticket* identifies that round.
-    pub(super) fn confirm_reads(&mut self) {
+    fn confirm_reads(&mut self) {
         let now = self.now();
         // Lease reads are enabled by configuring a bound on clock drift.
         if self.reads.want_ticket() && self.timing.drift.is_some() && self.machine.is_fresh(now) {
             self.reads.prove();
-            let applied = write_index(self.applied, 0);
-            self.reads.answer_proven(applied, now, &self.common.store);
+            self.reads
+                .answer_proven(self.applied(), now, &self.common.store);
             return;
         }
 
@@ -243,7 +240,7 @@ impl Engine {
     }
 
     /// Takes the result of the heartbeat round, and answers the reads that are confirmed.
-    pub(super) fn answer_reads(&mut self) {
+    fn answer_reads(&mut self) {
         if let Some(ticket) = self.read_ticket {
             let proof = match self.machine.read_state(&ticket) {
                 ReadState::Pending => return,
@@ -255,14 +252,13 @@ impl Engine {
             self.reads.conclude(&ticket, proof);
         }
 
-        let applied = write_index(self.applied, 0);
-        let now = self.now();
-        self.reads.answer_proven(applied, now, &self.common.store);
+        self.reads
+            .answer_proven(self.applied(), self.now(), &self.common.store);
     }
 
     /// Rejects pending reads after a loss of leadership, unless the new leader is about to be
     /// known.
-    pub(super) fn reject_stale_reads(&mut self) {
+    fn reject_stale_reads(&mut self) {
         let is_proof_possible = self.leadership.is_some() && self.reads.term() == self.term();
         if !self.reads.is_empty() && !is_proof_possible && !self.is_in_transition() {
             self.reads.refuse(&self.redirection(None));
@@ -271,7 +267,7 @@ impl Engine {
 
     /// Hands the next record to the journal, unless a write is in flight or a failed one is waiting
     /// for its retry.
-    pub(super) fn persist(&mut self) -> anyhow::Result<()> {
+    fn persist(&mut self) -> anyhow::Result<()> {
         if self.common.storing.is_some() || self.common.trouble.is_pausing() {
             return Ok(());
         }

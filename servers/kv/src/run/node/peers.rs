@@ -82,7 +82,7 @@ impl Node {
         let mut engine = self.engine.borrow_mut();
         let members = engine.members().len();
         let added = engine.links().add_non_member(hello.from.node, members);
-        engine.greet(hello);
+        engine.links().hint(hello);
         added
     }
 
