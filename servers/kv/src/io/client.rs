@@ -1,16 +1,16 @@
 //! A pipelining RESP client that connects to a node with or without TLS.
 //!
-//! It adds kv's addresses and TLS to the client in `server_kit`. Use [`Connection::call`] for one
+//! It adds kv's addresses and TLS to the client in `server_kit`. Use `call` for one
 //! request, or `push`, `send` and `receive` for a pipeline. After the error [`Lost`], the outcome
 //! of unanswered requests is unknown. [`Access`](super::access::Access) opens a connection with a
 //! password.
 
 use core::net::SocketAddr;
+use core::ops::{Deref, DerefMut};
 use std::io;
 
-use resp::reply::Reply;
-use server_kit::client::CONNECT_TIME_MAX;
 pub use server_kit::client::Lost;
+use server_kit::client::{self, CONNECT_TIME_MAX};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -20,7 +20,7 @@ use crate::base::tls::explain;
 
 /// A connection to one node: a [`server_kit::client::Connection`] over a [`Stream`].
 #[derive(Debug)]
-pub struct Connection(server_kit::client::Connection<Stream>);
+pub struct Connection(client::Connection<Stream>);
 
 impl Connection {
     /// Connects to a node without TLS.
@@ -59,55 +59,25 @@ impl Connection {
             let text = format!("{address}: {}", explain(&error));
             io::Error::new(error.kind(), text)
         })?;
-        Ok(Self(server_kit::client::Connection::new(stream)))
+        Ok(Self(client::Connection::new(stream)))
     }
 
     /// Returns the stream. All replies must have been received.
     pub fn into_stream(self) -> Stream {
         self.0.into_stream()
     }
+}
 
-    /// Queues a request.
-    pub fn push<'a>(&mut self, args: impl ExactSizeIterator<Item = &'a [u8]>) {
-        self.0.push(args);
+impl Deref for Connection {
+    type Target = client::Connection<Stream>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
     }
+}
 
-    /// Sends the queued requests.
-    ///
-    /// # Errors
-    /// The connection broke. Some of the requests may have arrived.
-    pub async fn send(&mut self) -> Result<(), Lost> {
-        self.0.send().await
-    }
-
-    /// Waits for the next reply and passes it to `parse`.
-    ///
-    /// # Errors
-    /// The connection broke, or no valid reply arrived in time.
-    pub async fn receive<T>(&mut self, parse: impl FnOnce(&Reply<'_>) -> T) -> Result<T, Lost> {
-        self.0.receive(parse).await
-    }
-
-    /// Passes the next reply to `parse` if it has already arrived.
-    ///
-    /// # Errors
-    /// The bytes that arrived are not a valid reply.
-    pub fn receive_arrived<T>(
-        &mut self,
-        parse: impl FnOnce(&Reply<'_>) -> T,
-    ) -> Result<Option<T>, Lost> {
-        self.0.receive_arrived(parse)
-    }
-
-    /// Sends one request and waits for its reply. All earlier replies must have been received.
-    ///
-    /// # Errors
-    /// As for [`Connection::send`] and [`Connection::receive`].
-    pub async fn call<T>(
-        &mut self,
-        args: &[&[u8]],
-        parse: impl FnOnce(&Reply<'_>) -> T,
-    ) -> Result<T, Lost> {
-        self.0.call(args, parse).await
+impl DerefMut for Connection {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
     }
 }

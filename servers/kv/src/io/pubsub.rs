@@ -61,7 +61,7 @@ pub struct Hub {
     outgoing: RefCell<Outgoing>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Inner {
     tables: Tables,
     /// The recent changes, for watchers that resume.
@@ -92,11 +92,8 @@ impl Hub {
     /// Creates the hub of a node whose log window holds `window_len` bytes.
     pub fn new(window_len: usize) -> Rc<Self> {
         let inner = Inner {
-            tables: Tables::default(),
             history: History::new(window_len / HISTORY_SHARE),
-            batch: Batch::default(),
-            text: Vec::new(),
-            shard: None,
+            ..Inner::default()
         };
         Rc::new(Self {
             inner: RefCell::new(inner),

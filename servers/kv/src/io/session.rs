@@ -37,7 +37,7 @@ pub enum Consistency {
 }
 
 /// The state of one client connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ClientSession {
     id: u64,
     protocol: Protocol,
@@ -47,17 +47,11 @@ pub struct ClientSession {
     library: Vec<u8>,
     library_version: Vec<u8>,
     consistency: Consistency,
-    trust: Trust,
+    /// The client has given the password, or needs none.
+    is_authenticated: bool,
     is_forwarder: bool,
     /// The state of `MULTI` and `WATCH`.
     pub(crate) transaction: Transaction,
-}
-
-/// Whether the client has given the password, or needs none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trust {
-    Unauthenticated,
-    Authenticated,
 }
 
 impl ClientSession {
@@ -66,17 +60,8 @@ impl ClientSession {
     pub fn new(id: u64, password: Option<&Password>) -> Self {
         Self {
             id,
-            protocol: Protocol::default(),
-            name: Vec::new(),
-            library: Vec::new(),
-            library_version: Vec::new(),
-            consistency: Consistency::default(),
-            trust: match password {
-                None => Trust::Authenticated,
-                Some(_) => Trust::Unauthenticated,
-            },
-            is_forwarder: false,
-            transaction: Transaction::default(),
+            is_authenticated: password.is_none(),
+            ..Self::default()
         }
     }
 
@@ -97,7 +82,7 @@ impl ClientSession {
 
     /// Whether the client may send commands other than `AUTH`, `HELLO`, `QUIT` and `RESET`.
     pub fn is_authenticated(&self) -> bool {
-        self.trust == Trust::Authenticated
+        self.is_authenticated
     }
 
     /// Whether the client is another node, whose requests must not be forwarded again.
@@ -149,7 +134,15 @@ impl ClientSession {
                 credentials,
                 name,
             } => self.hello(*protocol, *credentials, *name, password, out),
-            Session::Auth(credentials) => self.authenticate(credentials, password, &mut encoder),
+            Session::Auth(credentials) => {
+                match password::check(credentials.user, credentials.password, password) {
+                    Ok(()) => {
+                        self.is_authenticated = true;
+                        encoder.ok();
+                    }
+                    Err(text) => encoder.error(text),
+                }
+            }
             Session::ReadOnly => {
                 self.consistency = Consistency::Local;
                 encoder.ok();
@@ -190,21 +183,6 @@ impl ClientSession {
         Next::Continue
     }
 
-    fn authenticate(
-        &mut self,
-        credentials: &Credentials<'_>,
-        password: Option<&Password>,
-        encoder: &mut Encoder<'_>,
-    ) {
-        match check_credentials(credentials, password) {
-            Ok(()) => {
-                self.trust = Trust::Authenticated;
-                encoder.ok();
-            }
-            Err(text) => encoder.error(text),
-        }
-    }
-
     /// `HELLO`: authenticates, sets the protocol and the name, and describes the server. Nothing
     /// changes if authentication fails.
     fn hello(
@@ -216,9 +194,9 @@ impl ClientSession {
         out: &mut Vec<u8>,
     ) {
         let mut encoder = Encoder::new(out, self.protocol);
-        match credentials.map(|credentials| check_credentials(&credentials, password)) {
+        match credentials.map(|given| password::check(given.user, given.password, password)) {
             Some(Err(text)) => return encoder.error(text),
-            Some(Ok(())) => self.trust = Trust::Authenticated,
+            Some(Ok(())) => self.is_authenticated = true,
             None if self.is_authenticated() => {}
             None => {
                 return encoder.error(
@@ -254,14 +232,6 @@ impl ClientSession {
         encoder.bulk(b"modules");
         encoder.array(0);
     }
-}
-
-/// Checks a client's user name and password. The error is the text of the reply.
-fn check_credentials(
-    credentials: &Credentials<'_>,
-    password: Option<&Password>,
-) -> Result<(), &'static str> {
-    password::check(credentials.user, credentials.password, password)
 }
 
 #[cfg(test)]

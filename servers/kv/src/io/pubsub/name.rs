@@ -61,7 +61,7 @@ impl Table {
 }
 
 /// A parsed channel name or pattern.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub struct Name<'a> {
     pub(super) table: Table,
     /// The whole name, as the client sent it.

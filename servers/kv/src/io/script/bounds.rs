@@ -70,12 +70,6 @@ pub(super) struct Bounds {
 
 impl Default for Bounds {
     fn default() -> Self {
-        Self::new()
-    }
-}
-
-impl Bounds {
-    pub(super) fn new() -> Self {
         Self {
             last_reading: Cell::new(Instant::now()),
             start: Cell::default(),
@@ -83,7 +77,9 @@ impl Bounds {
             nested: Cell::default(),
         }
     }
+}
 
+impl Bounds {
     /// Resets the limits for a new run.
     pub(super) fn begin(&self) {
         self.last_reading.set(Instant::now());

@@ -22,7 +22,6 @@ const CAPTURES_MAX: usize = 32;
 const CHECK_INTERVAL: usize = 4096;
 
 /// The result of a parenthesised part of a pattern.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Capture {
     /// The capture starts at this offset, and its `)` has not been reached.
     Open(usize),
@@ -37,7 +36,7 @@ pub(super) struct Matcher<'a> {
     pub(super) text: &'a [u8],
     /// The captures of the latest match, in the order of their opening parentheses.
     pub(super) captures: Vec<Capture>,
-    bounds: &'a Bounds,
+    pub(super) bounds: &'a Bounds,
     /// The work done since the last time check.
     steps: usize,
 }

@@ -12,10 +12,10 @@ use mlua::{Error, IntoLua, Lua, LuaString, MultiValue, Table, Value};
 use super::bounds::Bounds;
 use super::pattern::{Capture, Matcher};
 
-/// The text, the pattern, and up to two more arguments, whose meaning depends on the function.
-type Arguments = (LuaString, LuaString, Value, Value);
-/// A string function. It returns all its Lua results.
-type Function = fn(&Lua, &Bounds, Arguments) -> mlua::Result<Vec<Value>>;
+/// A string function. It takes a matcher for the text, the pattern, and up to two more arguments,
+/// whose meaning depends on the function. It returns all its Lua results.
+type Function = fn(&Lua, Matcher<'_>, &[u8], [Value; 2]) -> Results;
+type Results = mlua::Result<Vec<Value>>;
 
 /// Builds a table of the four functions, for the prelude.
 pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
@@ -28,8 +28,12 @@ pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
     ];
     for (name, function) in functions {
         let bounds = Rc::clone(bounds);
-        let call =
-            move |lua: &Lua, arguments| function(lua, &bounds, arguments).map(MultiValue::from_vec);
+        let call = move |lua: &Lua, arguments: (LuaString, LuaString, Value, Value)| {
+            let (text, pattern, third, fourth) = arguments;
+            let text = text.as_bytes();
+            let matcher = Matcher::new(&text, &bounds);
+            function(lua, matcher, &pattern.as_bytes(), [third, fourth]).map(MultiValue::from_vec)
+        };
         library.set(name, lua.create_function(call)?)?;
     }
     Ok(library)
@@ -37,20 +41,16 @@ pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
 
 /// `string.find(text, pattern, init, plain)`: the first and last position of the first match,
 /// followed by its captures.
-fn find(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let (text, pattern, init, plain) = arguments;
-    let text = text.as_bytes();
-    let pattern = pattern.as_bytes();
-    let start = start_offset(lua, init, text.len())?;
-    let mut matcher = Matcher::new(&text, bounds);
+fn find(lua: &Lua, mut matcher: Matcher<'_>, pattern: &[u8], [init, plain]: [Value; 2]) -> Results {
+    let start = start_offset(lua, init, matcher.text.len())?;
 
     // Like Lua, use a plain substring search if asked to, or if the pattern has no special byte.
     let is_special = |byte: &u8| b"^$*+?.([%-".contains(byte);
     let found = if is_true(&plain) || !pattern.iter().any(is_special) {
-        let offset = memchr::memmem::find(&text[start..], &pattern);
+        let offset = memchr::memmem::find(&matcher.text[start..], pattern);
         offset.map(|offset| start + offset..start + offset + pattern.len())
     } else {
-        search(&mut matcher, &pattern, start)?
+        search(&mut matcher, pattern, start)?
     };
     let Some(found) = found else {
         return Ok(vec![Value::Nil]);
@@ -64,13 +64,14 @@ fn find(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Va
 }
 
 /// `string.match(text, pattern, init)`: the captures of the first match.
-fn first_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let (text, pattern, init, _) = arguments;
-    let text = text.as_bytes();
-    let pattern = pattern.as_bytes();
-    let mut matcher = Matcher::new(&text, bounds);
-    let start = start_offset(lua, init, text.len())?;
-    match search(&mut matcher, &pattern, start)? {
+fn first_match(
+    lua: &Lua,
+    mut matcher: Matcher<'_>,
+    pattern: &[u8],
+    [init, _]: [Value; 2],
+) -> Results {
+    let start = start_offset(lua, init, matcher.text.len())?;
+    match search(&mut matcher, pattern, start)? {
         Some(found) => captures(lua, &matcher, found),
         None => Ok(vec![Value::Nil]),
     }
@@ -78,12 +79,13 @@ fn first_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result
 
 /// One step of the prelude's `string.gmatch`, from the offset in the third argument. Returns the
 /// offset for the next step followed by the captures, or nothing if there is no further match.
-fn next_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let (text, pattern, start, _) = arguments;
-    let text = text.as_bytes();
-    let pattern = pattern.as_bytes();
-    let mut matcher = Matcher::new(&text, bounds);
-    let Some(found) = matcher.find(&pattern, lua.unpack(start)?..text.len() + 1)? else {
+fn next_match(
+    lua: &Lua,
+    mut matcher: Matcher<'_>,
+    pattern: &[u8],
+    [start, _]: [Value; 2],
+) -> Results {
+    let Some(found) = matcher.find(pattern, lua.unpack(start)?..matcher.text.len() + 1)? else {
         return Ok(Vec::new());
     };
 
@@ -95,14 +97,16 @@ fn next_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<
 
 /// `string.gsub(text, pattern, replacement, count)`: the text with its matches replaced, and the
 /// number of matches.
-fn replace(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let (text, pattern, replacement, limit) = arguments;
-    let text = text.as_bytes();
-    let pattern = pattern.as_bytes();
+fn replace(
+    lua: &Lua,
+    mut matcher: Matcher<'_>,
+    pattern: &[u8],
+    [replacement, limit]: [Value; 2],
+) -> Results {
+    let Matcher { text, bounds, .. } = matcher;
     let count_max = lua.unpack::<Option<i64>>(limit)?.unwrap_or(i64::MAX);
     // A string or a number is a template. Any other replacement is looked up or called.
     let template = lua.coerce_string(replacement.clone())?;
-    let mut matcher = Matcher::new(&text, bounds);
 
     let mut out = Vec::new();
     // The text before this offset has been copied to `out`, or replaced.
@@ -113,7 +117,7 @@ fn replace(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec
     while count < count_max
         && start <= text.len()
         && (count == 0 || !pattern.starts_with(b"^"))
-        && let Some(found) = search(&mut matcher, &pattern, start)?
+        && let Some(found) = search(&mut matcher, pattern, start)?
     {
         out.extend(&text[copied..found.start]);
         copied = found.end;
@@ -121,9 +125,7 @@ fn replace(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec
         start = found.end + usize::from(found.is_empty());
         count += 1;
         match &template {
-            Some(template) => {
-                expand_template(&template.as_bytes(), &mut matcher, found, bounds, &mut out)?
-            }
+            Some(template) => expand_template(&template.as_bytes(), &mut matcher, found, &mut out)?,
             None => bounds.nest(|| look_up(lua, &replacement, &mut matcher, found, &mut out))?,
         }
         bounds.check()?;
@@ -141,12 +143,11 @@ fn expand_template(
     mut template: &[u8],
     matcher: &mut Matcher<'_>,
     found: Range<usize>,
-    bounds: &Bounds,
     out: &mut Vec<u8>,
 ) -> mlua::Result<()> {
     loop {
         matcher.spend(1)?;
-        bounds.check_size(out.len())?;
+        matcher.bounds.check_size(out.len())?;
         template = match template {
             [] => return Ok(()),
             [b'%', digit @ b'0'..=b'9', rest @ ..] => {
@@ -217,7 +218,7 @@ fn search(
 }
 
 /// The captures of a match as Lua values, or the whole match if the pattern has none.
-fn captures(lua: &Lua, matcher: &Matcher<'_>, found: Range<usize>) -> mlua::Result<Vec<Value>> {
+fn captures(lua: &Lua, matcher: &Matcher<'_>, found: Range<usize>) -> Results {
     let value = |capture: &Capture| match capture {
         Capture::Text(part) => lua
             .create_string(&matcher.text[part.clone()])?

@@ -114,7 +114,7 @@ fn has_note(directory: &mut dyn Directory) -> Result<bool, Error> {
 
 /// Whether [`build`] writes a file of this name.
 fn is_built_file(name: &str) -> bool {
-    let stem = name.strip_suffix(".tmp").unwrap_or(name);
+    let stem = history::stem(name);
     [IDENTITY, SETTINGS, "journal", "segment", "reserve"].contains(&stem)
         || name.starts_with("segment-")
         || stem == "segment.next"
@@ -169,10 +169,10 @@ fn remove_node(directory: &mut dyn Directory) -> Result<(), Error> {
 pub(super) fn create<D: Directory>(
     directory: D,
     options: Options,
-    (identity, settings): (&Identity, &[u8]),
+    node: (&Identity, &[u8]),
     record: &[u8],
 ) -> anyhow::Result<Journal<D>> {
-    let mut journal = build(directory, options, (identity, settings), |journal| {
+    let mut journal = build(directory, options, node, |journal| {
         let mut batch = Batch::new();
         batch.push(STREAM, &[record]);
         Ok(journal.append(&mut batch).map(drop)?)
