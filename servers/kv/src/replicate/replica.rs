@@ -230,14 +230,20 @@ pub trait Replica: Debug {
     /// Executes an operator's `RAFT.*` command. Any node answers queries, and the other commands
     /// become [orders](Self::take_order).
     fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol) {
-        let reply_to = ReplyHandle::reserve(outbox, 0, protocol);
         let order = match *command {
-            Raft::Info => return reply_to.fill(|encoder| encoder.text(&self.raft_facts().text())),
-            Raft::Status => return reply_to.fill(|encoder| encode_status(self, encoder)),
+            Raft::Info => {
+                let text = self.raft_facts().text();
+                return outbox.reply(|out| Encoder::new(out, protocol).text(&text));
+            }
+            Raft::Status => {
+                return outbox.reply(|out| encode_status(self, &mut Encoder::new(out, protocol)));
+            }
             Raft::Backup(request) => {
                 let facts = self.raft_facts();
-                return reply_to
-                    .fill(|encoder| self.common_mut().back_up(request, &facts, encoder));
+                let common = self.common_mut();
+                return outbox.reply(|out| {
+                    common.back_up(request, &facts, &mut Encoder::new(out, protocol))
+                });
             }
             Raft::Add {
                 id,
@@ -246,7 +252,8 @@ pub trait Replica: Debug {
                 client,
             } => {
                 let Ok(incarnation) = u32::try_from(incarnation) else {
-                    return reply_to.refuse("ERR an incarnation has 32 bits");
+                    refuse(outbox, protocol, "ERR an incarnation has 32 bits");
+                    return;
                 };
                 Order::Change(Request::Add(Newcomer {
                     identity: Identity::new(NodeId::new(id), Incarnation::new(incarnation)),
@@ -259,7 +266,7 @@ pub trait Replica: Debug {
             Raft::Promote { id } => Order::Change(Request::Promote(NodeId::new(id))),
             Raft::Transfer { to } => Order::Transfer(to.map(NodeId::new)),
         };
-        self.take_order(order, reply_to);
+        self.take_order(order, ReplyHandle::reserve(outbox, 0, protocol));
     }
 
     /// Starts a change of the members or of the leader, which only the leader accepts. The operator
