@@ -303,18 +303,6 @@ impl Hub {
         batch.flush();
         None
     }
-
-    /// Sends `leaderless` to a new watcher. Other subscribers get nothing.
-    fn send_leaderless(&self, name: &Name<'_>, place: Place, listener: &Rc<Listener>) {
-        if name.table.has_watchers() {
-            let Inner {
-                batch, text, shard, ..
-            } = &mut *self.inner.borrow_mut();
-            let text = format_record(&notice(place, LEADERLESS), *shard, text);
-            batch.add(&Topic::private(name, listener), None, text);
-            batch.flush();
-        }
-    }
 }
 
 impl Inner {

@@ -11,7 +11,9 @@
 
 use raft_core::{LogIndex, Snapshot};
 
-use crate::io::storage::{Source, Storage};
+use super::common::Common;
+use super::info::RaftFacts;
+use crate::io::storage::Source;
 use crate::state::archive::Origin;
 use crate::state::command::Backup;
 use resp::encode::Encoder;
@@ -33,36 +35,38 @@ impl Backups {
     pub(crate) fn is_wanted(&self, latest: &Snapshot) -> bool {
         self.wanted > latest.last.index
     }
+}
 
-    /// Answers a backup request. `applied` is this node's applied index, and `latest` its newest
-    /// snapshot.
-    pub(crate) fn answer(
+impl Common {
+    /// Answers a request of a client that makes a backup.
+    pub(super) fn back_up(
         &mut self,
         request: Backup,
-        applied: LogIndex,
-        latest: Origin,
-        storage: &Storage,
+        facts: &RaftFacts,
         encoder: &mut Encoder<'_>,
     ) {
+        let Backups { wanted, source } = &mut self.backups;
+        let RaftFacts { group, applied, .. } = *facts;
+        let snapshot = self.log.latest();
         match request {
             Backup::Begin => {
-                self.wanted = applied;
+                *wanted = LogIndex::new(applied);
                 encoder.text(&applied.to_string());
             }
-            Backup::Find { place } if place > applied.value() => {
+            Backup::Find { place } if place > applied => {
                 encoder.error(&format!("ERR this node has only applied entry {applied}"));
             }
             // The index is applied, but no snapshot contains it yet. Ask for one; the client polls.
-            Backup::Find { place } if place > latest.snapshot.last.index.value() => {
-                self.wanted = self.wanted.max(LogIndex::new(place));
+            Backup::Find { place } if place > snapshot.last.index.value() => {
+                *wanted = LogIndex::new(place).max(*wanted);
                 encoder.error("TRYAGAIN the map is being saved");
             }
-            Backup::Find { .. } => match storage.snapshots().open(&latest.snapshot) {
-                Ok(source) => {
-                    if let Some(previous) = self.source.replace(source) {
+            Backup::Find { .. } => match self.storage.snapshots().open(&snapshot) {
+                Ok(opened) => {
+                    if let Some(previous) = source.replace(opened) {
                         previous.close();
                     }
-                    encoder.text(&latest.to_string());
+                    encoder.text(&Origin { group, snapshot }.to_string());
                 }
                 Err(failure) => encoder.error(&format!("ERR the map cannot be read: {failure}")),
             },
@@ -76,7 +80,7 @@ impl Backups {
                     let open = source.snapshot();
                     open.last.index.value() == place && u64::from(open.checksum) == checksum
                 };
-                match self.source.as_mut().filter(is_requested) {
+                match source.as_mut().filter(is_requested) {
                     Some(source) => send_chunk(source, offset, encoder),
                     None => encoder.error("ERR another backup has replaced this one"),
                 }

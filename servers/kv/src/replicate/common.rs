@@ -16,7 +16,6 @@ use clocks::Instant;
 use node_io::journal::Position;
 use quorum::NodeId;
 use raft_core::{LogIndex, Snapshot};
-use resp::encode::Encoder;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::info;
 
@@ -39,8 +38,6 @@ use crate::io::settings::Settings;
 use crate::io::slots::Node;
 use crate::io::storage::{Done, Failure, Opened, Storage, Trouble};
 use crate::io::transport::Links;
-use crate::state::archive::Origin;
-use crate::state::command::Backup;
 use crate::state::store::Store;
 
 /// The reply to a read while the map is being loaded or replaced.
@@ -65,7 +62,7 @@ pub struct Common {
     pub(super) log: Log,
     /// When to compact the window.
     pub(super) cuts: Cuts,
-    backups: Backups,
+    pub(super) backups: Backups,
     /// The failure of the last journal write, if it failed.
     pub(super) trouble: Trouble,
     /// When the journal write in flight began, if there is one.
@@ -284,22 +281,6 @@ impl Common {
         deadlines.into_iter().flatten().min()
     }
 
-    /// Answers a request of a client that makes a backup.
-    pub(super) fn back_up(
-        &mut self,
-        request: Backup,
-        facts: &RaftFacts,
-        encoder: &mut Encoder<'_>,
-    ) {
-        let latest = Origin {
-            group: facts.group,
-            snapshot: self.log.latest(),
-        };
-        let applied = LogIndex::new(facts.applied);
-        self.backups
-            .answer(request, applied, latest, &self.storage, encoder);
-    }
-
     /// Returns the reason if writes do not reach the disk: the last one failed, or the one in
     /// flight hangs.
     pub(super) fn storage_trouble(&self) -> Option<String> {
@@ -359,10 +340,7 @@ impl Common {
         let link = self.links.find(node).cloned().unwrap_or_default();
         PeerFacts {
             id: node.value(),
-            client: self.store.address(node.value()).map(|known| {
-                let (host, port) = known.client_host_and_port();
-                (host.into(), port)
-            }),
+            client: self.node(node).map(|known| (known.host.into(), known.port)),
             is_connected: link.is_connected(),
             health: self.health.of(node.value()),
             connected: link.connected(),

@@ -15,8 +15,8 @@ use std::rc::Rc;
 use resp::Protocol;
 use resp::encode::Encoder;
 
-use super::topic::Listener;
-use super::{Hub, Name, Place};
+use super::topic::{Listener, Topic};
+use super::{Hub, LEADERLESS, Name, Place, format_record, notice};
 use crate::base::backlog::{Backlog, KEPT_BYTES_MAX, Share};
 use crate::base::outbox::Outbox;
 use crate::state::command::SubscriptionKind;
@@ -119,9 +119,16 @@ impl Subscriber {
     }
 
     /// Tells a watcher that this node has no leader, instead of letting it catch up. `place` is the
-    /// position from which it can resume elsewhere.
+    /// position from which it can resume elsewhere. Other subscribers get nothing.
     pub fn send_leaderless(&self, name: &Name<'_>, place: Place) {
-        self.hub.send_leaderless(name, place, &self.listener);
+        if name.table.has_watchers() {
+            let inner = &mut *self.hub.inner.borrow_mut();
+            let text = format_record(&notice(place, LEADERLESS), inner.shard, &mut inner.text);
+            inner
+                .batch
+                .add(&Topic::private(name, &self.listener), None, text);
+            inner.batch.flush();
+        }
     }
 
     /// Ends a subscription, if there is one, and confirms it.

@@ -17,10 +17,9 @@ use quorum::NodeId;
 use raft_core::{LogIndex, Standing};
 
 use super::machine::Machine;
-use crate::base::outbox::ReplyHandle;
 use crate::base::watch::Watch;
 use crate::io::transport::Links;
-use crate::replicate::orders::{NO_SUCCESSOR, Step, Waiting};
+use crate::replicate::orders::{Step, Waiting};
 
 /// How long clients wait for the successor to announce itself after this node has voted for it.
 const VACANCY_TIME_MAX: Duration = Duration::from_secs(1);
@@ -59,25 +58,6 @@ impl Leadership {
         if self.campaign_at.take_if(|at| *at <= Clock::now()).is_some() {
             // If Raft refuses, the election timeout still starts an election later.
             let _ = raft.campaign(watch.now());
-        }
-    }
-
-    /// Starts a transfer to `to`, or else to the most up-to-date member. `reply_to` is answered
-    /// when the transfer has succeeded or failed.
-    pub(super) fn transfer(
-        &mut self,
-        raft: &mut Machine,
-        now: clocks::Instant,
-        links: &Links,
-        to: Option<NodeId>,
-        reply_to: ReplyHandle,
-    ) {
-        let Some(to) = to.or_else(|| successor(raft, links)) else {
-            return reply_to.refuse(NO_SUCCESSOR);
-        };
-        match raft.transfer(now, to) {
-            Ok(()) => self.waiting.push(to, reply_to),
-            Err(refused) => reply_to.refuse(&format!("ERR {refused}")),
         }
     }
 

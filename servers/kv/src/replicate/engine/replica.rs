@@ -1,8 +1,8 @@
 //! Implements `Replica`, the server's interface to a consensus protocol, for the Raft engine.
 //!
 //! The methods are documented on the trait, in [`replica`](crate::replicate::replica). A write is
-//! proposed at once, and a read waits for the leadership to be confirmed. Most other methods only
-//! forward to the Raft node, or to the engine's other modules.
+//! proposed at once, and a read waits for the leadership to be confirmed. Most other methods report
+//! the Raft node's state, or forward to the engine's other modules.
 //!
 //! Where a method seems to call itself, it calls the inherent method of the same name, which takes
 //! precedence.
@@ -12,18 +12,19 @@ use std::time::Instant as Clock;
 
 use quorum::NodeId;
 use raft_core::error::ProposeError;
-use raft_core::{EntryKind, GroupId, Identity, LogIndex};
+use raft_core::{EntryKind, GroupId, Identity, LogIndex, Role};
 
 use super::Engine;
 use super::leadership::successor;
-use super::readiness::Readiness;
+use super::readiness::{Conditions, Readiness};
 use crate::base::outbox::{Outbox, ReplyHandle};
+use crate::base::protocol;
 use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
 use crate::replicate::info::RaftFacts;
-use crate::replicate::orders::Order;
+use crate::replicate::orders::{NO_SUCCESSOR, Order};
 use crate::replicate::replica::{Outlook, Replica, Taken, refuse};
 use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::Write;
@@ -203,26 +204,84 @@ impl Replica for Engine {
         if !self.raft.is_leader() {
             return reply_to.refuse(&self.redirection(None));
         }
-        let now = self.now();
         match order {
             Order::Change(request) => self.members.submit(request, reply_to),
             Order::Transfer(to) => {
-                self.leadership
-                    .transfer(&mut self.raft, now, &self.common.links, to, reply_to)
+                let Some(to) = to.or_else(|| successor(&self.raft, &self.common.links)) else {
+                    return reply_to.refuse(NO_SUCCESSOR);
+                };
+                match self.raft.transfer(self.now(), to) {
+                    Ok(()) => self.leadership.waiting.push(to, reply_to),
+                    Err(refused) => reply_to.refuse(&format!("ERR {refused}")),
+                }
             }
         }
     }
 
     fn topology(&self) -> Topology {
-        self.topology()
+        let members = self.raft.members();
+        let nodes = members.filter_map(|member| self.common.node(member.identity.node));
+
+        // A removed node never learns the next leader, so it names the target of its transfer.
+        let successor = self
+            .leadership
+            .last_target()
+            .filter(|_| self.common.is_removed);
+        let leader = self.raft.leader().or(successor);
+        Topology {
+            group: self.raft.group().value(),
+            own_id: self.common.settings.id,
+            leader: leader.map(NodeId::value),
+            last_leader: self.leader_contact.map(|(leader, _)| leader.value()),
+            term: self.term_number(),
+            nodes: nodes.collect(),
+        }
     }
 
     fn raft_facts(&self) -> RaftFacts {
-        self.raft_facts()
+        RaftFacts {
+            protocol: protocol::Protocol::Raft,
+            group: self.raft.group().value(),
+            role: match self.raft.role() {
+                Role::Follower => "follower",
+                Role::PreCandidate => "pre-candidate",
+                Role::Candidate => "candidate",
+                Role::Leader => "leader",
+            },
+            term: self.term_number(),
+            leader: self.raft.leader().map(NodeId::value),
+            commit: self.raft.commit().value(),
+            applied: self.applied.value(),
+            last: self.raft.last().index.value(),
+            durable: self.raft.durable().value(),
+            members: self.raft.members().count(),
+            is_voter: self.raft.is_voter(),
+            window_used: self.raft.log_bytes() as u64,
+            window_len: self.raft.log_bytes_max() as u64,
+            peers: self.peers().collect(),
+            ..self.common.raft_facts()
+        }
     }
 
     fn obstacle(&self) -> Option<String> {
-        self.obstacle()
+        let own = self.raft.identity().node;
+        let leader = self.raft.leader();
+        // Contact with an earlier leader does not count.
+        let contact = self
+            .leader_contact
+            .filter(|(from, _)| Some(*from) == leader);
+        let conditions = Conditions {
+            own,
+            is_member: self
+                .raft
+                .members()
+                .any(|member| member.identity.node == own),
+            leader,
+            silence: contact.map(|(_, at)| self.now().saturating_since(at).into()),
+            trouble: self.common.storage_trouble(),
+            applied: self.applied,
+        };
+        self.common.readiness.obstacle(conditions)
     }
 
     fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {

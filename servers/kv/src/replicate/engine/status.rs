@@ -1,67 +1,22 @@
-//! A Raft node's status reports on itself and its group.
+//! A Raft node's view of the other members, and the reply to `RAFT.STATUS`.
 //!
-//! The reports feed `CLUSTER SLOTS`, `INFO`, `RAFT.INFO`, `RAFT.STATUS`, `/readyz` and the metrics.
 //! A member's *standing* is its role in the configuration, such as voter or learner.
 
 use core::fmt::Display;
 
 use quorum::NodeId;
-use raft_core::{CatchingUp, Role, Standing};
+use raft_core::{CatchingUp, Standing};
 
 use super::Engine;
-use super::readiness::Conditions;
-use crate::base::protocol::Protocol;
 use crate::base::version::Version;
-use crate::io::slots::{Health, Topology};
+use crate::io::slots::Health;
 use crate::replicate::info::{PeerFacts, RaftFacts};
 use crate::replicate::replica::Replica;
 use resp::encode::Encoder;
 
 impl Engine {
-    /// The group as clients see it.
-    pub fn topology(&self) -> Topology {
-        let members = self.raft.members();
-        let nodes = members.filter_map(|member| self.common.node(member.identity.node));
-
-        // A removed node never learns the next leader, so it names the target of its transfer.
-        let successor = self
-            .leadership
-            .last_target()
-            .filter(|_| self.common.is_removed);
-        let leader = self.raft.leader().or(successor);
-        Topology {
-            group: self.raft.group().value(),
-            own_id: self.common.settings.id,
-            leader: leader.map(NodeId::value),
-            last_leader: self.leader_contact.map(|(leader, _)| leader.value()),
-            term: self.term_number(),
-            nodes: nodes.collect(),
-        }
-    }
-
-    /// The protocol's part of the node's status.
-    pub fn raft_facts(&self) -> RaftFacts {
-        RaftFacts {
-            protocol: Protocol::Raft,
-            group: self.raft.group().value(),
-            role: role(self.raft.role()),
-            term: self.term_number(),
-            leader: self.raft.leader().map(NodeId::value),
-            commit: self.raft.commit().value(),
-            applied: self.applied.value(),
-            last: self.raft.last().index.value(),
-            durable: self.raft.durable().value(),
-            members: self.raft.members().count(),
-            is_voter: self.raft.is_voter(),
-            window_used: self.raft.log_bytes() as u64,
-            window_len: self.raft.log_bytes_max() as u64,
-            peers: self.peers().collect(),
-            ..self.common.raft_facts()
-        }
-    }
-
     /// The status of each other member.
-    fn peers(&self) -> impl Iterator<Item = PeerFacts> {
+    pub(super) fn peers(&self) -> impl Iterator<Item = PeerFacts> {
         let own = self.raft.identity().node;
         let others = self.raft.members();
         let others = others.filter(move |member| member.identity.node != own);
@@ -74,29 +29,6 @@ impl Engine {
                 ..self.common.peer_facts(id)
             }
         })
-    }
-
-    /// Returns the reason why clients should not be sent to this node now, or `None` if it is
-    /// ready.
-    pub fn obstacle(&self) -> Option<String> {
-        let own = self.raft.identity().node;
-        let leader = self.raft.leader();
-        // Contact with an earlier leader does not count.
-        let contact = self
-            .leader_contact
-            .filter(|(from, _)| Some(*from) == leader);
-        let conditions = Conditions {
-            own,
-            is_member: self
-                .raft
-                .members()
-                .any(|member| member.identity.node == own),
-            leader,
-            silence: contact.map(|(_, at)| self.now().saturating_since(at).into()),
-            trouble: self.common.storage_trouble(),
-            applied: self.applied,
-        };
-        self.common.readiness.obstacle(conditions)
     }
 
     /// A member's replication progress. The engine runs snapshot transfers itself, so it adds their
@@ -170,27 +102,22 @@ pub(crate) fn encode_status(engine: &(impl Replica + ?Sized), encoder: &mut Enco
 
 /// Appends a peer's status to `out` as pairs of a name and a value. Unknown values are omitted.
 fn describe(peer: &PeerFacts, facts: &RaftFacts, out: &mut String) {
-    let contact = peer.contact.map(|since| since.as_millis().to_string());
-    let progress = peer.progress;
-    let known = [
-        ("connected", Some(u64::from(peer.is_connected).to_string())),
-        ("contact-ms", contact),
-        ("reads", peer.reads.map(|version| version.to_string())),
-        (
-            "match",
-            progress.map(|progress| progress.matched.to_string()),
-        ),
-        ("next", progress.map(|progress| progress.next.to_string())),
-        ("room", progress.map(|progress| progress.room.to_string())),
-        ("mode", progress.map(|progress| mode(progress.catching_up))),
-        ("lag", peer.lag(facts).map(|lag| lag.to_string())),
-        ("queued", Some(peer.queued.to_string())),
-    ];
-    for (name, value) in known {
-        if let Some(value) = value {
-            out.push_str(&format!(" {name} {value}"));
-        }
+    let mut add = |name: &str, value: &dyn Display| *out += &format!(" {name} {value}");
+    add("connected", &u8::from(peer.is_connected));
+    if let Some(contact) = peer.contact {
+        add("contact-ms", &contact.as_millis());
     }
+    if let Some(version) = peer.reads {
+        add("reads", &version);
+    }
+    if let Some((progress, lag)) = peer.progress.zip(peer.lag(facts)) {
+        add("match", &progress.matched);
+        add("next", &progress.next);
+        add("room", &progress.room);
+        add("mode", &mode(progress.catching_up));
+        add("lag", &lag);
+    }
+    add("queued", &peer.queued);
 }
 
 /// Names the way in which the leader replicates to a member. `lending` means that it serves old
@@ -204,15 +131,6 @@ fn mode(catching_up: CatchingUp) -> String {
     }
 }
 
-fn role(role: Role) -> &'static str {
-    match role {
-        Role::Follower => "follower",
-        Role::PreCandidate => "pre-candidate",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use core::time::Duration;
@@ -221,6 +139,7 @@ mod tests {
 
     use super::*;
 
+    use crate::base::protocol::Protocol;
     use crate::io::settings::{Changes, Settings, Timing};
     use crate::replicate::common::Common;
     use crate::replicate::engine::machine::Machine;

@@ -48,15 +48,6 @@ impl Engine {
         }
     }
 
-    /// Gives the machine evidence that a peer's process has ended.
-    pub(super) fn handle_peer_down(&mut self, peer: NodeId) {
-        if let Some(rank) = self.state.members.rank_of(peer) {
-            let now = self.now();
-            self.machine
-                .handle_peer_down(now, rank, self.waivers.received);
-        }
-    }
-
     /// Campaigns to replace a leader that is down, unless another connected voter has decided more
     /// slots. That voter campaigns instead, since it need not catch up first.
     pub(super) fn fail_over(&mut self, now: Instant) {

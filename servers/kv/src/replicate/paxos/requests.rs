@@ -377,7 +377,10 @@ impl Replica for Engine {
     }
 
     fn peer_down(&mut self, peer: NodeId) {
-        self.handle_peer_down(peer);
+        if let Some(rank) = self.state.members.rank_of(peer) {
+            self.machine
+                .handle_peer_down(self.now(), rank, self.waivers.received);
+        }
     }
 
     fn report(&mut self, done: Done) -> anyhow::Result<()> {
