@@ -185,12 +185,8 @@ impl BatchBuilder {
             });
         }
 
-        if let (Some(prefix), Ok(len)) = (
-            self.bytes.get_mut(start..start + LENGTH_BYTES),
-            u32::try_from(len),
-        ) {
-            prefix.copy_from_slice(&len.to_be_bytes());
-        }
+        // The length fits, because it is less than `BATCH_BYTES_MAX`.
+        self.bytes[start..start + LENGTH_BYTES].copy_from_slice(&(len as u32).to_be_bytes());
         self.count += 1;
         Ok(self.count)
     }

@@ -15,7 +15,7 @@ use clocks::Canonical;
 use paxos_core::Ballot;
 use raft_core::Snapshot;
 
-use super::state::{State, encode_snapshot, take_snapshot};
+use super::state::{State, encode_snapshot, take, take_snapshot};
 use crate::io::transport::Link;
 use crate::replicate::decided::{Run, has_history};
 use crate::state::operation;
@@ -126,49 +126,41 @@ pub(super) fn encode(progress: Progress, body: &Body<'_>) -> Vec<u8> {
 }
 
 /// Reads a message; `None` if it is damaged.
-pub(super) fn decode(bytes: &[u8]) -> Option<(Progress, Body<'_>)> {
-    let (epoch, rest) = u32::take(bytes).ok()?;
-    let (decided, mut rest) = u64::take(rest).ok()?;
-    let mut last_run = None;
+pub(super) fn decode(mut bytes: &[u8]) -> Option<(Progress, Body<'_>)> {
+    let rest = &mut bytes;
+    let mut progress = Progress {
+        epoch: take::<u32>(rest)?,
+        decided: take::<u64>(rest)?,
+        last_run: None,
+    };
     if let Some(run) = rest.strip_prefix(&[LAST_RUN]) {
-        rest = run;
-        last_run = Some(operation::Layout::take(&mut rest).ok()?);
+        *rest = run;
+        progress.last_run = Some(operation::Layout::take(rest).ok()?);
     }
-    let (kind, rest) = u8::take(rest).ok()?;
 
-    let (body, rest) = match kind {
-        FRAME => (Body::Frame(rest), &[][..]),
-        ASK => (Body::Ask, rest),
+    let body = match take::<u8>(rest)? {
+        FRAME => Body::Frame(core::mem::take(rest)),
+        ASK => Body::Ask,
         OFFER => {
-            let (state, rest) = State::take(rest)?;
-            (Body::Offer(state), rest)
+            let (state, tail) = State::take(rest)?;
+            *rest = tail;
+            Body::Offer(state)
         }
-        FETCH | PIECE => {
-            let (snapshot, rest) = take_snapshot(rest)?;
-            let (offset, rest) = u64::take(rest).ok()?;
-            match kind {
-                PIECE => (Body::Piece(snapshot, offset, rest), &[][..]),
-                _ => (Body::Fetch(snapshot, offset), rest),
-            }
-        }
-        TAKE_OVER => (Body::TakeOver, rest),
-        WAIVER => {
-            let (ballot, rest) = Ballot::take(rest).ok()?;
-            (Body::Waiver(ballot), rest)
-        }
-        ACKNOWLEDGED => {
-            let (incarnation, rest) = u32::take(rest).ok()?;
-            let (held, rest) = u64::take(rest).ok()?;
-            (Body::Acknowledged { incarnation, held }, rest)
-        }
+        FETCH => Body::Fetch(take_snapshot(rest)?, take::<u64>(rest)?),
+        PIECE => Body::Piece(
+            take_snapshot(rest)?,
+            take::<u64>(rest)?,
+            core::mem::take(rest),
+        ),
+        TAKE_OVER => Body::TakeOver,
+        WAIVER => Body::Waiver(take::<Ballot>(rest)?),
+        ACKNOWLEDGED => Body::Acknowledged {
+            incarnation: take::<u32>(rest)?,
+            held: take::<u64>(rest)?,
+        },
         _ => return None,
     };
 
-    let progress = Progress {
-        epoch,
-        decided,
-        last_run,
-    };
     // Trailing bytes count as damage.
     rest.is_empty().then_some((progress, body))
 }

@@ -127,11 +127,10 @@ pub fn join(
     Ok(incarnation)
 }
 
-/// Derives a nonzero incarnation from `seed`. Another incarnation of the same id is unlikely to
-/// have it.
+/// Derives a nonzero incarnation from the low bits of `seed`. Another incarnation of the same id is
+/// unlikely to have it.
 fn incarnation_from(seed: u64) -> u32 {
-    let [.., a, b, c, d] = seed.to_be_bytes();
-    u32::from_be_bytes([a, b, c, d]).max(1)
+    (seed as u32).max(1)
 }
 
 /// Writes the identity, the settings and the first record, which holds only `state`.

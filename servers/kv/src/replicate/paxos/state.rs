@@ -168,19 +168,14 @@ impl Members {
 
     /// Decodes the output of [`Members::encode`]. Returns the members and the remaining bytes, or
     /// `None` if the encoding is invalid.
-    pub(super) fn take(bytes: &[u8]) -> Option<(Self, &[u8])> {
-        let (epoch, rest) = u32::take(bytes).ok()?;
-        let (count, mut rest) = u8::take(rest).ok()?;
-
+    pub(super) fn take(mut rest: &[u8]) -> Option<(Self, &[u8])> {
+        let epoch = take::<u32>(&mut rest)?;
         let mut members: Vec<MemberInfo> = Vec::new();
-        for _ in 0..count {
-            let (node, tail) = u64::take(rest).ok()?;
-            let (incarnation, tail) = u32::take(tail).ok()?;
-            let (standing, tail) = u8::take(tail).ok()?;
+        for _ in 0..take::<u8>(&mut rest)? {
             let member = MemberInfo {
-                node: NodeId::new(node),
-                incarnation,
-                standing: match standing {
+                node: NodeId::new(take::<u64>(&mut rest)?),
+                incarnation: take::<u32>(&mut rest)?,
+                standing: match take::<u8>(&mut rest)? {
                     0 => Standing::Voter,
                     1 => Standing::Newcomer,
                     2 => Standing::Learner,
@@ -192,7 +187,6 @@ impl Members {
                 return None;
             }
             members.push(member);
-            rest = tail;
         }
 
         let is_valid = members.len() <= MEMBERS_MAX && Epoch::new(epoch).is_some();
@@ -224,8 +218,8 @@ impl State {
     /// Decodes the output of [`State::encode`]. Returns the state and the remaining bytes, or
     /// `None` if the encoding is invalid.
     pub(super) fn take(bytes: &[u8]) -> Option<(Self, &[u8])> {
-        let (members, rest) = Members::take(bytes)?;
-        let (snapshot, rest) = take_snapshot(rest)?;
+        let (members, mut rest) = Members::take(bytes)?;
+        let snapshot = take_snapshot(&mut rest)?;
         Some((Self { members, snapshot }, rest))
     }
 }
@@ -239,20 +233,21 @@ pub(super) fn encode_snapshot(snapshot: &Snapshot, out: &mut Vec<u8>) {
     out.extend_from_slice(&snapshot.checksum.to_be_bytes());
 }
 
-/// Decodes the output of [`encode_snapshot`]. Returns the snapshot and the remaining bytes, or
-/// `None` if `bytes` is too short.
-pub(super) fn take_snapshot(bytes: &[u8]) -> Option<(Snapshot, &[u8])> {
-    let (index, rest) = u64::take(bytes).ok()?;
-    let (term, rest) = u32::take(rest).ok()?;
-    let (size, rest) = u64::take(rest).ok()?;
-    let (checksum, rest) = u32::take(rest).ok()?;
-    let last = EntryId::new(LogIndex::new(index), Term::new(term));
-    let snapshot = Snapshot {
-        last,
-        size,
-        checksum,
-    };
-    Some((snapshot, rest))
+/// Decodes the output of [`encode_snapshot`], and advances `rest` past it.
+pub(super) fn take_snapshot(rest: &mut &[u8]) -> Option<Snapshot> {
+    let index = LogIndex::new(take::<u64>(rest)?);
+    Some(Snapshot {
+        last: EntryId::new(index, Term::new(take::<u32>(rest)?)),
+        size: take::<u64>(rest)?,
+        checksum: take::<u32>(rest)?,
+    })
+}
+
+/// Decodes a big-endian value, and advances `rest` past it.
+pub(super) fn take<T: Canonical>(rest: &mut &[u8]) -> Option<T> {
+    let (value, tail) = T::take(rest).ok()?;
+    *rest = tail;
+    Some(value)
 }
 
 #[cfg(test)]
