@@ -30,18 +30,17 @@ use super::gate::{self, Verdict};
 use super::quota::Quota;
 use crate::base::backlog::Backlog;
 use crate::base::outbox::Outbox;
-use crate::io::session::{ClientSession, Consistency};
+use crate::io::session::Consistency;
 use crate::replicate::replica::{Replica, Taken};
 use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::{self, Block, Command, Write};
 use crate::state::store::{Mark, slot_of};
-use crate::state::types::TypedChange;
-use crate::state::types::stream::{Follow, Following, GroupRead};
+use crate::state::types::stream::{Following, GroupRead};
 use demands::Demand;
 pub(crate) use demands::Demands;
-use pop::Pop;
+pub(crate) use pop::Pop;
 use resp::Protocol;
-use resp::decode::{Args, OwnedArgs};
+use resp::decode::OwnedArgs;
 use resp::encode::Encoder;
 
 /// How often a blocked client checks whether this node still leads, and whether a key has expired.
@@ -73,14 +72,14 @@ pub(crate) struct Blocked {
     /// The stream entries that the attempt in flight asks for.
     demand: Option<Demand>,
     /// Counts this client in `Demands::blocked` until it is dropped.
-    presence: Weak<()>,
+    _presence: Weak<()>,
     /// The node's memory limit, which applies to the attempts.
     quota: Rc<Quota>,
 }
 
 /// The command in which a client is blocked.
 #[derive(Debug)]
-enum Request {
+pub(crate) enum Request {
     /// `XREAD`.
     Follow(Rc<Following>, Consistency),
     /// `XREADGROUP`: its arguments, and the demands that it shares with the other consumers.
@@ -116,71 +115,36 @@ pub(crate) enum Progress {
 }
 
 impl Blocked {
-    /// Blocks a client in `XREAD`.
-    pub(crate) fn follow(follow: &Follow<'_>, block: Block, session: &ClientSession) -> Self {
-        let request = Request::Follow(Rc::new(Following::new(follow)), session.consistency());
-        Self::new(request, block, session)
-    }
-
-    /// Blocks a client in `XREADGROUP`. `args` is the whole request.
-    pub(crate) fn read_group(
-        args: Args<'_>,
+    /// Blocks a client in `request`. It counts among the node's blocked clients in `demands`, its
+    /// replies count in the node's `backlog`, and its attempts are subject to `quota`.
+    pub(crate) fn new(
+        request: Request,
         block: Block,
-        session: &ClientSession,
+        protocol: Protocol,
         demands: &Demands,
+        backlog: &Backlog,
+        quota: &Rc<Quota>,
     ) -> Self {
-        Self::new(
-            Request::ReadGroup(args.to_owned(), demands.clone()),
-            block,
-            session,
-        )
-    }
-
-    /// Blocks a client in a pop. `args` is the whole request, and `key` its first key.
-    pub(crate) fn pop(
-        args: Args<'_>,
-        (key, change): (&[u8], TypedChange<'_>),
-        block: Block,
-        session: &ClientSession,
-        demands: &Demands,
-    ) -> Self {
-        let pop = Pop::new(args, key, &change, &demands.queues);
-        Self::new(Request::Pop(pop), block, session)
-    }
-
-    fn new(request: Request, block: Block, session: &ClientSession) -> Self {
+        let answers = Rc::<Outbox>::default();
+        answers.join(backlog);
         let (deadline, first_check) = match block {
             Block::For(time) => (Instant::now().checked_add(time), time.min(CHECK_INTERVAL)),
             Block::Forever => (None, CHECK_INTERVAL),
         };
         Self {
             request,
-            protocol: session.protocol(),
+            protocol,
             deadline,
             timer: Box::pin(sleep(first_check)),
             phase: Phase::New,
             has_given_up: false,
             has_stalled: false,
-            answers: Rc::default(),
+            answers,
             mark: None,
             demand: None,
-            presence: Weak::new(),
-            quota: Rc::default(),
+            _presence: Rc::downgrade(&demands.waiting),
+            quota: Rc::clone(quota),
         }
-    }
-
-    /// Counts this client among the node's blocked clients, and its replies in the node's backlog.
-    /// Its attempts become subject to `quota`.
-    pub(crate) fn register(
-        mut self,
-        demands: &Demands,
-        backlog: &Backlog,
-        quota: &Rc<Quota>,
-    ) -> Box<Self> {
-        self.presence = Rc::downgrade(&demands.waiting);
-        self.answers.join(backlog);
-        self.quota = Rc::clone(quota);
-        Box::new(self)
     }
 
     /// Ends the wait for data. The reply to an attempt in flight is still awaited.

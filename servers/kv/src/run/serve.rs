@@ -24,7 +24,7 @@ use crate::base::outbox::{Cause, Outbox};
 use crate::base::watch::wall_clock;
 use crate::io::clients::Client;
 use crate::io::session::{ClientSession, Consistency, Next};
-use crate::replicate::blocking::Blocked;
+use crate::replicate::blocking::{Blocked, Pop, Request};
 use crate::replicate::common::LOADING;
 use crate::replicate::replica::{Replica, Taken};
 use crate::run::forward::Forwarder;
@@ -38,6 +38,7 @@ use crate::state::command::{
     self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
     Transaction, Write, table,
 };
+use crate::state::types::stream::Following;
 use resp::Protocol;
 use resp::decode::Args;
 use resp::encode::Encoder;
@@ -148,16 +149,19 @@ impl Service<'_> {
                 if self.session.consistency() != Consistency::Local
                     || !self.engine.common().may_lack_data() =>
             {
-                self.block(Blocked::follow(&follow, block, self.session))
+                let following = Rc::new(Following::new(&follow));
+                self.block(
+                    Request::Follow(following, self.session.consistency()),
+                    block,
+                )
             }
             Command::Write(Write::ReadGroup(_, Some(block))) => {
-                let blocked = Blocked::read_group(args, block, self.session, &self.node.demands);
-                self.block(blocked)
+                let request = Request::ReadGroup(args.to_owned(), self.node.demands.clone());
+                self.block(request, block)
             }
             Command::Write(Write::Blocking(key, change, block)) => {
-                let session = &*self.session;
-                let demands = &self.node.demands;
-                self.block(Blocked::pop(args, (key, change), block, session, demands))
+                let pop = Pop::new(args, key, &change, &self.node.demands);
+                self.block(Request::Pop(pop), block)
             }
             Command::Write(write) => self.write(&write),
             Command::Read(read) => self.read(&read, args),

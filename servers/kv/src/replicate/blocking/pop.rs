@@ -16,6 +16,7 @@ use std::rc::Rc;
 
 use resp::decode::{Args, OwnedArgs};
 
+use super::Demands;
 use crate::replicate::admit::Admission;
 use crate::replicate::replica::{Replica, Taken};
 use crate::state::answer::{PendingRead, Reply, TransactionReplies};
@@ -58,7 +59,7 @@ impl Queue {
 
 /// One client's blocking pop.
 #[derive(Debug)]
-pub(super) struct Pop {
+pub(crate) struct Pop {
     /// The whole request, which is parsed again for each attempt.
     args: OwnedArgs,
     /// All queues of the node, from which the pop removes its unused ones when it is dropped.
@@ -78,15 +79,16 @@ pub(super) struct Pop {
 
 impl Pop {
     /// Takes an arrival number, and finds or creates the queue of each key. The client is not in
-    /// the queues until `enqueue`.
-    pub(super) fn new(
+    /// the queues until `enqueue`. `args` is the whole request, and `key` its first key.
+    pub(crate) fn new(
         args: Args<'_>,
         key: &[u8],
         change: &TypedChange<'_>,
-        registry: &Rc<Queues>,
+        demands: &Demands,
     ) -> Self {
         // By default a pop has no further keys, and takes one item.
         let (other_keys, count) = change.demand().unwrap_or(((&[][..]).into(), 1));
+        let registry = &demands.queues;
         let mut by_name = registry.by_name.borrow_mut();
         let queues = [key].into_iter().chain(other_keys.iter()).map(|key| {
             let new_queue = |name: &Name| {

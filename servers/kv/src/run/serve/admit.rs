@@ -12,9 +12,9 @@ use super::{Served, Service};
 use crate::base::budget::STEPS_MAX;
 use crate::io::session::Next;
 use crate::replicate::admit::Admission;
-use crate::replicate::blocking::Blocked;
+use crate::replicate::blocking::{Blocked, Request};
 use crate::replicate::gate::SURVEY_STEPS;
-use crate::state::command::{Cluster, Command, Script, Source};
+use crate::state::command::{Block, Cluster, Command, Script, Source};
 
 /// Returns the error text for a request that is too long, or `None` if its length is allowed. Only
 /// the values of strings and the arguments of scripts may exceed the ordinary limits.
@@ -67,8 +67,18 @@ impl Service<'_> {
     }
 
     /// Registers a blocking request with the node, and makes the connection wait for it.
-    pub(super) fn block(&self, blocked: Blocked) -> Served {
-        Served::Blocked(blocked.register(&self.node.demands, &self.node.backlog, &self.node.quota))
+    pub(super) fn block(&self, request: Request, block: Block) -> Served {
+        let node = self.node;
+        let protocol = self.session.protocol();
+        let blocked = Blocked::new(
+            request,
+            block,
+            protocol,
+            &node.demands,
+            &node.backlog,
+            &node.quota,
+        );
+        Served::Blocked(Box::new(blocked))
     }
 
     /// Appends the reply to a command that concerns only this node to `out`, and subtracts its cost
