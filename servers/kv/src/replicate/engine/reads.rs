@@ -89,10 +89,9 @@ impl<T> Default for Reads<T> {
 /// The outcome of a ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proof {
-    /// This node was still the leader when the ticket was taken.
-    Given,
-    /// This node holds a lease, so the reads may be answered before this time.
-    Until(Instant),
+    /// This node was still the leader when the ticket was taken. If that rests on a lease, the
+    /// reads may be answered only before the given time.
+    Given(Option<Instant>),
     /// Leadership could not be confirmed.
     None,
 }
@@ -101,9 +100,7 @@ impl Reads {
     /// Handles the outcome of a ticket of the Raft node.
     pub(crate) fn handle_outcome(&mut self, outcome: &ReadOutcome) {
         let proof = match *outcome {
-            ReadOutcome::Ready { valid_until, .. } => {
-                valid_until.map_or(Proof::Given, Proof::Until)
-            }
+            ReadOutcome::Ready { valid_until, .. } => Proof::Given(valid_until),
             ReadOutcome::Failed { .. } => Proof::None,
         };
         self.conclude(&outcome.ticket(), proof);
@@ -188,16 +185,12 @@ impl<T: PartialEq> Reads<T> {
         };
 
         match proof {
-            Proof::Given if end >= self.proven => {
+            Proof::Given(lease_end) if end >= self.proven => {
                 self.proven = end;
-                self.lease_end = None;
-            }
-            Proof::Until(time) if end >= self.proven => {
-                self.proven = end;
-                self.lease_end = Some(time);
+                self.lease_end = lease_end;
             }
             // A later ticket has already confirmed these reads.
-            Proof::Given | Proof::Until(_) => {}
+            Proof::Given(_) => {}
             // The unconfirmed reads need a new ticket, which may succeed. If this node has lost the
             // leadership, the engine refuses them.
             Proof::None => self.ticketed = self.proven.max(self.finished),

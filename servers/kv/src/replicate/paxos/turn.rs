@@ -244,7 +244,7 @@ impl Engine {
         if let Some(ticket) = self.read_ticket {
             let proof = match self.machine.read_state(&ticket) {
                 ReadState::Pending => return,
-                ReadState::Ready => Proof::Given,
+                ReadState::Ready => Proof::Given(None),
                 // The round could not confirm the leadership, so it proves none of its reads.
                 ReadState::Lost => Proof::None,
             };
