@@ -49,10 +49,7 @@ pub async fn ask(
         leader.field("role") == Some("leader"),
         "the leader has just changed; ask again"
     );
-    let is_member = leader
-        .members
-        .iter()
-        .any(|member| member.id == id.to_string());
+    let is_member = leader.member(&id.to_string()).is_some();
     ensure!(is_member, "node {id} is not a member; check the id");
 
     let mut confirmations = JoinSet::new();
@@ -80,8 +77,7 @@ pub async fn ask(
 
 /// The client address of the leader that `status` names.
 fn leader_address(status: &Status) -> Option<Endpoint> {
-    let leader = status.field("leader")?;
-    let member = status.members.iter().find(|member| member.id == leader)?;
+    let member = status.member(status.field("leader")?)?;
     member.field("client")?.parse().ok()
 }
 
@@ -115,7 +111,7 @@ async fn confirm(
     let last = leader.number("last").unwrap_or(u64::MAX);
     // Another group's node, or another incarnation of the voter, may answer at the same address.
     let identity = |status: &Status| {
-        let member = status.members.iter().find(|member| member.id == voter)?;
+        let member = status.member(&voter)?;
         Some([status.field("group")?, member.field("incarnation")?].map(str::to_owned))
     };
     loop {

@@ -29,7 +29,7 @@ pub enum Health {
 }
 
 /// A node as clients see it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Node {
     /// Its id in the group.
     pub id: u64,
@@ -42,7 +42,7 @@ pub struct Node {
 }
 
 /// The members of one group and its leader, as this node knows them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Topology {
     /// The group's id.
     pub group: u64,

@@ -13,7 +13,7 @@ use super::access::Access;
 use crate::base::endpoint::Endpoint;
 
 /// A node's parsed reply to `RAFT.STATUS`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Status {
     /// The replying node's own state by field name, such as `role`, `term` and `commit`.
     pub(crate) fields: BTreeMap<String, String>,
@@ -21,7 +21,7 @@ pub struct Status {
 }
 
 /// A member of the group, as the replying node sees it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) id: String,
     /// The member's role in the configuration, such as `Voter`.
@@ -38,6 +38,11 @@ impl Status {
     pub async fn of(address: &Endpoint, access: &Access) -> anyhow::Result<Self> {
         let answer = access.ask(address, &[b"RAFT.STATUS"], Self::parse).await?;
         answer.with_context(|| format!("{address} does not report its status"))
+    }
+
+    /// The member with this id.
+    pub(crate) fn member(&self, id: &str) -> Option<&Member> {
+        self.members.iter().find(|member| member.id == id)
     }
 
     /// Parses a flat array of names and values. The one value that is an array lists the members.

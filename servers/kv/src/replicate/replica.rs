@@ -50,7 +50,7 @@ pub enum Taken {
 
 /// Whether a node can predict the state of its map once the whole log is applied. Scripts run
 /// against that prediction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub enum Outlook {
     /// The node leads, and can [show](Replica::show_log) the entries in flight. The horizon says
     /// where they begin and end.

@@ -39,7 +39,7 @@ pub(crate) struct Message {
 }
 
 /// This node's progress in relaying messages to one other shard.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Cursor {
     /// The position of the next message to send to the shard.
     pub(crate) next: u64,

@@ -27,7 +27,7 @@ use crate::state::store::{Outcome, Store};
 const KEPT_MAX: usize = 1024;
 
 /// The range of pending entries in a leader's log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Horizon {
     /// A number that changes whenever entries may have been replaced. With Raft, it is the term.
     pub leadership: u64,

@@ -14,7 +14,7 @@ use core::panic::AssertUnwindSafe;
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{catch_unwind, set_hook, take_hook};
-use std::sync::{Mutex, MutexGuard, Once};
+use std::sync::{Mutex, Once};
 
 use anyhow::{anyhow, bail, ensure};
 use node_io::{Directory, Error};
@@ -185,12 +185,6 @@ impl Pages {
     }
 }
 
-impl Overlay {
-    fn pages(&self) -> MutexGuard<'_, Pages> {
-        lock(&self.0)
-    }
-}
-
 impl fmt::Debug for Overlay {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(FILE)
@@ -199,11 +193,11 @@ impl fmt::Debug for Overlay {
 
 impl StorageBackend for Overlay {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.pages().len)
+        Ok(lock(&self.0).len)
     }
 
     fn read(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
-        let mut pages = self.pages();
+        let mut pages = lock(&self.0);
         let span = pages.span(offset, into.len())?;
         pages.read_stored(offset, into)?;
         for (page, bytes) in pages.written.range(span) {
@@ -214,7 +208,7 @@ impl StorageBackend for Overlay {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut pages = self.pages();
+        let mut pages = lock(&self.0);
         pages.len = len;
         // Truncated bytes must read as zeros if the file grows again, whether stored or written.
         pages.stored_len = pages.stored_len.min(len);
@@ -230,7 +224,7 @@ impl StorageBackend for Overlay {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut pages = self.pages();
+        let mut pages = lock(&self.0);
         for page in pages.span(offset, data.len())?.step_by(PAGE_BYTES as usize) {
             let mut bytes = pages.written.remove(&page).unwrap_or_default();
 

@@ -17,7 +17,7 @@
 //! an empty frame. A *start number* is a random number that a node draws at each start. It lets
 //! peers detect a node that runs on an old copy of its directory.
 
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 
 use node_io::ClusterId;
 use node_io::peer::{Greeting, Legacy, Parsed, Sighting};
@@ -49,11 +49,7 @@ impl LegacyHandshake {
     /// another group dials it, because it may have replaced a wiped member of that group. So set
     /// one only while the node is not serving yet.
     pub fn presume_met_at(&self, address: Option<&str>) {
-        *self.presumed() = address.map(str::to_owned);
-    }
-
-    fn presumed(&self) -> MutexGuard<'_, Option<String>> {
-        lock(&self.presumed)
+        *lock(&self.presumed) = address.map(str::to_owned);
     }
 
     /// Decodes the body of a hello, which follows its length.
@@ -74,7 +70,7 @@ impl LegacyHandshake {
         hello.start = (start != 0).then_some(start);
         hello.application = Hello::encode(client, words.any(|word| word == "moved"));
 
-        hello.remembers = self.presumed().clone().map(|address| {
+        hello.remembers = lock(&self.presumed).clone().map(|address| {
             // A `Sighting` is the dialer's record of this node. kv's incarnations have 32 bits, so
             // `u64::MAX` cannot match this node's, and cannot be mistaken for a rollback.
             let mut sighting = Sighting::new(u64::MAX, 0);

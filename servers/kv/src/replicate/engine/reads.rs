@@ -87,7 +87,6 @@ impl<T> Default for Reads<T> {
 }
 
 /// The outcome of a ticket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proof {
     /// This node was still the leader when the ticket was taken. If that rests on a lease, the
     /// reads may be answered only before the given time.
