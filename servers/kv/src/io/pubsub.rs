@@ -61,7 +61,7 @@ pub struct Hub {
     outgoing: RefCell<Outgoing>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Inner {
     tables: Tables,
     /// The recent changes, for watchers that resume.
@@ -92,11 +92,8 @@ impl Hub {
     /// Creates the hub of a node whose log window holds `window_len` bytes.
     pub fn new(window_len: usize) -> Rc<Self> {
         let inner = Inner {
-            tables: Tables::default(),
             history: History::new(window_len / HISTORY_SHARE),
-            batch: Batch::default(),
-            text: Vec::new(),
-            shard: None,
+            ..Inner::default()
         };
         Rc::new(Self {
             inner: RefCell::new(inner),
@@ -305,18 +302,6 @@ impl Hub {
         batch.add(&topic, None, format_record(&last, *shard, text));
         batch.flush();
         None
-    }
-
-    /// Sends `leaderless` to a new watcher. Other subscribers get nothing.
-    fn send_leaderless(&self, name: &Name<'_>, place: Place, listener: &Rc<Listener>) {
-        if name.table.has_watchers() {
-            let Inner {
-                batch, text, shard, ..
-            } = &mut *self.inner.borrow_mut();
-            let text = format_record(&notice(place, LEADERLESS), *shard, text);
-            batch.add(&Topic::private(name, listener), None, text);
-            batch.flush();
-        }
     }
 }
 

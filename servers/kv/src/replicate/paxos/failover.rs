@@ -17,7 +17,6 @@ use quorum::NodeId;
 
 use super::Engine;
 use super::message::{Body, WAIVER_VERSION};
-use super::send::send;
 
 /// The waivers that this node has received as a follower, and sent as the leader.
 #[derive(Debug, Default)]
@@ -37,26 +36,15 @@ impl Engine {
             return self.waivers.sent.clear();
         };
 
-        let progress = self.own_progress();
-        let links = &self.common.links;
-        for (node, link) in links.iter() {
+        for (node, link) in self.common.links.iter() {
             // Each new connection gets the waiver again, because the member may have restarted.
             let waiver = (ballot, link.connections());
             if link.is_connected()
                 && link.reads_messages.get() >= WAIVER_VERSION
                 && self.waivers.sent.insert(node, waiver) != Some(waiver)
             {
-                send(links, progress, node, &Body::Waiver(ballot));
+                self.send_all([(node, Body::Waiver(ballot))]);
             }
-        }
-    }
-
-    /// Gives the machine evidence that a peer's process has ended.
-    pub(super) fn handle_peer_down(&mut self, peer: NodeId) {
-        if let Some(rank) = self.state.members.rank_of(peer) {
-            let now = self.now();
-            self.machine
-                .handle_peer_down(now, rank, self.waivers.received);
         }
     }
 

@@ -19,12 +19,11 @@ use super::machine::{SLOTS, write_index};
 use super::message::Body;
 use super::state::Members;
 use super::{Engine, STOP_DELAY_MAX, UNDECIDED_MAX};
-use crate::base::outbox::ReplyHandle;
 use crate::replicate::common::APPLY_MAX;
 use crate::replicate::cuts::Window;
 use crate::replicate::engine::readiness::Readiness;
 use crate::replicate::engine::reads::Proof;
-use crate::replicate::replica::Replica as _;
+use crate::replicate::replica::{Replica as _, settle_writes};
 use crate::state::operation::Operation;
 use crate::state::store::FETCHED_MAX;
 
@@ -84,13 +83,13 @@ impl Engine {
         self.exchange_offers();
 
         // Answer the requests that cannot complete, and update this node's readiness for clients.
-        self.reject_failed_requests();
+        self.reject_stale_reads();
         let term = self.term();
-        let applied = write_index(self.applied, 0);
+        settle_writes(self, self.leadership.map(|_| term));
         let decided = self
             .leadership
             .map(|_| write_index(self.machine.chosen(), 0));
-        self.common.readiness.tick(term, applied, decided);
+        self.common.readiness.tick(term, self.applied(), decided);
         if self.common.readiness == Readiness::CaughtUp {
             self.ready_since.get_or_insert_with(Clock::now);
         }
@@ -186,7 +185,7 @@ impl Engine {
     }
 
     /// Proposes the next batch, unless too many slots are in flight or the window is full.
-    pub(super) fn propose(&mut self) {
+    fn propose(&mut self) {
         let Some(leadership) = self.leadership.filter(|_| !self.next_batch.is_empty()) else {
             return;
         };
@@ -211,25 +210,23 @@ impl Engine {
         }
     }
 
-    /// Proposes the stop that ends the epoch and names the `next` members. Returns whether the
-    /// machine accepted the proposal.
-    pub(super) fn stop(&mut self, next: &Members) -> bool {
+    /// Proposes the stop that ends the epoch and names the `next` members.
+    pub(super) fn stop(&mut self, next: &Members) {
         let mut bytes = Vec::new();
         next.encode(&mut bytes);
         self.is_stopping = self.machine.stop(Batch::new(&bytes)).is_ok();
-        self.is_stopping
     }
 
     /// Confirms the leadership for waiting reads: at once under a lease, and otherwise with one
     /// heartbeat round for all reads that arrived since the last round, as in Raft's `ReadIndex`. A
     /// *ticket* identifies that round.
-    pub(super) fn confirm_reads(&mut self) {
+    fn confirm_reads(&mut self) {
         let now = self.now();
         // Lease reads are enabled by configuring a bound on clock drift.
         if self.reads.want_ticket() && self.timing.drift.is_some() && self.machine.is_fresh(now) {
             self.reads.prove();
-            let applied = write_index(self.applied, 0);
-            self.reads.answer_proven(applied, now, &self.common.store);
+            self.reads
+                .answer_proven(self.applied(), now, &self.common.store);
             return;
         }
 
@@ -243,11 +240,11 @@ impl Engine {
     }
 
     /// Takes the result of the heartbeat round, and answers the reads that are confirmed.
-    pub(super) fn answer_reads(&mut self) {
+    fn answer_reads(&mut self) {
         if let Some(ticket) = self.read_ticket {
             let proof = match self.machine.read_state(&ticket) {
                 ReadState::Pending => return,
-                ReadState::Ready => Proof::Given,
+                ReadState::Ready => Proof::Given(None),
                 // The round could not confirm the leadership, so it proves none of its reads.
                 ReadState::Lost => Proof::None,
             };
@@ -255,44 +252,22 @@ impl Engine {
             self.reads.conclude(&ticket, proof);
         }
 
-        let applied = write_index(self.applied, 0);
-        let now = self.now();
-        self.reads.answer_proven(applied, now, &self.common.store);
+        self.reads
+            .answer_proven(self.applied(), self.now(), &self.common.store);
     }
 
     /// Rejects pending reads after a loss of leadership, unless the new leader is about to be
     /// known.
-    pub(super) fn reject_stale_reads(&mut self) {
+    fn reject_stale_reads(&mut self) {
         let is_proof_possible = self.leadership.is_some() && self.reads.term() == self.term();
         if !self.reads.is_empty() && !is_proof_possible && !self.is_in_transition() {
-            let redirect = self.redirection();
-            self.reads.refuse(&redirect);
+            self.reads.refuse(&self.redirection(None));
         }
-    }
-
-    /// Replies to the requests that cannot complete on this node.
-    pub(super) fn reject_failed_requests(&mut self) {
-        self.reject_stale_reads();
-
-        // These writes certainly have not taken effect, so their clients can retry at the leader.
-        if let Some(overwritten) = self.common.pending.take_overwritten() {
-            let text = self.redirection();
-            let refuse = |reply_to: ReplyHandle| reply_to.refuse(&text);
-            overwritten.into_iter().for_each(refuse);
-        }
-
-        if self.common.trouble.text().is_some() && self.leadership.is_none() {
-            // Nothing more is applied here until the disk has room, so the outcome stays unknown.
-            self.common.pending.give_up_from(LogIndex::ZERO);
-        }
-
-        let leader_term = self.leadership.map(|_| self.term());
-        self.common.pending.settle(leader_term, Clock::now());
     }
 
     /// Hands the next record to the journal, unless a write is in flight or a failed one is waiting
     /// for its retry.
-    pub(super) fn persist(&mut self) -> anyhow::Result<()> {
+    fn persist(&mut self) -> anyhow::Result<()> {
         if self.common.storing.is_some() || self.common.trouble.is_pausing() {
             return Ok(());
         }
@@ -344,7 +319,7 @@ impl Engine {
     fn matched(&self) -> Vec<u64> {
         let nodes = self.state.members.iter().map(|member| member.node);
         let connected =
-            nodes.filter(|node| self.leadership.is_some() && self.common.is_connected(*node));
+            nodes.filter(|node| self.leadership.is_some() && self.common.links.is_connected(*node));
         let held = connected.map(|node| self.machine.held(self.state.members.rank_of(node)?));
         held.map(|held| held.map_or(0, Slot::number)).collect()
     }
@@ -395,7 +370,7 @@ impl Engine {
                     && peers.any(|(node, peer)| {
                         peer.epoch == epoch
                             && peer.decided < self.applied.number()
-                            && self.common.is_connected(*node)
+                            && self.common.links.is_connected(*node)
                     })
             }
             None => {
