@@ -29,8 +29,8 @@ pub fn is_reserved(book: &Book) -> bool {
 #[must_use]
 pub fn faults(books: &[Book; 2], told: &BTreeMap<u32, bool>) -> Vec<String> {
     let mut faults = Vec::new();
-    if total(books) != TOTAL {
-        let total = total(books);
+    let total = total(books);
+    if total != TOTAL {
         faults.push(format!(
             "All accounts hold {total}, and should hold {TOTAL}."
         ));
@@ -111,8 +111,8 @@ pub fn journeys(books: &[Book; 2], way: Way) -> Vec<Journey> {
             };
             journeys.push(Journey {
                 amount: -entry.work.change,
-                from: Instant::from_micros(entry.begun),
-                to: to.map(Instant::from_micros),
+                from: entry.begun,
+                to,
             });
         }
     }

@@ -7,38 +7,28 @@ use coordination_core::commit::{
     Decision, Message, Participant, Parties, Promise, Transaction, Vote,
 };
 use coordination_core::saga::{Outcome, Task};
-use coordination_core::{Duration, Instant, Member, MemberSet};
+use coordination_core::{Instant, Member, MemberSet};
 
 use crate::book::{Book, Stage, is_saga};
-use crate::packet::{COORDINATOR, Packet, Peer, Role, Work, write};
-
-/// The maximum number of transactions in flight.
-const TRANSACTIONS: usize = 64;
+use crate::packet::{COORDINATOR, Packet, Peer, RETRY_TIMEOUT, Role, TRANSACTIONS, Work, write};
 
 /// One of the two banks.
-#[derive(Debug)]
 pub struct Bank {
     book: Book,
     participant: Participant<TRANSACTIONS>,
     parties: Parties,
-    patience: Duration,
     /// Of transactions that were joined and not promised yet.
     work: BTreeMap<Transaction, Work>,
     outbox: VecDeque<(Peer, Packet)>,
 }
 
 impl Bank {
-    /// Restores a bank from its stored books, or creates a new one. `patience` is the timeout after
-    /// which it asks again about an in-doubt transaction.
+    /// Restores a bank from its stored books, or creates a new one. After [`RETRY_TIMEOUT`] it asks
+    /// again about an in-doubt transaction.
     ///
     /// # Errors
     /// The books are malformed, or hold more prepared transactions than a bank can have.
-    pub fn restore(
-        now: Instant,
-        other: Member,
-        stored: &[u8],
-        patience: Duration,
-    ) -> anyhow::Result<Self> {
+    pub fn restore(now: Instant, other: Member, stored: &[u8]) -> anyhow::Result<Self> {
         let book: Book = match stored {
             [] => Book::default(),
             stored => postcard::from_bytes(stored).context("these are no books")?,
@@ -47,7 +37,7 @@ impl Bank {
             coordinators: MemberSet::single(COORDINATOR),
             participants: MemberSet::single(other),
         };
-        let mut participant = Participant::new(patience);
+        let mut participant = Participant::new(RETRY_TIMEOUT);
         for (number, entry) in &book.entries {
             let transaction = Transaction(*number);
             let promise = match entry.stage {
@@ -63,7 +53,6 @@ impl Bank {
             book,
             participant,
             parties,
-            patience,
             work: BTreeMap::new(),
             outbox: VecDeque::new(),
         })
@@ -74,7 +63,7 @@ impl Bank {
         if self.book.entries.contains_key(&transaction.0) {
             return;
         }
-        let until = now.saturating_add(self.patience);
+        let until = now.saturating_add(RETRY_TIMEOUT);
         if self
             .participant
             .join(transaction, self.parties, until)

@@ -37,10 +37,10 @@ pub struct Entry {
     pub work: Work,
     /// Its status.
     pub stage: Stage,
-    /// When it was reserved or done, in microseconds of the clock that all processes share.
-    pub begun: u64,
+    /// When it was reserved or done, by the clock that all processes share.
+    pub begun: Instant,
     /// When its stage has changed last.
-    pub changed: u64,
+    pub changed: Instant,
 }
 
 /// The persistent state of a bank.
@@ -72,7 +72,6 @@ impl Book {
 
     /// Records a new part. A debit takes effect at once, and a credit when it is done.
     pub fn enter(&mut self, now: Instant, number: u64, work: Work, stage: Stage) {
-        let now = now.as_micros();
         self.entries.entry(number).or_insert(Entry {
             work,
             stage,
@@ -99,7 +98,7 @@ impl Book {
             (Stage::Done, Stage::Undone) => -change,
             _ => return,
         };
-        (entry.stage, entry.changed) = (stage, now.as_micros());
+        (entry.stage, entry.changed) = (stage, now);
         self.add(account, difference);
     }
 

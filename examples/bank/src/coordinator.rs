@@ -7,13 +7,10 @@ use coordination_core::commit::{
     self, Decision, Message, Presumption, Record, Transaction, Transmit,
 };
 use coordination_core::saga::{Outcome, Saga, State, Task};
-use coordination_core::{Duration, Instant, Member, MemberSet};
+use coordination_core::{Instant, Member, MemberSet};
 use serde::{Deserialize, Serialize};
 
-use crate::packet::{Order, Packet, Peer, Role, Way, write};
-
-/// The maximum number of transactions in flight.
-const TRANSACTIONS: usize = 64;
+use crate::packet::{Order, Packet, Peer, RETRY_TIMEOUT, Role, TRANSACTIONS, Way, write};
 
 /// A bank that does not answer is asked so often. Then the transfer is undone.
 const TRIES: u8 = 3;
@@ -22,7 +19,7 @@ const TRIES: u8 = 3;
 const STEPS: u16 = 2;
 
 /// All that must not be forgotten.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct Journal {
     /// How often the process has started. Numbers of transactions begin with it, so none is used twice.
     starts: u32,
@@ -35,7 +32,6 @@ struct Journal {
 }
 
 /// A saga, and what it waits for: the task, when it is asked for again, and how often it was.
-#[derive(Debug)]
 struct Running {
     order: Order,
     saga: Saga,
@@ -43,7 +39,6 @@ struct Running {
 }
 
 /// Carries out the orders of all clients.
-#[derive(Debug)]
 pub struct Coordinator {
     journal: Journal,
     commit: commit::Coordinator<TRANSACTIONS>,
@@ -52,7 +47,6 @@ pub struct Coordinator {
     sagas: BTreeMap<u32, Running>,
     /// Those that wait for an answer.
     clients: BTreeMap<u32, Peer>,
-    patience: Duration,
     outbox: VecDeque<(Peer, Packet)>,
 }
 
@@ -66,18 +60,18 @@ fn banks() -> MemberSet {
 }
 
 impl Coordinator {
-    /// Restores a coordinator from its journal, or creates a new one. `patience` is the timeout
-    /// after which it repeats a request to a bank.
+    /// Restores a coordinator from its journal, or creates a new one. After [`RETRY_TIMEOUT`] it
+    /// repeats a request to a bank.
     ///
     /// # Errors
     /// The journal is malformed, or exceeds the coordinator's capacity.
-    pub fn restore(now: Instant, stored: &[u8], patience: Duration) -> anyhow::Result<Self> {
+    pub fn restore(now: Instant, stored: &[u8]) -> anyhow::Result<Self> {
         let mut journal: Journal = match stored {
             [] => Journal::default(),
             stored => postcard::from_bytes(stored).context("this is no journal")?,
         };
         journal.starts += 1;
-        let mut commit = commit::Coordinator::new(Presumption::Abort, patience);
+        let mut commit = commit::Coordinator::new(Presumption::Abort, RETRY_TIMEOUT);
         for number in &journal.commits {
             let record = Record::Decided(Transaction(*number), banks(), Decision::Commit);
             commit.recover(now, record)?;
@@ -97,7 +91,6 @@ impl Coordinator {
             transactions: BTreeMap::new(),
             begun: 0,
             clients: BTreeMap::new(),
-            patience,
             outbox: VecDeque::new(),
         };
         coordinator.work(now);
@@ -114,7 +107,7 @@ impl Coordinator {
             Way::Commit => {
                 self.begun += 1;
                 let number = u64::from(self.journal.starts) << 32 | u64::from(self.begun);
-                let until = now.saturating_add(self.patience.saturating_mul(TRIES.into()));
+                let until = now.saturating_add(RETRY_TIMEOUT.saturating_mul(TRIES.into()));
                 let begun = self.commit.begin(now, Transaction(number), banks(), until);
                 // Without room nothing happens, and the client asks again.
                 if begun.is_ok() {
@@ -136,22 +129,13 @@ impl Coordinator {
     fn work(&mut self, now: Instant) {
         self.decide(now);
         self.conduct(now);
-        let Self {
-            clients,
-            journal,
-            outbox,
-            ..
-        } = self;
-        clients.retain(|order, client| {
-            let outcome = journal.outcomes.get(order);
-            if let Some(is_done) = outcome {
-                let answer = Packet::Answer {
-                    order: *order,
-                    is_done: *is_done,
-                };
-                outbox.push_back((*client, answer));
-            }
-            outcome.is_none()
+        self.clients.retain(|&order, client| {
+            let Some(&is_done) = self.journal.outcomes.get(&order) else {
+                return true;
+            };
+            self.outbox
+                .push_back((*client, Packet::Answer { order, is_done }));
+            false
         });
     }
 
@@ -170,11 +154,12 @@ impl Coordinator {
                 }
                 self.commit.handle_persisted(now, record);
             }
-            let (commit, outcomes) = (&self.commit, &mut self.journal.outcomes);
             self.transactions.retain(|transaction, order| {
-                let decision = commit.decision(*transaction);
+                let decision = self.commit.decision(*transaction);
                 if let Some(decision) = decision {
-                    outcomes.insert(order.id, decision == Decision::Commit);
+                    self.journal
+                        .outcomes
+                        .insert(order.id, decision == Decision::Commit);
                 }
                 decision.is_none()
             });
@@ -196,7 +181,7 @@ impl Coordinator {
     }
 
     fn conduct(&mut self, now: Instant) {
-        let again = now.saturating_add(self.patience);
+        let again = now.saturating_add(RETRY_TIMEOUT);
         let (journal, outbox) = (&mut self.journal, &mut self.outbox);
         self.sagas.retain(|id, running| {
             while let Some(state) = running.saga.poll_persist() {
@@ -253,7 +238,7 @@ impl Role for Coordinator {
 
     fn handle_timeout(&mut self, now: Instant) {
         self.commit.handle_timeout(now);
-        let again = now.saturating_add(self.patience);
+        let again = now.saturating_add(RETRY_TIMEOUT);
         for running in self.sagas.values_mut() {
             let Some((task, _, times)) = running.asked.filter(|(_, at, _)| now >= *at) else {
                 continue;

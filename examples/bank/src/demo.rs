@@ -7,14 +7,13 @@ mod table;
 
 use core::time::Duration;
 use std::io::{Write as _, stdout};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, ensure};
 use coordination_core::Instant;
 use kv::protocol::Protocol;
 use node_io::ClusterId;
 use server_kit::kv::group::Group;
-use server_kit::process::unless_interrupted;
 use tokio::time::sleep;
 
 use crate::audit::{self, Journey};
@@ -40,7 +39,6 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 const LOOKS_MAX: usize = 300;
 
 /// What became of the transfers of one protocol.
-#[derive(Debug)]
 struct Act {
     way: Way,
     told: Vec<Told>,
@@ -52,18 +50,14 @@ struct Act {
 /// Runs the demo, and returns whether all guarantees held. `calm` is the time between two kills.
 ///
 /// # Errors
-/// The processes could not be run, the demo was interrupted, or its output was closed.
-pub async fn run(program: PathBuf, calm: Duration) -> anyhow::Result<bool> {
-    unless_interrupted(tell(program, calm)).await
-}
-
-async fn tell(program: PathBuf, calm: Duration) -> anyhow::Result<bool> {
+/// The processes could not be run, or the output was closed.
+pub async fn run(program: &Path, calm: Duration) -> anyhow::Result<bool> {
     let mut out = stdout();
     writeln!(out, "Two banks, each with its books on three servers.")?;
     let (mut acts, mut faults, mut total) = (Vec::new(), Vec::new(), 0);
     for way in [Way::Commit, Way::Saga] {
         // Each write sends a whole book, and books only grow. So each protocol gets new ones.
-        let mut stage = Stage::start(&program, calm).await?;
+        let mut stage = Stage::start(program, calm).await?;
         let act = stage.play(way).await?;
         let books = stage.read().await?;
         let told = act.told.iter().map(|told| (told.order, told.is_done));

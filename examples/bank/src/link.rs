@@ -5,7 +5,7 @@ use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::net::UdpSocket;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::Context;
 use node_io::peer::udp::Transport;
@@ -35,29 +35,21 @@ pub enum Frame {
 }
 
 /// Where each node listens. A node without an address is cut off. Clones share the addresses.
-#[derive(Clone, Debug, Default)]
-pub struct Addresses(Arc<Mutex<BTreeMap<u64, SocketAddr>>>);
+#[derive(Clone, Default)]
+pub struct Addresses(Arc<Mutex<BTreeMap<u64, Option<SocketAddr>>>>);
 
 impl Addresses {
     /// Sets or removes the address of a node.
     pub fn set(&self, node: u64, address: Option<SocketAddr>) {
-        match address {
-            Some(address) => self.lock().insert(node, address),
-            None => self.lock().remove(&node),
-        };
+        self.0.lock().unwrap().insert(node, address);
     }
 
     fn find(&self, node: u64) -> Option<SocketAddr> {
-        self.lock().get(&node).copied()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, SocketAddr>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock().unwrap().get(&node)?
     }
 }
 
 /// One node's end of the network.
-#[derive(Debug)]
 pub struct Link {
     /// Where it listens.
     pub address: SocketAddr,
@@ -141,10 +133,9 @@ impl Handler for Inbox {
     }
 
     fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
-        if let (Some(_), Ok(frame)) = (
-            self.addresses.find(from.value()),
-            postcard::from_bytes(frame),
-        ) {
+        if self.addresses.find(from.value()).is_some()
+            && let Ok(frame) = postcard::from_bytes(frame)
+        {
             // What is dropped is sent again.
             let _ = self.frames.try_send((from.value(), frame));
         }

@@ -14,11 +14,12 @@ use clap::{Args, Parser, Subcommand};
 use coordination_core::Member;
 use kv::access::Access;
 use kv::endpoint::Endpoint;
-use kv::protection::{Protection, Trust};
+use kv::protection::Protection;
 use kv::protocol::Protocol;
 use kv::settings::{Changes, Settings, Timing};
 use kv::{server, setup};
 use node_io::ClusterId;
+use server_kit::process::unless_interrupted;
 use tokio::runtime::Runtime;
 use tracing_subscriber::filter::LevelFilter;
 
@@ -101,16 +102,9 @@ impl Place {
             peer_announce: None,
             is_moved: false,
         };
-        settings.check(&protection())?;
+        // No protection is needed: everything stays on this machine.
+        settings.check(&Protection::default())?;
         Ok(settings)
-    }
-}
-
-/// None is needed: everything stays on this machine.
-fn protection() -> Protection {
-    Protection {
-        files: None,
-        trust: Trust::Machine,
     }
 }
 
@@ -119,7 +113,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Demo { quick } => {
             let calm = Duration::from_millis(if quick { 300 } else { 2_000 });
             let program = std::env::current_exe().context("cannot find this program")?;
-            if !Runtime::new()?.block_on(demo::run(program, calm))? {
+            if !Runtime::new()?.block_on(unless_interrupted(demo::run(&program, calm)))? {
                 return Ok(ExitCode::FAILURE);
             }
         }
@@ -141,12 +135,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             setup::init(&place.dir, &place.settings()?, protocol)?;
         }
         Command::Join { place, member } => {
-            let access = Access {
-                password: None,
-                tls: None,
-                trust: Trust::Machine,
-            };
-            let settings = place.settings()?;
+            let (settings, access) = (place.settings()?, Access::default());
             let joined = setup::join(&place.dir, &settings, &member, &access);
             Runtime::new()?.block_on(joined)?;
         }
@@ -159,7 +148,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             changes: Changes::default(),
             peers: Vec::new(),
             password: None,
-            protection: protection(),
+            protection: Protection::default(),
             timing: Timing::DEFAULT,
             max_memory: None,
             metrics: None,

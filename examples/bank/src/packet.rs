@@ -2,14 +2,20 @@
 
 use coordination_core::commit::{Message, Transaction};
 use coordination_core::saga::{Outcome, Task};
-use coordination_core::{Instant, Member};
+use coordination_core::{Duration, Instant, Member};
 use serde::{Deserialize, Serialize};
 
 /// The process that conducts transfers.
 pub const COORDINATOR: Member = Member::FIRST;
 
+/// The maximum number of transactions in flight.
+pub const TRANSACTIONS: usize = 64;
+
+/// The retransmission timeout: a few round trips with a write each, on a busy machine.
+pub const RETRY_TIMEOUT: Duration = Duration::from_millis(300);
+
 /// How a transfer is made.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Way {
     /// By two-phase commit.
     Commit,

@@ -11,7 +11,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::bank::Bank;
 use crate::coordinator::Coordinator;
 use crate::link::{Addresses, Frame, Link};
-use crate::packet::{COORDINATOR, Peer, Role};
+use crate::packet::{COORDINATOR, Peer, RETRY_TIMEOUT, Role};
 use crate::store::Store;
 
 /// How many processes there are: the coordinator and two banks.
@@ -20,9 +20,6 @@ pub const MEMBERS: usize = 3;
 /// The key under which each process stores its state.
 pub const KEYS: [&str; MEMBERS] = ["coordinator", "bank:1", "bank:2"];
 
-/// The retransmission timeout: a few round trips with a write each, on a busy machine.
-pub const RETRY_TIMEOUT: Duration = Duration::from_millis(300);
-
 /// How often a process that starts asks the others.
 const ASK_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -30,9 +27,7 @@ const ASK_INTERVAL: Duration = Duration::from_millis(20);
 #[must_use]
 pub fn now() -> Instant {
     let time = clock_gettime(ClockId::Monotonic);
-    let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
-    let nanos = u64::try_from(time.tv_nsec).unwrap_or_default();
-    Instant::from_micros(seconds * 1_000_000 + nanos / 1_000)
+    Instant::from_micros(time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1_000)
 }
 
 /// Restores the logic of a process from its stored state.
@@ -41,10 +36,10 @@ pub fn now() -> Instant {
 /// The stored state is invalid.
 pub fn restore(now: Instant, me: Member, stored: &[u8]) -> anyhow::Result<Box<dyn Role>> {
     if me == COORDINATOR {
-        return Ok(Box::new(Coordinator::restore(now, stored, RETRY_TIMEOUT)?));
+        return Ok(Box::new(Coordinator::restore(now, stored)?));
     }
     let other = Member::new(MEMBERS - me.index()).context("there are two banks")?;
-    Ok(Box::new(Bank::restore(now, other, stored, RETRY_TIMEOUT)?))
+    Ok(Box::new(Bank::restore(now, other, stored)?))
 }
 
 /// Runs a process until its standard input closes. It prints where it listens, and reads where the others do: lines such as

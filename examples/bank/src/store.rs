@@ -56,13 +56,12 @@ impl Header {
 }
 
 /// The value of one process.
-#[derive(Debug)]
 pub struct Store {
     nodes: Vec<SocketAddr>,
     turn: usize,
     connection: Option<Connection>,
     cluster: ClusterId,
-    key: String,
+    key: &'static str,
     /// With its header; `None` if there is none yet.
     stored: Option<Vec<u8>>,
     /// That header, with all that has been seen since.
@@ -72,13 +71,13 @@ pub struct Store {
 impl Store {
     /// The value of a key in the group of these servers, of which there is at least one. Until it is taken over it can only be read.
     #[must_use]
-    pub fn new(nodes: Vec<SocketAddr>, cluster: ClusterId, key: &str) -> Self {
+    pub fn new(nodes: Vec<SocketAddr>, cluster: ClusterId, key: &'static str) -> Self {
         Self {
             nodes,
             turn: 0,
             connection: None,
             cluster,
-            key: key.to_owned(),
+            key,
             stored: None,
             header: Header::default(),
         }
@@ -135,7 +134,7 @@ impl Store {
     /// # Errors
     /// It is damaged, or another run has stored it.
     pub async fn read(&mut self) -> anyhow::Result<()> {
-        let key = self.key.clone();
+        let key = self.key;
         self.stored = self.ask(&[b"GET", key.as_bytes()]).await;
         self.header = match self.stored.as_deref().map(Header::decode) {
             None => Header::default(),
@@ -175,8 +174,7 @@ impl Store {
             ..self.header
         };
         let next = [&header.encode(), value].concat();
-        let (key, old) = (self.key.clone(), self.stored.clone());
-        let key = key.as_bytes();
+        let (key, old) = (self.key.as_bytes(), self.stored.clone());
         let answer = match &old {
             None => self.ask(&[b"SET", key, &next, b"NX"]).await,
             Some(old) => self.ask(&[b"SET", key, &next, b"IFEQ", old]).await,

@@ -110,6 +110,7 @@ fn released_records_are_read_and_their_transfers_completed() {
     let entries = |book: &Book| {
         let entries = book.entries.iter().map(|(number, entry)| {
             let (work, times) = (entry.work, [entry.begun, entry.changed]);
+            let times = times.map(Instant::as_micros);
             assert_eq!(times, [1_000_000 + 1_000 * u64::from(work.order); 2]);
             (*number, work.order, work.account, work.change, entry.stage)
         });

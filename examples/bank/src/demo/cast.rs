@@ -24,7 +24,8 @@ pub(super) struct Cast {
     addresses: [Option<SocketAddr>; MEMBERS],
     /// Nothing passes between this one and the others.
     cut: Option<usize>,
-    coordinator: Addresses,
+    /// Where clients reach the coordinator, as it changes.
+    pub(super) coordinator: Addresses,
 }
 
 impl Cast {
@@ -42,11 +43,6 @@ impl Cast {
             cut: None,
             coordinator: Addresses::default(),
         }
-    }
-
-    /// Where clients reach the coordinator, as it changes.
-    pub(super) fn coordinator(&self) -> Addresses {
-        self.coordinator.clone()
     }
 
     /// Starts a process, and returns when it listens and all know where it is.

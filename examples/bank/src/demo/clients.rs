@@ -29,7 +29,6 @@ const EXCESSIVE: u32 = 16;
 static ORDERS: AtomicU32 = AtomicU32::new(1);
 
 /// What a client has heard.
-#[derive(Clone, Copy, Debug)]
 pub(super) struct Told {
     pub(super) order: u32,
     pub(super) is_done: bool,
@@ -47,7 +46,7 @@ impl Clients {
         let is_over = Arc::new(AtomicBool::new(false));
         let mut tasks = JoinSet::new();
         for node in MEMBERS..MEMBERS + CLIENTS {
-            let link = Link::open(cast.cluster, node as u64, cast.coordinator())?;
+            let link = Link::open(cast.cluster, node as u64, cast.coordinator.clone())?;
             tasks.spawn(order(way, link, Arc::clone(&is_over)));
         }
         Ok(Self { tasks, is_over })

@@ -1,7 +1,5 @@
 //! The figures of both protocols side by side, and what follows from them.
 
-use core::fmt::Write as _;
-
 use coordination_core::Duration;
 
 use super::Act;
@@ -34,8 +32,7 @@ impl Act {
     /// How long clients have waited, the shortest time first.
     fn waits(&self) -> Vec<Duration> {
         let times = self.told.iter().map(|told| told.times);
-        let waits = times.map(|[from, to]| to.saturating_since(from));
-        sorted(waits)
+        sorted(times.map(|[from, to]| to.saturating_since(from)))
     }
 
     /// What was half-way when the coordinator was back: nothing could go on without it.
@@ -82,10 +79,6 @@ fn longest(times: &[Duration]) -> String {
     times.last().map_or("-".into(), |it| time(*it))
 }
 
-fn money(journeys: &[Journey]) -> i64 {
-    journeys.iter().map(|it| it.amount).sum()
-}
-
 pub(super) fn table(acts: &[Act]) -> String {
     type Cell = fn(&Act) -> String;
     let rows: [(&str, Cell); 11] = [
@@ -113,9 +106,9 @@ pub(super) fn table(acts: &[Act]) -> String {
     ];
     let mut table = String::new();
     for (name, cell) in rows {
-        let _ = write!(table, "{name:<43}");
+        table += &format!("{name:<43}");
         for act in acts {
-            let _ = write!(table, "{:>18}", cell(act));
+            table += &format!("{:>18}", cell(act));
         }
         table.push('\n');
     }
@@ -125,7 +118,8 @@ pub(super) fn table(acts: &[Act]) -> String {
 /// What the figures say about a coordinator that is away.
 pub(super) fn answer(act: &Act) -> String {
     let blocked = act.blocked();
-    let (count, money) = (blocked.len(), money(&blocked));
+    let count = blocked.len();
+    let money: i64 = blocked.iter().map(|it| it.amount).sum();
     let (name, away) = (name(act.way), time(act.away()));
     let longest = longest(&times(&blocked));
     let transfers = match count {
@@ -147,22 +141,14 @@ pub(super) fn answer(act: &Act) -> String {
     ))
 }
 
-/// The same text in lines of at most 80 columns.
+/// The same ASCII text in lines of at most 80 columns.
 pub(super) fn wrap(text: &str) -> String {
-    let mut lines = String::new();
-    let mut len = 0;
+    let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
-        let word_len = word.chars().count();
-        let is_first = lines.is_empty();
-        if !is_first && len + 1 + word_len > COLUMNS {
-            lines.push('\n');
-            len = 0;
-        } else if !is_first {
-            lines.push(' ');
-            len += 1;
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < COLUMNS => *line += &format!(" {word}"),
+            _ => lines.push(word.into()),
         }
-        lines.push_str(word);
-        len += word_len;
     }
-    lines
+    lines.join("\n")
 }
