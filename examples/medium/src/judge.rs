@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 type Applied = (u32, u64);
 
 /// All that devices said they did, compared.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Judge {
     leaders: BTreeMap<u32, usize>,
     applied: BTreeMap<u64, Applied>,

@@ -1,34 +1,37 @@
 //! Draws a run as a timeline, with one row for each device.
 
-/// Something that changes how a device looks.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Mark {
-    Up,
-    Down,
-    Leads(bool),
-    Applied,
+/// The times at which something began and ended. The last one may not have ended yet.
+#[derive(Default)]
+pub(crate) struct Spans(Vec<(u64, Option<u64>)>);
+
+impl Spans {
+    pub(crate) fn open(&mut self, at: u64) {
+        if self.0.last().is_none_or(|(_, to)| to.is_some()) {
+            self.0.push((at, None));
+        }
+    }
+
+    pub(crate) fn close(&mut self, at: u64) {
+        if let Some((_, to)) = self.0.last_mut() {
+            to.get_or_insert(at);
+        }
+    }
 }
 
-#[derive(Clone, Debug)]
-struct Span {
-    from: u64,
-    to: Option<u64>,
-}
-
-#[derive(Clone, Debug, Default)]
-struct Lane {
-    name: String,
-    up: Vec<Span>,
-    leads: Vec<Span>,
-    cut_off: Vec<Span>,
-    applied: Vec<u64>,
+/// What one device did.
+#[derive(Default)]
+pub(crate) struct Lane {
+    pub(crate) up: Spans,
+    pub(crate) leads: Spans,
+    pub(crate) cut_off: Spans,
+    pub(crate) applied: Vec<u64>,
 }
 
 /// What the devices did, to be drawn.
-#[derive(Clone, Debug)]
 pub struct Picture {
-    lanes: Vec<Lane>,
-    end: u64,
+    /// Each with the name of its device.
+    pub(crate) lanes: Vec<(&'static str, Lane)>,
+    pub(crate) end: u64,
 }
 
 const WIDTH: f64 = 960.0;
@@ -41,45 +44,6 @@ const BLUE: &str = "#0072b2";
 const ORANGE: &str = "#d55e00";
 
 impl Picture {
-    pub(crate) fn new<'a>(names: impl Iterator<Item = &'a str>) -> Self {
-        let lane = |name: &str| Lane {
-            name: name.into(),
-            ..Lane::default()
-        };
-        Picture {
-            lanes: names.map(lane).collect(),
-            end: 0,
-        }
-    }
-
-    pub(crate) fn mark(&mut self, who: usize, at: u64, mark: Mark) {
-        let lane = &mut self.lanes[who];
-        match mark {
-            Mark::Up => open(&mut lane.up, at),
-            Mark::Down => {
-                close(&mut lane.up, at);
-                close(&mut lane.leads, at);
-            }
-            Mark::Leads(true) => open(&mut lane.leads, at),
-            Mark::Leads(false) => close(&mut lane.leads, at),
-            Mark::Applied => lane.applied.push(at),
-        }
-    }
-
-    pub(crate) fn cut_off(&mut self, who: usize, at: u64) {
-        open(&mut self.lanes[who].cut_off, at);
-    }
-
-    pub(crate) fn heal(&mut self, at: u64) {
-        self.lanes
-            .iter_mut()
-            .for_each(|lane| close(&mut lane.cut_off, at));
-    }
-
-    pub(crate) fn end(&mut self, at: u64) {
-        self.end = at;
-    }
-
     /// The picture as SVG.
     #[must_use]
     pub fn svg(&self) -> String {
@@ -103,12 +67,12 @@ impl Picture {
                 left + 20.0
             );
         }
-        for (place, lane) in self.lanes.iter().enumerate() {
+        for (place, (name, lane)) in self.lanes.iter().enumerate() {
             let top = TOP + LANE * place as f64;
-            svg += &format!("<text x=\"12\" y=\"{}\">{}</text>\n", top + 15.0, lane.name);
-            let mut bars = |spans: &[Span], offset: f64, height: f64, colour: &str| {
-                for span in spans {
-                    let (from, to) = (x(span.from), x(span.to.unwrap_or(self.end)));
+            svg += &format!("<text x=\"12\" y=\"{}\">{name}</text>\n", top + 15.0);
+            let mut bars = |spans: &Spans, offset: f64, height: f64, colour: &str| {
+                for (from, to) in &spans.0 {
+                    let (from, to) = (x(*from), x(to.unwrap_or(self.end)));
                     svg += &format!(
                         "<rect x=\"{from:.1}\" y=\"{}\" width=\"{:.1}\" height=\"{height}\" fill=\"{colour}\"/>\n",
                         top + offset,
@@ -134,17 +98,5 @@ impl Picture {
             );
         }
         svg + "</svg>\n"
-    }
-}
-
-fn open(spans: &mut Vec<Span>, at: u64) {
-    if spans.last().is_none_or(|span| span.to.is_some()) {
-        spans.push(Span { from: at, to: None });
-    }
-}
-
-fn close(spans: &mut [Span], at: u64) {
-    if let Some(span) = spans.last_mut() {
-        span.to.get_or_insert(at);
     }
 }

@@ -1,4 +1,4 @@
-//! The interface to one device, emulated or native: orders and power control.
+//! The interface to one device, emulated or native: power and orders.
 
 mod emulated;
 mod native;
@@ -9,57 +9,56 @@ use std::str::FromStr;
 use anyhow::{Context as _, Result, bail};
 use device::agent::Order;
 
-use emulated::Emulated;
-use native::Native;
+pub use emulated::Machine;
+use emulated::{Emulated, MACHINES};
+use native::{Chip, Native, PAGES};
 
-/// What carries out orders. The reports of an order come encoded, the last is [`Done`](device::agent::Report::Done).
+/// A device that has power. Dropping it takes the power away, whatever it is doing.
 pub(crate) trait Station {
-    /// Gives it power.
-    fn power_on(&mut self) -> Result<()>;
-
-    /// Takes the power away, whatever it is doing. Its flash stays.
-    fn cut_power(&mut self);
-
-    /// Lets it do what it is told.
+    /// Lets it do what it is told. The reports come encoded, and the last is
+    /// [`Done`](device::agent::Report::Done).
     fn obey(&mut self, order: Order<'_>) -> Result<Vec<Vec<u8>>>;
 }
 
+/// What stays of a device without power, above all its flash.
+pub(crate) enum Device {
+    Native(Chip),
+    Emulated(Emulated),
+}
+
+impl Device {
+    pub(crate) fn new(kind: &Kind) -> Result<Self> {
+        Ok(match kind {
+            Kind::Native => Device::Native(Chip::new(PAGES)),
+            Kind::Emulated(machine, firmware) => {
+                Device::Emulated(Emulated::new(machine, firmware)?)
+            }
+        })
+    }
+
+    pub(crate) fn power_on(&self) -> Result<Box<dyn Station>> {
+        Ok(match self {
+            Device::Native(flash) => Box::new(Native::start(flash.clone())),
+            Device::Emulated(board) => Box::new(board.start()?),
+        })
+    }
+}
+
 /// Which kind of station.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone)]
 pub enum Kind {
     /// In this process.
     Native,
     /// A machine of QEMU, and the firmware for it.
-    Emulated(Machine, PathBuf),
-}
-
-/// A machine that a firmware exists for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Machine {
-    /// A Cortex-M0.
-    Microbit,
-    /// A Cortex-M4, whose flash is a file.
-    Mps2An386,
-    /// A RISC-V without atomics.
-    Virt,
+    Emulated(&'static Machine, PathBuf),
 }
 
 impl Kind {
-    /// A new device of this kind.
-    pub(crate) fn station(&self) -> Result<Box<dyn Station>> {
-        Ok(match self {
-            Kind::Native => Box::new(Native::new()),
-            Kind::Emulated(machine, firmware) => Box::new(Emulated::new(*machine, firmware)?),
-        })
-    }
-
     /// What it is called in a picture.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Kind::Native => "this process",
-            Kind::Emulated(Machine::Microbit, _) => "Cortex-M0",
-            Kind::Emulated(Machine::Mps2An386, _) => "Cortex-M4",
-            Kind::Emulated(Machine::Virt, _) => "RISC-V",
+            Kind::Emulated(machine, _) => machine.processor,
         }
     }
 }
@@ -73,11 +72,8 @@ impl FromStr for Kind {
         }
         let wanted = "native or MACHINE=FIRMWARE, for example microbit=path/to/station";
         let (machine, firmware) = text.split_once('=').context(wanted)?;
-        let machine = match machine {
-            "microbit" => Machine::Microbit,
-            "mps2-an386" => Machine::Mps2An386,
-            "virt" => Machine::Virt,
-            _ => bail!("no machine is called {machine}: there are microbit, mps2-an386 and virt"),
+        let Some(machine) = MACHINES.iter().find(|it| it.name == machine) else {
+            bail!("no machine is called {machine}: there are microbit, mps2-an386 and virt");
         };
         let firmware = PathBuf::from(firmware);
         if !firmware.is_file() {

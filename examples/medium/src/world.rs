@@ -11,8 +11,8 @@ use raft_core::wire::VERSION;
 use transports::serial::Receiver;
 
 use crate::judge::Judge;
-use crate::picture::{Mark, Picture};
-use crate::station::{Kind, Station};
+use crate::picture::{Lane, Picture};
+use crate::station::{Device, Kind, Station};
 use agenda::{Agenda, Happening};
 use air::Air;
 
@@ -23,19 +23,22 @@ const QUIET_TIME: u64 = 10 * SECOND;
 /// What the flash of a device may do between the order that its power shall fail and the failure.
 const OPERATIONS_MAX: u64 = 60;
 
-/// The parameters of a run.
-#[derive(Clone, Debug)]
+/// The parameters of a run. The first station bootstraps the group.
+#[derive(clap::Args)]
 pub struct Options {
-    /// The devices, of which the first bootstraps the group.
+    /// `native`, or MACHINE=FIRMWARE for a board under emulation; once for each device.
+    #[arg(long = "station", default_values = ["native", "native", "native"])]
     pub stations: Vec<Kind>,
-    /// The seed of all random choices.
+    /// The seed for all random choices.
+    #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// The duration, in simulated seconds.
+    /// The duration, in seconds of device time.
+    #[arg(long, default_value_t = 60)]
     pub seconds: u64,
 }
 
 /// The result of a run.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(PartialEq, Debug)]
 pub struct Summary {
     /// The number of acknowledged commands.
     pub acknowledged: usize,
@@ -50,8 +53,10 @@ pub struct Summary {
 }
 
 struct Place {
-    station: Box<dyn Station>,
-    is_up: bool,
+    /// `None` while it has no power.
+    station: Option<Box<dyn Station>>,
+    device: Device,
+    lane: Lane,
     /// What it was told last.
     time: u64,
     /// Its latest deadline, which replaces earlier ones.
@@ -71,7 +76,6 @@ struct World {
     group: Option<u64>,
     leader: Option<(usize, u32)>,
     judge: Judge,
-    picture: Picture,
     power_cuts: u32,
     hash: u64,
     commands: u64,
@@ -83,7 +87,6 @@ struct World {
 ///
 /// A device violated an invariant, or an emulator failed.
 pub fn run(options: &Options) -> Result<(Summary, Picture)> {
-    let names = options.stations.iter().map(Kind::name);
     let mut world = World {
         places: Vec::new(),
         now: 0,
@@ -94,15 +97,15 @@ pub fn run(options: &Options) -> Result<(Summary, Picture)> {
         group: None,
         leader: None,
         judge: Judge::default(),
-        picture: Picture::new(names),
         power_cuts: 0,
         hash: 0,
         commands: 0,
     };
     for (who, kind) in options.stations.iter().enumerate() {
         world.places.push(Place {
-            station: kind.station()?,
-            is_up: false,
+            station: None,
+            device: Device::new(kind)?,
+            lane: Lane::default(),
             time: 0,
             wake: None,
             life: None,
@@ -123,7 +126,6 @@ pub fn run(options: &Options) -> Result<(Summary, Picture)> {
     world.stop_faults(end)?;
     let last: Vec<_> = world.places.iter().map(|place| place.last).collect();
     world.judge.end(&last)?;
-    world.picture.end(world.now);
     let summary = Summary {
         acknowledged: world.judge.acknowledged(),
         power_cuts: world.power_cuts,
@@ -131,7 +133,10 @@ pub fn run(options: &Options) -> Result<(Summary, Picture)> {
         spoilt: world.air.spoilt,
         hash: world.hash,
     };
-    Ok((summary, world.picture))
+    let names = options.stations.iter().map(Kind::name);
+    let lanes = names.zip(world.places.into_iter().map(|place| place.lane));
+    let (lanes, end) = (lanes.collect(), world.now);
+    Ok((summary, Picture { lanes, end }))
 }
 
 impl World {
@@ -186,47 +191,48 @@ impl World {
         let who = self.chance.below(self.places.len() as u64) as usize;
         let recovery = self.now + SECOND + self.chance.below(2 * SECOND);
         match self.chance.below(6) {
-            0 => self.air.cut_off(who),
+            0 => self.air.cut_off = Some(who),
             1 => self.frozen = Some((who, recovery)),
-            2 => return self.reset(who),
+            2 => {
+                // Somebody presses the reset button.
+                self.lose_power(who);
+                return self.power_on(who);
+            }
             _ => {
                 let operations = self.chance.below(OPERATIONS_MAX) as u32 + 1;
                 return self.tell(who, Some(Order::FailPower(operations)));
             }
         }
-        self.picture.cut_off(who, self.now);
+        self.places[who].lane.cut_off.open(self.now);
         self.agenda.add(recovery, Happening::Recover);
         Ok(())
     }
 
     fn recover(&mut self) {
-        self.air.heal();
+        self.air.cut_off = None;
         self.frozen = None;
-        self.picture.heal(self.now);
-    }
-
-    /// Somebody presses the button.
-    fn reset(&mut self, who: usize) -> Result<()> {
-        self.lose_power(who);
-        self.power_on(who)
+        for place in &mut self.places {
+            place.lane.cut_off.close(self.now);
+        }
     }
 
     fn lose_power(&mut self, who: usize) {
         self.power_cuts += 1;
-        self.places[who].station.cut_power();
-        self.places[who].is_up = false;
         self.judge.power_failed(who);
-        self.picture.mark(who, self.now, Mark::Down);
+        let place = &mut self.places[who];
+        place.station = None;
+        place.lane.up.close(self.now);
+        place.lane.leads.close(self.now);
     }
 
     fn power_on(&mut self, who: usize) -> Result<()> {
         let place = &mut self.places[who];
-        if place.is_up {
+        if place.station.is_some() {
             return Ok(());
         }
-        place.station.power_on()?;
-        (place.is_up, place.time, place.wake) = (true, u64::MAX, None);
-        self.picture.mark(who, self.now, Mark::Up);
+        place.station = Some(place.device.power_on()?);
+        (place.time, place.wake) = (u64::MAX, None);
+        place.lane.up.open(self.now);
         let start = Order::Start {
             node: who as u64 + 1,
             group: self.group,
@@ -259,18 +265,19 @@ impl World {
 
     /// Tells a device what time it is, and something else besides.
     fn tell(&mut self, who: usize, order: Option<Order<'_>>) -> Result<()> {
-        if self.places[who].is_up && self.places[who].time != self.now {
-            self.places[who].time = self.now;
+        let place = &mut self.places[who];
+        if place.station.is_some() && place.time != self.now {
+            place.time = self.now;
             self.give(who, Order::Time(self.now))?;
         }
         order.map_or(Ok(()), |order| self.give(who, order))
     }
 
     fn give(&mut self, who: usize, order: Order<'_>) -> Result<()> {
-        if !self.places[who].is_up {
+        let Some(station) = &mut self.places[who].station else {
             return Ok(());
-        }
-        for report in self.places[who].station.obey(order)? {
+        };
+        for report in station.obey(order)? {
             let said = postcard::from_bytes(&report)?;
             let bytes = match said {
                 Report::Say { air, .. } if is_greeting(air) => &[],
@@ -289,11 +296,12 @@ impl World {
     }
 
     fn hear(&mut self, who: usize, report: Report<'_>) -> Result<()> {
+        let place = &mut self.places[who];
         match report {
             Report::Up | Report::Refused => {}
             Report::Started { group, incarnation } => {
                 self.group = self.group.or(Some(group));
-                let is_new = self.places[who].life.replace(incarnation) != Some(incarnation);
+                let is_new = place.life.replace(incarnation) != Some(incarnation);
                 if is_new && who > 0 {
                     self.agenda.add(self.now + SECOND, Happening::Admit(who));
                 }
@@ -313,8 +321,8 @@ impl World {
                 digest,
             } => {
                 self.judge.applied(who, index, (term, digest))?;
-                self.places[who].last = Some((index, (term, digest)));
-                self.picture.mark(who, self.now, Mark::Applied);
+                place.last = Some((index, (term, digest)));
+                place.lane.applied.push(self.now);
             }
             Report::Leads { is_leader, term } => {
                 if is_leader {
@@ -323,8 +331,10 @@ impl World {
                         .leader
                         .filter(|(_, latest)| *latest > term)
                         .or(Some((who, term)));
+                    place.lane.leads.open(self.now);
+                } else {
+                    place.lane.leads.close(self.now);
                 }
-                self.picture.mark(who, self.now, Mark::Leads(is_leader));
             }
             Report::Stopped => {
                 self.lose_power(who);
@@ -333,8 +343,8 @@ impl World {
             }
             Report::Done(wake) => {
                 let wake = wake.map(|at| at.max(self.now + 1));
-                if wake != self.places[who].wake {
-                    self.places[who].wake = wake;
+                if wake != place.wake {
+                    place.wake = wake;
                     if let Some(at) = wake {
                         self.agenda.add(at, Happening::Wake(who));
                     }

@@ -11,92 +11,85 @@ use device::agent::{LINE_BYTES, Order, Report};
 use tempfile::TempDir;
 use transports::serial::{Receiver, encode};
 
-use super::{Machine, Station};
+use super::Station;
 
 /// A board answers within milliseconds, unless its emulator hangs.
 const HANG: Duration = Duration::from_secs(60);
 
-pub(super) struct Emulated {
-    machine: Machine,
+/// A machine that a firmware exists for.
+pub struct Machine {
+    pub(super) name: &'static str,
+    pub(super) processor: &'static str,
+    emulator: &'static str,
+    /// Separated by spaces.
+    options: &'static str,
+}
+
+pub(super) static MACHINES: [Machine; 3] = [
+    Machine {
+        name: "microbit",
+        processor: "Cortex-M0",
+        emulator: "qemu-system-arm",
+        options: "-machine microbit",
+    },
+    // Its flash is a file.
+    Machine {
+        name: "mps2-an386",
+        processor: "Cortex-M4",
+        emulator: "qemu-system-arm",
+        options: "-machine mps2-an386,memory-backend=psram \
+                  -object memory-backend-file,id=psram,size=16M,mem-path=flash,share=on \
+                  -serial null",
+    },
+    // It has no atomics.
+    Machine {
+        name: "virt",
+        processor: "RISC-V",
+        emulator: "qemu-system-riscv32",
+        options: "-machine virt -cpu rv32,a=false,f=false,d=false -bios none",
+    },
+];
+
+pub(crate) struct Emulated {
+    machine: &'static Machine,
     firmware: PathBuf,
     /// For the socket, and for the flash, which outlives the process.
     directory: TempDir,
-    running: Option<Running>,
 }
 
-struct Running {
+pub(super) struct Running {
     process: Child,
     line: BufReader<UnixStream>,
     receiver: Receiver<LINE_BYTES>,
 }
 
 impl Emulated {
-    pub(super) fn new(machine: Machine, firmware: &Path) -> Result<Self> {
+    pub(super) fn new(machine: &'static Machine, firmware: &Path) -> Result<Self> {
         Ok(Emulated {
             machine,
             firmware: firmware.canonicalize()?,
             directory: tempfile::tempdir()?,
-            running: None,
         })
     }
 
-    fn command(&self) -> Command {
-        let (emulator, options): (_, &[&str]) = match self.machine {
-            Machine::Microbit => (
-                "qemu-system-arm",
-                &["-machine", "microbit", "-serial", "chardev:line"],
-            ),
-            Machine::Mps2An386 => (
-                "qemu-system-arm",
-                &[
-                    "-machine",
-                    "mps2-an386,memory-backend=psram",
-                    "-object",
-                    "memory-backend-file,id=psram,size=16M,mem-path=flash,share=on",
-                    "-serial",
-                    "null",
-                    "-serial",
-                    "chardev:line",
-                ],
-            ),
-            Machine::Virt => (
-                "qemu-system-riscv32",
-                &[
-                    "-machine",
-                    "virt",
-                    "-cpu",
-                    "rv32,a=false,f=false,d=false",
-                    "-bios",
-                    "none",
-                    "-serial",
-                    "chardev:line",
-                ],
-            ),
-        };
-        let mut command = Command::new(emulator);
-        command
-            .args(options)
+    pub(super) fn start(&self) -> Result<Running> {
+        let path = self.directory.path().join("line");
+        // Left there by the life before.
+        let _ = std::fs::remove_file(&path);
+        let listener = UnixListener::bind(&path)?;
+        let emulator = self.machine.emulator;
+        let process = Command::new(emulator)
+            .args(self.machine.options.split(' '))
+            .args(["-serial", "chardev:line"])
             .args(["-chardev", "socket,id=line,path=line,server=off"])
             .args(["-display", "none", "-monitor", "none"])
             .args(["-semihosting-config", "enable=on,target=native"])
             .arg("-kernel")
             .arg(&self.firmware)
-            .current_dir(self.directory.path())
-            .stdin(Stdio::null());
-        command
-    }
-}
-
-impl Station for Emulated {
-    fn power_on(&mut self) -> Result<()> {
-        self.cut_power();
-        let path = self.directory.path().join("line");
-        // Left there by the life before.
-        let _ = std::fs::remove_file(&path);
-        let listener = UnixListener::bind(&path)?;
-        let mut command = self.command();
-        let mut process = command.spawn().with_context(|| {
-            let emulator = command.get_program().display();
+            .current_dir(&self.directory)
+            .stdin(Stdio::null())
+            .spawn();
+        let mut process = process.with_context(|| {
             format!("{emulator} does not start; apt-get install qemu-system-arm qemu-system-misc")
         })?;
         let line = accept(&listener, &mut process)?;
@@ -111,24 +104,18 @@ impl Station for Emulated {
             first == postcard::to_stdvec(&Report::Up)?,
             "it says something else than that it is up"
         );
-        self.running = Some(running);
-        Ok(())
+        Ok(running)
     }
+}
 
-    fn cut_power(&mut self) {
-        self.running = None;
-    }
-
+impl Station for Running {
     fn obey(&mut self, order: Order<'_>) -> Result<Vec<Vec<u8>>> {
-        let Some(running) = &mut self.running else {
-            return Ok(Vec::new());
-        };
         let order = postcard::to_stdvec(&order)?;
         let line = encode::<LINE_BYTES>(&[&order]).context("an order is too long")?;
-        running.line.get_mut().write_all(&line)?;
+        self.line.get_mut().write_all(&line)?;
         let mut reports = Vec::new();
         loop {
-            let report = running.report()?;
+            let report = self.report()?;
             let is_last = matches!(postcard::from_bytes(&report)?, Report::Done(_));
             reports.push(report);
             if is_last {

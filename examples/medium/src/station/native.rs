@@ -9,40 +9,29 @@ use super::Station;
 /// As the boards have them.
 const WORD: usize = 4;
 const PAGE: usize = 4096;
-const PAGES: usize = 3;
+pub(super) const PAGES: usize = 3;
+
+pub(super) type Chip = Flash<WORD, PAGE>;
 
 pub(super) struct Native {
-    flash: Flash<WORD, PAGE>,
-    agent: Option<Agent<Vec<u8>, Flash<WORD, PAGE>>>,
+    flash: Chip,
+    agent: Agent<Vec<u8>, Chip>,
 }
 
 impl Native {
-    pub(super) fn new() -> Self {
-        Native {
-            flash: Flash::new(PAGES),
-            agent: None,
-        }
+    pub(super) fn start(flash: Chip) -> Self {
+        let memory = [vec![0; WINDOW_BYTES], vec![0; RECORD_BYTES]];
+        let agent = Agent::new(memory, flash.clone());
+        Native { flash, agent }
     }
 }
 
 impl Station for Native {
-    fn power_on(&mut self) -> Result<()> {
-        let memory = [vec![0; WINDOW_BYTES], vec![0; RECORD_BYTES]];
-        self.agent = Some(Agent::new(memory, self.flash.clone()));
-        Ok(())
-    }
-
-    fn cut_power(&mut self) {
-        self.agent = None;
-    }
-
     fn obey(&mut self, order: Order<'_>) -> Result<Vec<Vec<u8>>> {
         let mut reports = Vec::new();
-        if let Some(agent) = &mut self.agent {
-            agent.obey(order, &mut |report| {
-                reports.push(postcard::to_stdvec(&report))
-            });
-        }
+        self.agent.obey(order, &mut |report| {
+            reports.push(postcard::to_stdvec(&report))
+        });
         let misuse = self.flash.misuse();
         ensure!(misuse.is_none(), "the flash was misused: {misuse:?}");
         Ok(reports.into_iter().collect::<Result<_, _>>()?)

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 /// Something that is going to happen.
-#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Happening {
     PowerOn(usize),
     Wake(usize),
@@ -33,7 +32,7 @@ impl Happening {
 }
 
 /// In the order of time; what happens at one time, in the order in which it was added.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Agenda {
     happenings: BTreeMap<(u64, u64), Happening>,
     added: u64,

@@ -9,10 +9,10 @@ const LOST: u64 = 5;
 const DAMAGED: u64 = 3;
 const DOUBLED: u64 = 2;
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Air {
     /// The device that nobody hears and that hears nobody.
-    cut_off: Option<usize>,
+    pub(super) cut_off: Option<usize>,
     /// Nothing happens to frames any more.
     pub(super) is_good: bool,
     pub(super) frames: u64,
@@ -20,14 +20,6 @@ pub(super) struct Air {
 }
 
 impl Air {
-    pub(super) fn cut_off(&mut self, who: usize) {
-        self.cut_off = Some(who);
-    }
-
-    pub(super) fn heal(&mut self) {
-        self.cut_off = None;
-    }
-
     /// When a frame arrives, and as what.
     pub(super) fn carry(
         &mut self,
