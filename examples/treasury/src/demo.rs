@@ -10,14 +10,14 @@ use anyhow::{Context as _, Result, bail, ensure};
 use loopback::Process;
 use pbft_core::{Client, Duration, Outcome};
 
-use crate::Interruption;
 use crate::lie::Lie;
+use crate::{catch_signals, check_signals};
 use treasury::keys::{Keyring, place};
 use treasury::ledger::{FORTUNE, Ledger, PAYEES, REFUSED, RELEASED, order};
 use treasury::line::{Card, Report, Roster};
 use treasury::{COMMAND_BYTES, Clock, FRAME_BYTES, MEMBERS, group, random};
 
-#[derive(clap::Args, Debug)]
+#[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// The Byzantine member, 0 to 3. Member 0 is the first primary.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..i64::from(MEMBERS)))]
@@ -44,12 +44,12 @@ struct Clerk {
 }
 
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    let interruption = Interruption::watch()?;
+    catch_signals()?;
     // Ctrl-C also ends the members, which is then no error of its own.
-    run(arguments, &interruption).or_else(|error| interruption.check().and(Err(error)))
+    run(arguments).or_else(|error| check_signals().and(Err(error)))
 }
 
-fn run(arguments: &Arguments, interruption: &Interruption) -> Result<()> {
+fn run(arguments: &Arguments) -> Result<()> {
     let Arguments {
         liar,
         lie,
@@ -83,12 +83,7 @@ fn run(arguments: &Arguments, interruption: &Interruption) -> Result<()> {
     let mut expected = Ledger::default();
     for number in 1..=payments {
         let (payee, amount) = (number as usize % 3, 10 + number * 70 % 290);
-        let is_released = clerk.pay(
-            number,
-            &order(payee as u8, amount),
-            &mut members,
-            interruption,
-        )?;
+        let is_released = clerk.pay(number, &order(payee as u8, amount), &mut members)?;
         ensure!(
             is_released == (amount <= expected.vault()),
             "the clerk has believed a lie about payment {number}"
@@ -112,7 +107,7 @@ fn run(arguments: &Arguments, interruption: &Interruption) -> Result<()> {
             say!("      member {victim} is killed, and comes back with what its disk holds");
         }
     }
-    compare(&mut members, usize::from(liar), &expected, interruption)
+    compare(&mut members, usize::from(liar), &expected)
 }
 
 fn introduce(members: &mut [Member], roster: &Roster) -> Result<()> {
@@ -123,15 +118,10 @@ fn introduce(members: &mut [Member], roster: &Roster) -> Result<()> {
 }
 
 /// Waits until each honest member has executed all orders, and prints what it has.
-fn compare(
-    members: &mut [Member],
-    liar: usize,
-    expected: &Ledger,
-    interruption: &Interruption,
-) -> Result<()> {
+fn compare(members: &mut [Member], liar: usize, expected: &Ledger) -> Result<()> {
     let honest = || (0..usize::from(MEMBERS)).filter(|me| *me != liar);
     while honest().any(|me| members[me].report.ledger.orders < expected.orders) {
-        interruption.check()?;
+        check_signals()?;
         thread::sleep(time::Duration::from_millis(10));
         members.iter_mut().try_for_each(Member::listen)?;
     }
@@ -165,18 +155,12 @@ fn compare(
 
 impl Clerk {
     /// Whether two members say that the money is released.
-    fn pay(
-        &mut self,
-        number: u32,
-        command: &[u8],
-        members: &mut [Member],
-        interruption: &Interruption,
-    ) -> Result<bool> {
+    fn pay(&mut self, number: u32, command: &[u8], members: &mut [Member]) -> Result<bool> {
         self.client
             .request(self.clock.now(), number.into(), command)?;
         let mut frame = [0; FRAME_BYTES];
         loop {
-            interruption.check()?;
+            check_signals()?;
             members.iter_mut().try_for_each(Member::listen)?;
             self.client.handle_timeout(self.clock.now());
             while let Some((to, frame)) = self.client.poll_transmit(&mut frame) {

@@ -2,16 +2,16 @@
 //! own keys.
 
 use clap::ValueEnum;
-use pbft_core::{Digest, Frame, Group, Message, Party, Request, Statement, Vote};
+use pbft_core::{Digest, Frame, Message, Party, Request, Statement, Vote};
 
 use treasury::keys::Keyring;
 use treasury::ledger::{FORTUNE, PAYEES, REFUSED, RELEASED, order};
-use treasury::{FRAME_BYTES, MEMBERS};
+use treasury::{FRAME_BYTES, MEMBERS, group};
 
 /// What the thief would like the clerk to have ordered.
 const THEFT: [u8; 5] = order(PAYEES.len() as u8 - 1, FORTUNE / 2);
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+#[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum Lie {
     /// Signs one thing for one member, and another for the next.
     TwoFaced,
@@ -30,31 +30,27 @@ impl Lie {
     }
 
     /// The frames that leave instead of an honest one.
-    pub(crate) fn instead(self, group: Group, keys: &Keyring, honest: &[u8]) -> Vec<Vec<u8>> {
+    pub(crate) fn instead(self, keys: &Keyring, honest: &[u8]) -> Vec<Vec<u8>> {
         let Ok(frame) = Frame::decode(honest) else {
             return Vec::new();
         };
         let (parties, truth) = ((frame.sender(), frame.receiver()), *frame.message());
         let messages = match self {
-            Lie::TwoFaced => two_faces(group, keys, parties, truth),
-            Lie::Thief => vec![theft(group, keys, truth)],
+            Lie::TwoFaced => two_faces(keys, parties, truth),
+            Lie::Thief => vec![theft(keys, truth)],
             Lie::Silent => Vec::new(),
             Lie::Accuser => vec![truth],
         };
         let encode = |message: &Message<'_>| {
-            Frame::encode(group, keys, parties, message, &mut [0; FRAME_BYTES]).map(<[u8]>::to_vec)
+            Frame::encode(group(), keys, parties, message, &mut [0; FRAME_BYTES])
+                .map(<[u8]>::to_vec)
         };
         messages.iter().filter_map(encode).collect()
     }
 }
 
 /// The first member after it hears the truth, and the second that the slot is empty. The third hears both votes, and no proposal.
-fn two_faces<'a>(
-    group: Group,
-    keys: &Keyring,
-    parties: (Party, Party),
-    truth: Message<'a>,
-) -> Vec<Message<'a>> {
+fn two_faces<'a>(keys: &Keyring, parties: (Party, Party), truth: Message<'a>) -> Vec<Message<'a>> {
     let (Party::Member(signer), Party::Member(to)) = parties else {
         return vec![truth];
     };
@@ -63,7 +59,7 @@ fn two_faces<'a>(
     else {
         return vec![truth];
     };
-    let signature = Statement::Prepare(view, sequence, Digest::NULL).sign(group, keys);
+    let signature = Statement::Prepare(view, sequence, Digest::NULL).sign(group(), keys);
     let empty = Message::Prepare {
         view,
         sequence,
@@ -87,7 +83,7 @@ fn two_faces<'a>(
     }
 }
 
-fn theft<'a>(group: Group, keys: &Keyring, truth: Message<'a>) -> Message<'a> {
+fn theft<'a>(keys: &Keyring, truth: Message<'a>) -> Message<'a> {
     // It cannot sign for the clerk, so the old signature has to do.
     let stolen = truth.request().map(|request| Request {
         command: &THEFT,
@@ -96,7 +92,7 @@ fn theft<'a>(group: Group, keys: &Keyring, truth: Message<'a>) -> Message<'a> {
     match (truth, stolen) {
         (Message::PrePrepare { view, sequence, .. }, request) => {
             let digest = Request::digest(request.as_ref(), keys);
-            let signature = Statement::Prepare(view, sequence, digest).sign(group, keys);
+            let signature = Statement::Prepare(view, sequence, digest).sign(group(), keys);
             Message::PrePrepare {
                 view,
                 sequence,

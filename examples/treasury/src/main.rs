@@ -10,14 +10,14 @@ mod lie;
 mod member;
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use clap::Parser;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 /// Four processes that release money only together, while one of them is Byzantine.
-#[derive(Parser, Debug)]
+#[derive(Parser)]
 #[command(version)]
 enum Word {
     /// Runs four members and a clerk on this machine, and compares the ledgers.
@@ -45,22 +45,19 @@ fn main() -> anyhow::Result<()> {
     }
 }
 
-/// Turns a signal into an error, so that a process cleans up before it ends.
-struct Interruption(Arc<AtomicBool>);
+static IS_INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
-impl Interruption {
-    fn watch() -> anyhow::Result<Interruption> {
-        let flag = Arc::default();
-        for signal in [SIGINT, SIGTERM, SIGHUP] {
-            signal_hook::flag::register(signal, Arc::clone(&flag))?;
-        }
-        Ok(Interruption(flag))
+/// Turns a signal into an error of [`check_signals`], so that a process cleans up before it ends.
+fn catch_signals() -> anyhow::Result<()> {
+    for signal in [SIGINT, SIGTERM, SIGHUP] {
+        signal_hook::flag::register(signal, IS_INTERRUPTED.clone())?;
     }
+    Ok(())
+}
 
-    fn check(&self) -> anyhow::Result<()> {
-        anyhow::ensure!(!self.0.load(Ordering::Relaxed), "interrupted");
-        Ok(())
-    }
+fn check_signals() -> anyhow::Result<()> {
+    anyhow::ensure!(!IS_INTERRUPTED.load(Ordering::Relaxed), "interrupted");
+    Ok(())
 }
 
 #[test]

@@ -25,8 +25,8 @@ use treasury::ledger::Ledger;
 use treasury::line::{Card, Report, Roster};
 use treasury::{COMMAND_BYTES, Clock, FRAME_BYTES, MEMBERS, group, random};
 
-use crate::Interruption;
 use crate::lie::Lie;
+use crate::{catch_signals, check_signals};
 use admission::{Admission, Complaint, Objection};
 use directory::Data;
 use disk::Counted;
@@ -45,7 +45,7 @@ const WAITING_TIME_MAX: Duration = Duration::from_secs(5);
 const CURE: &str = "while the other three members are sound, put a copy of this member's file \
                     `secret` into an empty directory, and run `treasury rejoin` on it";
 
-#[derive(clap::Args, Debug)]
+#[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[arg(value_parser = clap::value_parser!(u8).range(0..i64::from(MEMBERS)))]
     me: u8,
@@ -139,9 +139,9 @@ impl Member {
     }
 
     fn run(mut self, rosters: &Receiver<String>) -> Result<()> {
-        let interruption = Interruption::watch()?;
+        catch_signals()?;
         let (mut reported, mut next_store) = (None, Instant::ZERO);
-        while interruption.check().is_ok() {
+        while check_signals().is_ok() {
             match rosters.try_recv() {
                 Ok(line) => self.update_roster(&Card::read(&line)?),
                 Err(TryRecvError::Empty) => self.step()?,
@@ -260,7 +260,7 @@ impl Member {
         let mut frames = Vec::new();
         for (to, frame) in honest {
             let sent = match self.lie {
-                Some(lie) => lie.instead(group(), self.node.replica().keys(), &frame),
+                Some(lie) => lie.instead(self.node.replica().keys(), &frame),
                 None => vec![frame],
             };
             let address = self.roster[place(to)].address();
