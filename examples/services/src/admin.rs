@@ -13,8 +13,8 @@ use raft_driver::server::{Handle, MemberStatus, StateMachine};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::Failure;
 use crate::http::Stopping;
+use crate::{Failure, Reply};
 
 pub(crate) fn routes<S: StateMachine>(node: Handle<S>, backups: Option<PathBuf>) -> Router {
     Router::new()
@@ -30,7 +30,7 @@ pub(crate) fn routes<S: StateMachine>(node: Handle<S>, backups: Option<PathBuf>)
         .with_state(node)
 }
 
-async fn status<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> {
+async fn status<S: StateMachine>(node: State<Handle<S>>) -> Json<Value> {
     let status = node.status();
     Json(json!({
         "id": status.id.value(),
@@ -47,7 +47,7 @@ async fn status<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> {
     }))
 }
 
-async fn ready<S: StateMachine>(State(node): State<Handle<S>>) -> Result<&'static str, Failure> {
+async fn ready<S: StateMachine>(node: State<Handle<S>>) -> Reply<&'static str> {
     let status = node.status();
     match (status.stop, status.waiting) {
         (Some(why), _) => Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, why)),
@@ -57,20 +57,20 @@ async fn ready<S: StateMachine>(State(node): State<Handle<S>>) -> Result<&'stati
 }
 
 async fn ok_to_stop<S: StateMachine>(
-    State(node): State<Handle<S>>,
-    Query(query): Query<Stopping>,
-) -> Result<&'static str, Failure> {
+    node: State<Handle<S>>,
+    query: Query<Stopping>,
+) -> Reply<&'static str> {
     let id = query.id.unwrap_or_else(|| node.status().id.value());
     node.ok_to_stop(id, query.small_groups()).await?;
     Ok("ok\n")
 }
 
-async fn metrics<S: StateMachine>(State(node): State<Handle<S>>) -> impl IntoResponse {
+async fn metrics<S: StateMachine>(node: State<Handle<S>>) -> impl IntoResponse {
     let format = [(header::CONTENT_TYPE, "text/plain; version=0.0.4")];
     (format, node.status().to_prometheus())
 }
 
-async fn members<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> {
+async fn members<S: StateMachine>(node: State<Handle<S>>) -> Json<Value> {
     let describe = |member: MemberStatus| {
         json!({
             "id": member.id.value(),
@@ -87,18 +87,15 @@ async fn members<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> 
 
 /// The body is the address at which peers reach the new member.
 async fn add<S: StateMachine>(
-    State(node): State<Handle<S>>,
+    node: State<Handle<S>>,
     Path(id): Path<u64>,
     address: String,
-) -> Result<StatusCode, Failure> {
+) -> Reply {
     node.add(id, address.trim()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn remove<S: StateMachine>(
-    State(node): State<Handle<S>>,
-    Path(id): Path<u64>,
-) -> Result<StatusCode, Failure> {
+async fn remove<S: StateMachine>(node: State<Handle<S>>, Path(id): Path<u64>) -> Reply {
     node.remove(id).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -110,14 +107,14 @@ struct Transfer {
 }
 
 async fn transfer<S: StateMachine>(
-    State(node): State<Handle<S>>,
+    node: State<Handle<S>>,
     Query(Transfer { to }): Query<Transfer>,
-) -> Result<StatusCode, Failure> {
+) -> Reply {
     node.transfer(to).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn verify<S: StateMachine>(State(node): State<Handle<S>>) -> Result<Json<Value>, Failure> {
+async fn verify<S: StateMachine>(node: State<Handle<S>>) -> Reply<Json<Value>> {
     let found = node.verify().await?;
     let ids = |nodes: &[NodeId]| nodes.iter().map(|id| id.value()).collect::<Vec<_>>();
     Ok(Json(json!({
@@ -129,7 +126,7 @@ async fn verify<S: StateMachine>(State(node): State<Handle<S>>) -> Result<Json<V
 }
 
 /// A new name in the directory for backups. No part of it comes from the request.
-pub(crate) fn backup_path(directory: Option<PathBuf>, ending: &str) -> Result<PathBuf, Failure> {
+pub(crate) fn backup_path(directory: Option<PathBuf>, ending: &str) -> Reply<PathBuf> {
     let why = "this node writes no backups; start it with --backup-dir";
     let directory = directory.ok_or_else(|| Failure::new(StatusCode::CONFLICT, why))?;
     let micros = SystemTime::UNIX_EPOCH
@@ -139,10 +136,7 @@ pub(crate) fn backup_path(directory: Option<PathBuf>, ending: &str) -> Result<Pa
     Ok(directory.join(format!("{micros}-{ending}")))
 }
 
-async fn backup<S: StateMachine>(
-    node: Handle<S>,
-    directory: Option<PathBuf>,
-) -> Result<String, Failure> {
+async fn backup<S: StateMachine>(node: Handle<S>, directory: Option<PathBuf>) -> Reply<String> {
     let ending = format!("node-{}.backup", node.status().id.value());
     let path = backup_path(directory, &ending)?;
     node.backup(&path).await?;

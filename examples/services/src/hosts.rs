@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::admin::backup_path;
 use crate::http::Stopping;
-use crate::{Failure, Options, Ports, Routes};
+use crate::{Failure, Options, Ports, Reply, Routes};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -126,23 +126,18 @@ fn admin_routes(host: Host, backups: Option<PathBuf>) -> Router {
         .with_state(host)
 }
 
-type Reply = Result<StatusCode, Failure>;
-
 async fn status(host: State<Host>) -> Json<Value> {
     let status = host.status();
     Json(json!({ "id": status.id, "cluster": status.cluster.map(|id| id.to_string()) }))
 }
 
-async fn ready(host: State<Host>) -> Result<&'static str, Failure> {
+async fn ready(host: State<Host>) -> Reply<&'static str> {
     let why = "the host has not joined its cluster; start the initial hosts, or add this one";
     let ready = host.status().is_ready().then_some("ready\n");
     ready.ok_or_else(|| Failure::new(StatusCode::SERVICE_UNAVAILABLE, why))
 }
 
-async fn ok_to_stop(
-    host: State<Host>,
-    Query(query): Query<Stopping>,
-) -> Result<&'static str, Failure> {
+async fn ok_to_stop(host: State<Host>, query: Query<Stopping>) -> Reply<&'static str> {
     let id = query.id.unwrap_or_else(|| host.status().id);
     host.ok_to_stop(id, query.small_groups()).await?;
     Ok("ok\n")
@@ -200,10 +195,10 @@ async fn rebalance(host: State<Host>) -> Reply {
 }
 
 /// Writes the groups that have a member here into a new directory, and answers with its path.
-async fn backup(host: Host, backups: Option<PathBuf>) -> Result<String, Failure> {
+async fn backup(host: Host, backups: Option<PathBuf>) -> Reply<String> {
     let path = backup_path(backups, &format!("host-{}", host.status().id))?;
     let created = fs::create_dir(&path);
-    created.map_err(|error| Failure::new(StatusCode::INSUFFICIENT_STORAGE, error.to_string()))?;
+    created.map_err(|error| Failure::new(StatusCode::INSUFFICIENT_STORAGE, error))?;
     host.backup(&path).await?;
     Ok(format!("{}\n", path.display()))
 }

@@ -9,6 +9,9 @@ use serde::Deserialize;
 /// An error response: its status, and a line that says what to do.
 pub struct Failure(pub StatusCode, pub String);
 
+/// What a route answers.
+pub type Reply<T = StatusCode> = Result<T, Failure>;
+
 impl Failure {
     /// A response with this status and text.
     pub fn new(status: StatusCode, why: impl ToString) -> Self {
@@ -96,7 +99,7 @@ impl Stopping {
 }
 
 /// Any web page can make a browser send a POST to loopback, and such a request has an `Origin`.
-pub(crate) async fn refuse_browsers(request: Request) -> Result<Request, Failure> {
+pub(crate) async fn refuse_browsers(request: Request) -> Reply<Request> {
     let why = "requests from web pages are refused; send no Origin header";
     match request.headers().contains_key(header::ORIGIN) {
         true => Err(Failure::new(StatusCode::FORBIDDEN, why)),

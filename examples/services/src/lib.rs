@@ -19,14 +19,13 @@ use tokio::task::JoinSet;
 use tracing_subscriber::EnvFilter;
 
 pub use hosts::run_host;
-pub use http::{Consistency, Failure, execute};
+pub use http::{Consistency, Failure, Reply, execute};
 pub use options::Options;
 
 /// How long the requests in flight may take after SIGTERM.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The routes of a service.
-#[derive(Default)]
 pub struct Routes {
     /// For its clients.
     pub clients: Router,

@@ -12,7 +12,7 @@ use clap::Parser;
 use raft_driver::server::{Context, Digest, Frozen, Handle, InMemory};
 use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
-use services::{Consistency, Failure, Options, Routes};
+use services::{Consistency, Failure, Options, Reply, Routes};
 
 const KEY_BYTES_MAX: usize = 256;
 /// `apply` depends on it, so all members must have the same.
@@ -77,7 +77,6 @@ impl Store {
 }
 
 type Node = State<Handle<Store>>;
-type Reply<T = StatusCode> = Result<T, Failure>;
 
 async fn put(node: Node, Path(key): Path<String>, headers: HeaderMap, value: Bytes) -> Reply {
     change(&node, &headers, Command::Put { key, value }).await

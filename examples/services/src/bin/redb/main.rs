@@ -16,7 +16,7 @@ use bytes::Bytes;
 use clap::Parser;
 use raft_driver::server::Handle;
 use serde::Deserialize;
-use services::{Consistency, Failure, Options, Routes};
+use services::{Consistency, Failure, Options, Reply, Routes};
 
 use store::{Command, Store, View};
 
@@ -25,7 +25,6 @@ const VALUE_BYTES_MAX: usize = 1 << 20;
 const KEYS_PER_PAGE: usize = 1000;
 
 type Node = State<Handle<Store>>;
-type Reply<T = StatusCode> = Result<T, Failure>;
 
 async fn put(node: Node, Path(key): Path<String>, headers: HeaderMap, value: Bytes) -> Reply {
     if key.len() > KEY_BYTES_MAX {
