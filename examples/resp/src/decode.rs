@@ -323,8 +323,9 @@ impl Decoder {
             let start = self.unquoted.len();
             // A quote may begin within a word, and ends it.
             rest = match bare_text(rest, &mut self.unquoted) {
-                [b'"', quoted @ ..] => unquote_double(quoted, &mut self.unquoted)?,
-                [b'\'', quoted @ ..] => unquote_single(quoted, &mut self.unquoted)?,
+                [quote @ (b'"' | b'\''), quoted @ ..] => {
+                    unquote(*quote, quoted, &mut self.unquoted)?
+                }
                 rest => rest,
             };
             if self.spans.len() == self.limits.args_max {
@@ -380,33 +381,24 @@ fn bare_text<'a>(rest: &'a [u8], out: &mut Vec<u8>) -> &'a [u8] {
     rest
 }
 
-fn unquote_single<'a>(mut rest: &'a [u8], out: &mut Vec<u8>) -> Result<&'a [u8], ProtocolError> {
-    loop {
-        rest = match rest {
-            [b'\\', b'\'', rest @ ..] => {
-                out.push(b'\'');
-                rest
-            }
-            [b'\'', rest @ ..] => return after_quote(rest),
-            [byte, rest @ ..] => {
-                out.push(*byte);
-                rest
-            }
-            [] => return Err(ProtocolError::Quotes),
-        };
-    }
-}
-
-fn unquote_double<'a>(mut rest: &'a [u8], out: &mut Vec<u8>) -> Result<&'a [u8], ProtocolError> {
+/// Copies the text up to the closing `quote` to `out`, and returns what follows that.
+fn unquote<'a>(
+    quote: u8,
+    mut rest: &'a [u8],
+    out: &mut Vec<u8>,
+) -> Result<&'a [u8], ProtocolError> {
+    let is_double = quote == b'"';
     loop {
         let (byte, tail) = match rest {
             [b'\\', b'x', high, low, tail @ ..]
-                if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
+                if is_double && high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
             {
                 (hex(*high) << 4 | hex(*low), tail)
             }
-            [b'\\', escaped, tail @ ..] => (unescape(*escaped), tail),
-            [b'"', tail @ ..] => return after_quote(tail),
+            [b'\\', escaped, tail @ ..] if is_double || *escaped == quote => {
+                (unescape(*escaped), tail)
+            }
+            [byte, tail @ ..] if *byte == quote => return after_quote(tail),
             [byte, tail @ ..] => (*byte, tail),
             [] => return Err(ProtocolError::Quotes),
         };
