@@ -7,7 +7,7 @@ use device::member::{ALL, LETTER_BYTES_MAX};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixListener;
 use tokio::sync::mpsc;
-use tokio_serial::{SerialPortBuilderExt as _, SerialStream};
+use tokio_serial::SerialPortBuilderExt as _;
 use transports::serial::{Receiver, encode, line_bytes_max};
 
 /// The longest encoded frame: receiver, sender and message.
@@ -43,11 +43,7 @@ impl Lines {
         let mut lines = Vec::new();
         for (place, path) in paths.iter().enumerate() {
             let (outbox, waiting) = mpsc::channel(WAITING_MAX);
-            let listener = if is_device(path) {
-                None
-            } else {
-                Some(listen(path)?)
-            };
+            let listener = (!is_device(path)).then(|| listen(path)).transpose()?;
             tokio::spawn(serve(place, path.clone(), listener, inbox.clone(), waiting));
             lines.push(Line {
                 address: None,
@@ -107,7 +103,7 @@ async fn serve(
                 Ok((line, _)) => carry(place, line, &inbox, &mut waiting).await,
                 Err(error) => Err(error.into()),
             },
-            None => match open(&path) {
+            None => match tokio_serial::new(path.to_string_lossy(), BAUDS).open_native_async() {
                 Ok(line) => carry(place, line, &inbox, &mut waiting).await,
                 Err(error) => Err(error.into()),
             },
@@ -117,10 +113,6 @@ async fn serve(
         }
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
-}
-
-fn open(path: &Path) -> tokio_serial::Result<SerialStream> {
-    tokio_serial::new(path.to_string_lossy(), BAUDS).open_native_async()
 }
 
 async fn carry(

@@ -1,6 +1,6 @@
 //! A file that emulates NOR flash, so that the server keeps the same journal as the devices.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -41,8 +41,7 @@ impl FlashFile {
     ///
     /// Any I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
-        let mut options = OpenOptions::new();
-        let file = options
+        let file = File::options()
             .read(true)
             .write(true)
             .create(true)
@@ -88,8 +87,6 @@ impl NorFlash for FlashFile {
 
     fn erase(&mut self, from: u32, to: u32) -> Result<(), Error> {
         check_erase(self, from, to)?;
-        let blank = vec![0xff; (to - from) as usize];
-        self.0.write_all_at(&blank, from.into()).map_err(Error)?;
-        self.0.sync_data().map_err(Error)
+        self.write(from, &vec![0xff; (to - from) as usize])
     }
 }

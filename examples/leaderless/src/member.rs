@@ -143,12 +143,10 @@ impl Running {
                 }
             }
 
-            let deadline = self
-                .node
-                .poll_timeout()
-                .map_or(u64::MAX, Instant::as_micros);
-            let wait = time::Duration::from_micros(deadline.saturating_sub(now().as_micros()));
-            let first = inputs.recv_timeout(wait).ok();
+            let deadline = self.node.poll_timeout().unwrap_or(Instant::MAX);
+            let first = inputs
+                .recv_timeout(deadline.saturating_since(now()).into())
+                .ok();
             for input in first.into_iter().chain(inputs.try_iter()).take(BATCH_MAX) {
                 match input {
                     Input::Command(command) => waiting = Some(command),

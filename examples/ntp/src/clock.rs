@@ -17,15 +17,12 @@ impl LocalClock {
     /// A clock that is `ahead` microseconds ahead of this machine's now, and runs `drift_ppb` too fast.
     pub(crate) fn start(ahead: i64, drift_ppb: i64) -> Self {
         // Two clocks cannot be read at once. Of many attempts the one with the least time between is the best.
-        let attempt = || {
+        let attempts = (0..1_000).map(|_| {
             let started = time::Instant::now();
             let wall = SystemTime::now();
             (started.elapsed(), started, wall)
-        };
-        let attempts = (0..1_000).map(|_| attempt());
-        let (_, started, wall) = attempts
-            .min_by_key(|(between, _, _)| *between)
-            .expect("a thousand attempts");
+        });
+        let (_, started, wall) = attempts.min().expect("a thousand attempts");
         let since = wall.duration_since(SystemTime::UNIX_EPOCH);
         let micros = since.map_or(0, |since| since.as_micros() as u64);
         Self {

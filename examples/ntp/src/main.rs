@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 use std::net::{ToSocketAddrs as _, UdpSocket};
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::sync::mpsc::{self, Sender};
 use std::thread;
 
 use anyhow::{Context as _, Result, ensure};
@@ -53,13 +53,9 @@ struct Arguments {
     inject_drift_ppm: f64,
 }
 
-/// What came from a server, and when.
-struct Arrival {
-    server: usize,
-    at: Instant,
-    /// `None` if the network said that it cannot be reached.
-    datagram: Option<Vec<u8>>,
-}
+/// A server's index, a time, and its datagram, or `None` if the network said that it cannot be
+/// reached.
+type Arrival = (usize, Instant, Option<Vec<u8>>);
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
@@ -118,7 +114,7 @@ fn main() -> Result<()> {
             }
         }
         while let Some(event) = synchroniser.poll_event() {
-            report.event(&event, &arguments.servers);
+            report::event(&event, &arguments.servers);
         }
         if let Some(estimate) = synchroniser.poll_estimate() {
             if bounded.synchronise(estimate) == Synchronised::Contradicts {
@@ -139,19 +135,15 @@ fn main() -> Result<()> {
 
         let wake = synchroniser.poll_timeout().unwrap_or(Instant::MAX);
         let wait = wake.saturating_since(clock.now());
+        // `sender` lives as long as `main`, so the only error is the timeout.
         match arrivals.recv_timeout(wait.min(Duration::from_secs(3_600)).into()) {
-            Ok(Arrival {
-                server,
-                at,
-                datagram: Some(datagram),
-            }) => {
+            Ok((server, at, Some(datagram))) => {
                 if let Err(refusal) = synchroniser.handle_packet(at, server, &datagram) {
                     eprintln!("{}: {refusal}", arguments.servers[server]);
                 }
             }
-            Ok(Arrival { server, at, .. }) => synchroniser.handle_unreachable(at, server),
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => unreachable!("`sender` lives as long as `main`"),
+            Ok((server, at, None)) => synchroniser.handle_unreachable(at, server),
+            Err(_) => {}
         }
     }
 }
@@ -163,13 +155,12 @@ fn connect(
     clock: LocalClock,
     arrivals: Sender<Arrival>,
 ) -> Result<UdpSocket> {
+    let unknown = || format!("{name} has no address");
     let mut addresses = name
         .to_socket_addrs()
         .or_else(|_| (name, PORT).to_socket_addrs())
-        .with_context(|| format!("{name} has no address"))?;
-    let address = addresses
-        .next()
-        .with_context(|| format!("{name} has no address"))?;
+        .with_context(unknown)?;
+    let address = addresses.next().with_context(unknown)?;
     let any = if address.is_ipv4() {
         "0.0.0.0:0"
     } else {
@@ -188,14 +179,7 @@ fn connect(
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(_) => None,
             };
-            if arrivals
-                .send(Arrival {
-                    server,
-                    at,
-                    datagram,
-                })
-                .is_err()
-            {
+            if arrivals.send((server, at, datagram)).is_err() {
                 return;
             }
         }

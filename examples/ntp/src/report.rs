@@ -72,17 +72,17 @@ impl Report {
             shown_error.as_micros(),
         );
     }
+}
 
-    pub(crate) fn event(&self, event: &Event, servers: &[String]) {
-        match event {
-            Event::Synchronised => eprintln!("the servers agree"),
-            Event::Lost => eprintln!("the servers agree no more, or are silent"),
-            Event::Unreachable { server } => eprintln!("{}: does not answer", servers[*server]),
-            Event::Liar { server } => {
-                eprintln!("{}: is wrong, says the majority", servers[*server])
-            }
-            Event::Kiss { server, kiss } => eprintln!("{}: {kiss}", servers[*server]),
+pub(crate) fn event(event: &Event, servers: &[String]) {
+    match event {
+        Event::Synchronised => eprintln!("the servers agree"),
+        Event::Lost => eprintln!("the servers agree no more, or are silent"),
+        Event::Unreachable { server } => eprintln!("{}: does not answer", servers[*server]),
+        Event::Liar { server } => {
+            eprintln!("{}: is wrong, says the majority", servers[*server])
         }
+        Event::Kiss { server, kiss } => eprintln!("{}: {kiss}", servers[*server]),
     }
 }
 
