@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
+use device::State as _;
+use device::agent::Tally;
+use raft_core::{Entry, EntryId, EntryKind, LogIndex, Term};
 
 /// What a device applied at an index: the term of the command, and a digest of all up to it.
 type Applied = (u32, u64);
@@ -12,10 +15,12 @@ type Applied = (u32, u64);
 pub(crate) struct Judge {
     leaders: BTreeMap<u32, usize>,
     applied: BTreeMap<u64, Applied>,
+    /// Every command that a device took, by index and term.
+    commands: BTreeMap<(u64, u32), String>,
     /// Index and term of what a device took from a user, who waits for it.
     taken: BTreeSet<(usize, u64, u32)>,
-    /// What users were told to be done.
-    acknowledged: BTreeSet<(u64, u32)>,
+    /// How many commands users were told to be done.
+    pub(crate) acknowledged: usize,
 }
 
 impl Judge {
@@ -25,7 +30,8 @@ impl Judge {
         Ok(())
     }
 
-    pub(crate) fn took(&mut self, who: usize, index: u64, term: u32) {
+    pub(crate) fn took(&mut self, who: usize, index: u64, term: u32, command: String) {
+        self.commands.insert((index, term), command);
         self.taken.insert((who, index, term));
     }
 
@@ -36,7 +42,7 @@ impl Judge {
             "devices disagree about entry {index}: {first:?}, {applied:?}"
         );
         if self.taken.remove(&(who, index, applied.0)) {
-            self.acknowledged.insert((index, applied.0));
+            self.acknowledged += 1;
         }
         Ok(())
     }
@@ -44,11 +50,6 @@ impl Judge {
     /// Forgets the pending commands of a device that has lost power, since they get no answer.
     pub(crate) fn power_failed(&mut self, who: usize) {
         self.taken.retain(|(taker, ..)| *taker != who);
-    }
-
-    /// How many commands were acknowledged.
-    pub(crate) fn acknowledged(&self) -> usize {
-        self.acknowledged.len()
     }
 
     /// In the end, `last` is what each device applied last.
@@ -62,14 +63,20 @@ impl Judge {
                 who + 1
             );
         }
-        for (index, term) in &self.acknowledged {
-            let is_there = self
-                .applied
-                .get(index)
-                .is_some_and(|applied| applied.0 == *term);
+        // All devices end with the last of these digests, so it must cover every command that any
+        // of them has applied. Only such commands were acknowledged.
+        let mut tally = Tally::default();
+        for (&index, &(term, digest)) in &self.applied {
+            let command = self.commands.get(&(index, term));
+            let command = command.with_context(|| format!("no device took entry {index}"))?;
+            tally.apply(&Entry {
+                id: EntryId::new(LogIndex::new(index), Term::new(term)),
+                kind: EntryKind::Command,
+                payload: command.as_bytes(),
+            });
             ensure!(
-                is_there,
-                "entry {index} of term {term} was acknowledged and is lost"
+                tally.digest() == digest,
+                "a command up to entry {index} was applied and is lost"
             );
         }
         Ok(())
@@ -81,6 +88,19 @@ mod tests {
     use super::*;
 
     const FIRST: Applied = (1, 0xabc);
+
+    /// The first device takes a command in term 1, and applies it to `state`.
+    fn commit(judge: &mut Judge, state: &mut Tally, index: u64) -> Option<(u64, Applied)> {
+        judge.took(0, index, 1, "open".into());
+        state.apply(&Entry {
+            id: EntryId::new(LogIndex::new(index), Term::new(1)),
+            kind: EntryKind::Command,
+            payload: b"open",
+        });
+        let applied = (1, state.digest());
+        judge.applied(0, index, applied).unwrap();
+        Some((index, applied))
+    }
 
     #[test]
     fn two_leaders_of_one_term_are_noticed() {
@@ -102,21 +122,32 @@ mod tests {
     #[test]
     fn whoever_lags_in_the_end_is_noticed() {
         let mut judge = Judge::default();
-        judge.applied(0, 5, FIRST).unwrap();
-        judge.end(&[Some((5, FIRST)); 2]).unwrap();
-        assert!(judge.end(&[Some((5, FIRST)), None]).is_err());
+        let last = commit(&mut judge, &mut Tally::default(), 5);
+        judge.end(&[last; 2]).unwrap();
+        assert!(judge.end(&[last, None]).is_err());
+    }
+
+    #[test]
+    fn an_acknowledged_command_that_all_devices_forget_is_noticed() {
+        let (mut judge, mut state) = (Judge::default(), Tally::default());
+        commit(&mut judge, &mut state, 4);
+        let mut without = state;
+        let last = commit(&mut judge, &mut state, 5);
+        judge.end(&[last; 2]).unwrap();
+        let last = commit(&mut judge, &mut without, 6);
+        assert!(judge.end(&[last; 2]).is_err());
     }
 
     #[test]
     fn a_command_counts_as_acknowledged_when_its_taker_applies_it() {
         let mut judge = Judge::default();
-        judge.took(0, 5, 1);
-        judge.took(1, 6, 1);
+        judge.took(0, 5, 1, "open".into());
+        judge.took(1, 6, 1, "close".into());
         judge.power_failed(1);
         judge.applied(1, 6, FIRST).unwrap();
-        assert_eq!(judge.acknowledged(), 0);
+        assert_eq!(judge.acknowledged, 0);
         judge.applied(1, 5, FIRST).unwrap();
         judge.applied(0, 5, FIRST).unwrap();
-        assert_eq!(judge.acknowledged(), 1);
+        assert_eq!(judge.acknowledged, 1);
     }
 }

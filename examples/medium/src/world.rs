@@ -127,7 +127,7 @@ pub fn run(options: &Options) -> Result<(Summary, Picture)> {
     let last: Vec<_> = world.places.iter().map(|place| place.last).collect();
     world.judge.end(&last)?;
     let summary = Summary {
-        acknowledged: world.judge.acknowledged(),
+        acknowledged: world.judge.acknowledged,
         power_cuts: world.power_cuts,
         frames: world.air.frames,
         spoilt: world.air.spoilt,
@@ -172,7 +172,7 @@ impl World {
                     return Ok(());
                 };
                 self.commands += 1;
-                let command = format!("valve {}", self.commands);
+                let command = self.command();
                 self.tell(leader, Some(Order::Propose(command.as_bytes())))
             }
             Happening::Admit(who) => self.admit(who),
@@ -182,6 +182,11 @@ impl World {
                 Ok(())
             }
         }
+    }
+
+    /// The command that was proposed last.
+    fn command(&self) -> String {
+        format!("valve {}", self.commands)
     }
 
     /// One thing goes wrong at a time, and is mended before the next.
@@ -314,7 +319,7 @@ impl World {
                     self.agenda.add(at, Happening::Arrive { from, to, air });
                 }
             }
-            Report::Took { index, term } => self.judge.took(who, index, term),
+            Report::Took { index, term } => self.judge.took(who, index, term, self.command()),
             Report::Applied {
                 index,
                 term,
