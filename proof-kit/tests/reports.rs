@@ -185,6 +185,61 @@ fn packets_and_immediate_restarts_do_not_multiply_each_other() {
     restarts::check::<Chatty, Content>(&Seeds::first(12)).unwrap();
 }
 
+/// It sends its random number at each start. Seed 0 draws a larger cluster than the other seeds.
+#[derive(Clone)]
+struct Lottery(u64);
+
+impl Process for Lottery {
+    type Plan = ();
+    type Wish = ();
+    type Fact = ();
+
+    fn plan(random: &mut Random) -> (usize, ()) {
+        let is_seed_0 = random.next_u64() == Random::new(0, random::Stream::Swarm).next_u64();
+        (3 + usize::from(is_seed_0), ())
+    }
+    fn start(seat: Seat<'_, ()>) -> Self {
+        Lottery(seat.seed)
+    }
+    fn handle(&mut self, _: Instant, input: Input<'_, ()>, out: &mut Out<()>) {
+        match input {
+            Input::Packet(..) => out.tell(()),
+            Input::Time => out.say(1, &self.0),
+            _ => {}
+        }
+    }
+    fn poll_timeout(&self) -> Option<Instant> {
+        None
+    }
+    fn print(&self, _: &mut Print<'_>) {}
+    fn words(packet: &[u8]) -> String {
+        words::<u64>(packet)
+    }
+}
+
+#[derive(Clone, Default)]
+struct Silence;
+
+impl Judge<Lottery> for Silence {
+    fn laws() -> Vec<Law> {
+        vec![law("silence", "No packet arrives.", Fault::None)]
+    }
+    fn look(&mut self, _: &Group<'_, Lottery>, event: &Event<'_, Lottery>, court: &mut Court) {
+        court.must("silence", !matches!(event, Event::Told(..)), String::new);
+    }
+    fn print(&self, _: &mut Print<'_>) {}
+}
+
+#[test]
+fn a_violation_in_a_default_model_replays_whichever_seed_draws_the_cluster() {
+    let report = run::<Lottery, Silence>(&Word::Search { world: None }, &[]).unwrap_err();
+    let saved = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&saved, report).unwrap();
+    let file = saved.path().into();
+    let said = run::<Lottery, Silence>(&Word::Replay { file }, &[]).unwrap();
+    assert!(said.starts_with("silence"), "{said}");
+}
+
 /// The figure is that of commit a278bbd8.
 #[test]
 fn seeds_keep_their_histories() {

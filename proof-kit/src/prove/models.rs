@@ -85,9 +85,11 @@ fn search_defaults<P: Process, J: Judge<P>>(
         let checked = checked.unwrap_or_else(|panic| Err(format!("a panic ({})", panic.what)));
         let extent = match checked {
             Ok(Checked::Holds(extent)) => extent,
-            Ok(Checked::Violated(invariant, trace)) => {
-                // The seed names the cluster, so `replay` and `draw` need no model.
-                if let Ok(trace) = (Story { seed, ..trace }).shrink::<P, J>(&cluster) {
+            Ok(Checked::Violated(invariant, mut trace)) => {
+                // Only the trace's seed 0 gives the nodes the random numbers of the model checker.
+                // So a cluster that another seed has drawn is named by its model.
+                trace.world = (seed > 0).then(|| name.into());
+                if let Ok(trace) = trace.shrink::<P, J>(&cluster) {
                     return Err(format!("{report}FAILED {name}: {invariant}\n\n{trace}"));
                 }
                 format!(
@@ -102,6 +104,12 @@ fn search_defaults<P: Process, J: Judge<P>>(
         "{report}default models of {} nodes and one crash",
         cluster.0
     ))
+}
+
+/// The cluster of the default model with this name, if there is one.
+pub(super) fn default_cluster<P: Process>(name: &str) -> Option<(usize, P::Plan)> {
+    DEFAULTS.iter().find(|(known, _)| *known == name)?;
+    Some(Story::new(smallest_cluster::<P>()?).group::<P>())
 }
 
 /// The seed of the smallest cluster that can be checked. Fewer than three nodes are a last resort.

@@ -10,6 +10,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::SmallWorld;
+use super::models::default_cluster;
 use crate::decision::Decision;
 use crate::hazard::Hazard;
 use crate::law::{Breach, Judge};
@@ -71,9 +72,9 @@ pub(super) fn load_trace<P: Process>(
     let cluster = match models.iter().find(|(known, ..)| Some(*known) == name) {
         Some((_, cluster, _)) => cluster.clone(),
         None if name.is_none_or(|name| Hazard::named(name).is_some()) => story.group::<P>(),
-        None => {
-            return Err(in_file("there is no model or hazard of that name".into()));
-        }
+        None => name
+            .and_then(default_cluster::<P>)
+            .ok_or_else(|| in_file("there is no model or hazard of that name".into()))?,
     };
 
     let mut lines = story.lines.iter().map(|(_, line)| line);
