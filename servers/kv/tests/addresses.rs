@@ -2,7 +2,8 @@
 //! once.
 
 use crate::support::{
-    Node, ask_leader, for_both, free_addresses, leader, refusal, run, trio, wait_for,
+    Node, ask_leader, assert_says, for_both, free_addresses, leader, refusal, run, set_at_leader,
+    succeed, trio, wait_for, wait_for_leader,
 };
 
 for_both! {
@@ -14,28 +15,21 @@ for_both! {
 /// Gives a node other addresses, which it is told when it starts.
 fn relocate(node: &mut Node) {
     [node.client, node.peer] = free_addresses();
-    let words = [
-        "--listen",
-        &node.client.to_string(),
-        "--peer-listen",
-        &node.peer.to_string(),
-    ];
-    node.options = words.map(str::to_owned).into();
+    node.insist_on_addresses();
 }
 
 /// Waits until clients are sent to where the nodes are now, and nowhere else.
 fn wait_until_known(nodes: &[Node]) {
     wait_for("the new addresses", || {
-        let slots = nodes[leader(nodes)?].connect().call(&["CLUSTER", "SLOTS"]);
+        let slots = nodes[leader(nodes)?].call(&["CLUSTER", "SLOTS"]);
         let is_there = |node: &Node| slots.contains(&node.client.port().to_string());
         nodes.iter().all(is_there).then_some(())
     });
 }
 
 fn a_group_whose_addresses_have_all_changed_goes_on(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
-    assert_eq!(ask_leader(&nodes, &["SET", "a", "kept"]), "+OK");
+    let mut nodes = trio(protocol);
+    set_at_leader(&nodes, "a", "kept");
     nodes.iter_mut().for_each(Node::end);
     nodes.iter_mut().for_each(relocate);
     let places = nodes
@@ -56,13 +50,12 @@ fn a_group_whose_addresses_have_all_changed_goes_on(protocol: &str) {
     nodes.iter_mut().for_each(Node::end);
     nodes.iter_mut().for_each(|node| node.options.clear());
     nodes.iter_mut().for_each(Node::start);
-    assert_eq!(ask_leader(&nodes, &["SET", "a", "new"]), "+OK");
+    set_at_leader(&nodes, "a", "new");
 }
 
 fn a_node_that_has_moved_is_found_by_the_others(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
-    let moving = (wait_for("a leader", || leader(&nodes)) + 1) % 3;
+    let mut nodes = trio(protocol);
+    let moving = (wait_for_leader(&nodes) + 1) % 3;
     nodes[moving].end();
     relocate(&mut nodes[moving]);
     nodes[moving].start();
@@ -70,8 +63,7 @@ fn a_node_that_has_moved_is_found_by_the_others(protocol: &str) {
 }
 
 fn nodes_announce_other_addresses_than_those_they_listen_at(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = [1, 2].map(|id| Node::new(root.path(), id));
+    let mut nodes = [1, 2].map(Node::temporary);
     let by_name = |node: &Node| {
         let name = |port| format!("localhost:{port}");
         [name(node.client.port()), name(node.peer.port())]
@@ -85,23 +77,17 @@ fn nodes_announce_other_addresses_than_those_they_listen_at(protocol: &str) {
         };
         let announced = ["--announce", &client, "--peer-announce", &peer];
         let words = nodes[index].words(more[0], &[&more[1..], &announced].concat());
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let output = run(&words);
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+        succeed(&words);
         nodes[index].start();
-        wait_for("a leader", || leader(&nodes));
+        wait_for_leader(&nodes);
     }
     wait_for("both names", || {
-        let slots = nodes[leader(&nodes)?].connect().call(&["CLUSTER", "SLOTS"]);
+        let slots = nodes[leader(&nodes)?].call(&["CLUSTER", "SLOTS"]);
         (slots.matches("localhost").count() == 2).then_some(())
     });
     wait_for("an answer of the follower", || {
         let leading = leader(&nodes)?;
-        let answer = nodes[1 - leading].connect().call(&["SET", "a", "1"]);
+        let answer = nodes[1 - leading].call(&["SET", "a", "1"]);
         let expected = format!("-MOVED 15495 {}", by_name(&nodes[leading])[0]);
         (answer == expected).then_some(())
     });
@@ -112,5 +98,5 @@ fn nodes_announce_other_addresses_than_those_they_listen_at(protocol: &str) {
     let directory = nodes[0].directory.to_str().unwrap().to_owned();
     nodes[0].end();
     let told = refusal(&["serve", "--dir", &directory, "--announce", "0.0.0.0:7001"]);
-    assert!(told.contains("--announce 0.0.0.0:7001"), "{told}");
+    assert_says(&told, "--announce 0.0.0.0:7001");
 }

@@ -2,36 +2,19 @@
 
 use std::fs;
 use std::io::Write;
-use std::process::Output;
 
 use crate::support::{
-    Client, Node, accepted, ask_leader, expect, for_both, refusal, run, set_at_leader, stable_trio,
-    wait_for, with_one_leader,
+    Node, accepted, ask_leader, assert_says, expect, for_both, refusal, set_at_leader, stable_trio,
+    succeed, with_one_leader,
 };
 
 for_both! {
     #[slow] a_backup_has_all_that_was_acknowledged_before_and_founds_another_group;
 }
 
-/// Runs a command that has to succeed, and returns what it prints.
-#[track_caller]
-fn succeed(words: &[&str]) -> Vec<u8> {
-    let Output {
-        status,
-        stdout,
-        stderr,
-    } = run(words);
-    assert!(
-        status.success(),
-        "{words:?}: {}",
-        String::from_utf8_lossy(&stderr)
-    );
-    stdout
-}
-
 fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let nodes = stable_trio(protocol, root.path(), &[]);
+    let nodes = stable_trio(protocol, &[]);
     let large = "v".repeat(700_000);
     set_at_leader(&nodes, "large", &large);
     assert_eq!(
@@ -50,11 +33,14 @@ fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protoc
     let asked = nodes[(leading + 1) % 3].client.to_string();
     let file = root.path().join("backup");
     let file = file.to_str().unwrap();
-    let said = succeed(&["backup", "--member", &asked, "--to", file]);
-    let said = String::from_utf8(said).unwrap();
-    assert!(said.contains(" as of entry "), "{said}");
-    let again = refusal(&["backup", "--member", &asked, "--to", file]);
-    assert!(again.contains("already exists"), "{again}");
+    assert_says(
+        succeed(&["backup", "--member", &asked, "--to", file]),
+        " as of entry ",
+    );
+    assert_says(
+        refusal(&["backup", "--member", &asked, "--to", file]),
+        "already exists",
+    );
     // A second one has what came since.
     assert_eq!(ask_leader(&nodes, &["GET", "counter"]), "1");
     set_at_leader(&nodes, "counter", "2");
@@ -67,23 +53,19 @@ fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protoc
     };
     for (number, protocol) in [(4, protocol), (5, other)] {
         let mut node = Node::new(root.path(), number);
-        let words = node.words("restore", &["--from", &later, "--protocol", protocol]);
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        succeed(&words);
-        node.start();
-        wait_for("the new group's leader", || node.leads().then_some(()));
+        succeed(&node.words("restore", &["--from", &later, "--protocol", protocol]));
+        node.start_and_lead();
         check(&node, "2", &large);
         // It is a group like any other, before and after a restart.
-        assert_eq!(node.connect().call(&["INCR", "counter"]), ":3");
+        assert_eq!(node.call(&["INCR", "counter"]), ":3");
         node.kill();
-        node.start();
-        wait_for("its leader again", || node.leads().then_some(()));
+        node.start_and_lead();
         check(&node, "3", &large);
         let mut second = Node::new(root.path(), number + 10);
         second.join(&node);
         second.start();
         check(&second, "3", &large);
-        let slots = node.connect().call(&["CLUSTER", "SLOTS"]);
+        let slots = node.call(&["CLUSTER", "SLOTS"]);
         let is_old = |node: &Node| slots.contains(&node.client.port().to_string());
         assert!(!nodes.iter().any(is_old), "{slots}");
     }
@@ -92,10 +74,9 @@ fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protoc
     let commands = succeed(&["export", "--from", file]);
     let mut empty = Node::new(root.path(), 6);
     empty.init();
-    empty.start();
-    wait_for("a leader", || empty.leads().then_some(()));
+    empty.start_and_lead();
     let mut client = empty.connect();
-    client.send(&commands);
+    client.send(commands.as_bytes());
     // The keys come in their order: counter, hash, large, short, stream.
     for expected in ["+OK", ":0", ":1", "+OK", "+OK", ":0", "1-0", "+OK"] {
         assert_eq!(client.answer(), expected);
@@ -106,18 +87,13 @@ fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protoc
     damaged.write_all(b"x").unwrap();
     let node = Node::new(root.path(), 7);
     let words = node.words("restore", &["--from", file]);
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
     assert!(refusal(&words).contains("damaged or cut short"));
     assert!(!node.directory.exists());
 }
 
 #[track_caller]
 fn check(node: &Node, counter: &str, large: &str) {
-    let mut client: Client = node.connect();
-    assert_eq!(client.call(&["READONLY"]), "+OK");
-    wait_for("the map", || {
-        (client.call(&["GET", "counter"]) == counter).then_some(())
-    });
+    let mut client = node.wait_for_read(&["GET", "counter"], counter);
     assert_eq!(client.call(&["GET", "large"]), large);
     assert_eq!(client.call(&["DBSIZE"]), ":5");
     assert_eq!(client.call(&["HGETALL", "hash"]), "a\n1");

@@ -12,103 +12,86 @@ use node_io::ClusterId;
 use node_io::peer::{Dialer, Greeting, History, Legacy, Peers, Settings};
 use quorum::NodeId;
 
-use crate::support::{self, Client, Node, free_addresses, refusal, wait_for};
+use crate::support::{
+    Client, Node, PROGRAM, assert_says, free_addresses, in_shell, refusal, succeed, wait_for,
+    wait_until,
+};
 
 fn serve(node: &Node) -> String {
     refusal(&["serve", "--dir", node.directory.to_str().unwrap()])
 }
 
-#[track_caller]
-fn check(said: &str, expected: &str) {
-    assert!(said.contains(expected), "{said}");
-}
-
-fn words(words: &[String]) -> Vec<&str> {
-    words.iter().map(String::as_str).collect()
-}
-
 #[test]
 fn directories_that_cannot_be_served_are_refused_with_the_reason() {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
-    check(&serve(&node), "there is no directory");
+    let mut node = Node::temporary(1);
+    assert_says(serve(&node), "there is no directory");
     fs::create_dir(&node.directory).unwrap();
-    check(&serve(&node), "is empty: make one with `kv init`");
+    assert_says(serve(&node), "is empty: make one with `kv init`");
     let notes = node.directory.join("notes.txt");
     fs::write(&notes, "mine").unwrap();
-    check(&serve(&node), "is not the data directory of a node");
+    assert_says(serve(&node), "is not the data directory of a node");
     let init = node.words("init", &[]);
-    check(&refusal(&words(&init)), "is not empty");
+    assert_says(refusal(&init), "is not empty");
     fs::remove_file(notes).unwrap();
 
     node.init();
-    check(&refusal(&words(&init)), "has the data of a node already");
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
-    check(&serve(&node), "is in use by another process");
-    assert_eq!(
-        node.connect().call(&["SET", "a", &"1".repeat(100_000)]),
-        "+OK"
-    );
+    assert_says(refusal(&init), "has the data of a node already");
+    node.start_and_lead();
+    assert_says(serve(&node), "is in use by another process");
+    assert_eq!(node.call(&["SET", "a", &"1".repeat(100_000)]), "+OK");
     node.end();
 
     let name = "segment-0000000001";
     let journal = node.directory.join(name);
     let whole = fs::read(&journal).unwrap();
     fs::write(&journal, &whole[..whole.len() / 2]).unwrap();
-    check(&serve(&node), &format!("{name} is damaged at byte "));
+    assert_says(serve(&node), &format!("{name} is damaged at byte "));
     fs::write(&journal, []).unwrap();
-    check(&serve(&node), "it is cut off");
+    assert_says(serve(&node), "it is cut off");
     // It is in the last batch, which a node that has ended cleanly does not take for a torn one.
     let mut damaged = whole.clone();
     damaged[whole.iter().rposition(|byte| *byte != 0).unwrap()] ^= 1;
     fs::write(&journal, &damaged).unwrap();
-    check(&serve(&node), "a batch that was durable is wrong");
+    assert_says(serve(&node), "a batch that was durable is wrong");
 
     // Nothing of that has changed the directory for good.
     fs::write(&journal, &whole).unwrap();
-    node.start();
-    wait_for("a leader again", || node.leads().then_some(()));
-    assert_eq!(node.connect().call(&["STRLEN", "a"]), ":100000");
+    node.start_and_lead();
+    assert_eq!(node.call(&["STRLEN", "a"]), ":100000");
 }
 
 #[test]
 fn ports_in_use_and_addresses_that_expose_a_node_are_refused() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::new(root.path(), 1);
+    let node = Node::temporary(1);
     node.init();
     for (address, whom) in [(node.client, "clients"), (node.peer, "other nodes")] {
         let _taken = TcpListener::bind(address).unwrap();
-        check(
-            &serve(&node),
+        assert_says(
+            serve(&node),
             &format!("cannot listen at {address} for {whom}"),
         );
     }
 
-    let mut open = Node::new(root.path(), 2);
+    let mut open = Node::temporary(2);
     open.client = "192.0.2.1:7000".parse().unwrap();
-    check(
-        &refusal(&words(&open.words("init", &[]))),
+    assert_says(
+        refusal(&open.words("init", &[])),
         "give --tls-cert, --tls-key and --tls-ca, or --insecure",
     );
     open.client = "0.0.0.0:7000".parse().unwrap();
     let insecure = open.words("init", &["--insecure"]);
-    check(&refusal(&words(&insecure)), "name the address");
+    assert_says(refusal(&insecure), "name the address");
     assert!(!open.directory.exists());
 }
 
 #[slow]
 #[test]
 fn a_group_that_cannot_be_joined_leaves_no_directory_behind() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::new(root.path(), 1);
+    let node = Node::temporary(1);
     let [nobody] = free_addresses::<1>();
-    let join = |member: SocketAddr| {
-        refusal(&words(
-            &node.words("join", &["--member", &member.to_string()]),
-        ))
-    };
-    check(&join(nobody), &nobody.to_string());
+    let join =
+        |member: SocketAddr| refusal(&node.words("join", &["--member", &member.to_string()]));
+    assert_says(join(nobody), &nobody.to_string());
     assert!(!node.directory.exists());
 
     // Something else listens there.
@@ -122,8 +105,8 @@ fn a_group_that_cannot_be_joined_leaves_no_directory_behind() {
             .write_all(b"-ERR unknown command 'RAFT.STATUS'\r\n")
             .unwrap();
     });
-    check(
-        &join(address),
+    assert_says(
+        join(address),
         "does not tell its group: ERR unknown command",
     );
     server.join().unwrap();
@@ -132,11 +115,11 @@ fn a_group_that_cannot_be_joined_leaves_no_directory_behind() {
 
 #[test]
 fn input_that_cannot_be_read_is_refused_by_the_demonstration() {
-    check(
-        &refusal(&["demo", "--input", "/does/not/exist"]),
+    assert_says(
+        refusal(&["demo", "--input", "/does/not/exist"]),
         "/does/not/exist: ",
     );
-    check(&refusal(&["demo", "--input", "/"]), "/: ");
+    assert_says(refusal(&["demo", "--input", "/"]), "/: ");
 }
 
 /// What the peer port answers to these bytes before it closes the connection.
@@ -166,11 +149,9 @@ fn hellos(node: &Node, group: u64, (from, to): (u64, u64), own_part: &[u8]) -> [
 
 #[test]
 fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
+    let mut node = Node::temporary(1);
     node.init();
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    node.start_and_lead();
 
     // Lengths that nobody should believe.
     for (bytes, expected) in [
@@ -181,13 +162,13 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
     ] {
         let mut client = node.connect();
         client.send(bytes);
-        check(&client.answer(), expected);
+        assert_says(client.answer(), expected);
         assert_eq!(client.answer(), "", "the connection stays open");
     }
     let mut client = node.connect();
     let value = "x".repeat(9_000_000);
     let refused = client.call(&["MSET", "a", &value, "b", &value]);
-    check(&refused, "the write is too large");
+    assert_says(&refused, "the write is too large");
     assert_eq!(client.call(&["PING"]), "+PONG");
 
     // Garbage, another group, another node, and a frame without end.
@@ -204,22 +185,22 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
         (group, (1, 1), "the same id"),
     ] {
         for hello in hellos(&node, group, nodes, &own_part) {
-            check(&told(&hello, &[]), expected);
+            assert_says(told(&hello, &[]), expected);
         }
     }
     let [odd, _] = hellos(&node, group, (8, 1), &[]);
-    check(&told(&odd, &[]), "its handshake is not valid for kv");
+    assert_says(told(&odd, &[]), "its handshake is not valid for kv");
     let [today, released] = hellos(&node, group, (9, 1), &own_part);
     for (hello, answer) in [(released, "\0\u{a}"), (today, &node.peer.to_string())] {
-        check(&told(&hello, &[0xff; 64]), answer);
+        assert_says(told(&hello, &[0xff; 64]), answer);
         // A frame of the right length that is none, and then one without end.
         let noise = [&[3, 0, 0, 0, 1, 2, 3][..], &[0xff; 4]].concat();
-        check(&told(&hello, &noise), answer);
+        assert_says(told(&hello, &noise), answer);
 
         // Many that say nothing keep no node out.
         let silent = |_| TcpStream::connect(node.peer).unwrap();
         let silent: Vec<TcpStream> = (0..300).map(silent).collect();
-        check(&told(&hello, &[0xff; 64]), answer);
+        assert_says(told(&hello, &[0xff; 64]), answer);
         drop(silent);
     }
 
@@ -229,9 +210,9 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
             .then_some(log)
     });
     for expected in ["it is not a peer", "another cluster", "is damaged"] {
-        check(&log, expected);
+        assert_says(&log, expected);
     }
-    assert_eq!(node.connect().call(&["SET", "still", "here"]), "+OK");
+    assert_eq!(node.call(&["SET", "still", "here"]), "+OK");
 }
 
 #[slow]
@@ -246,41 +227,33 @@ fn a_password_keeps_strangers_out_and_lets_nodes_join() {
         let directory = founder.directory.to_str().unwrap().to_owned();
         refusal(&["serve", "--dir", &directory, "--password-file", secret])
     };
-    check(&serve_with(secret), "cannot read the password");
+    assert_says(serve_with(secret), "cannot read the password");
     fs::write(secret, "\n").unwrap();
-    check(&serve_with(secret), "there is no password");
+    assert_says(serve_with(secret), "there is no password");
     fs::write(secret, "open sesame\n").unwrap();
-    let program = Command::new(env!("CARGO_BIN_EXE_kv"));
+    let program = Command::new(PROGRAM);
     founder.start_as(program, &["--password-file", secret]);
 
     let mut silent = founder.connect();
     let mut client = founder.connect();
-    check(&client.call(&["GET", "a"]), "-NOAUTH");
-    check(&client.call(&["AUTH", "guess"]), "-WRONGPASS");
+    assert_says(client.call(&["GET", "a"]), "-NOAUTH");
+    assert_says(client.call(&["AUTH", "guess"]), "-WRONGPASS");
     assert_eq!(client.call(&["AUTH", "open sesame"]), "+OK");
-    wait_for("a leader", || {
-        (client.call(&["SET", "a", "1"]) == "+OK").then_some(())
-    });
+    wait_until("a leader", || client.call(&["SET", "a", "1"]) == "+OK");
 
     let newcomer = Node::new(root.path(), 2);
     let member = founder.client.to_string();
     let join = newcomer.words("join", &["--member", &member]);
-    check(&refusal(&words(&join)), "NOAUTH");
+    assert_says(refusal(&join), "NOAUTH");
     let join = newcomer.words("join", &["--member", &member, "--password-file", secret]);
-    let output = support::run(&words(&join));
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    check(&client.call(&["RAFT.STATUS"]), "2 Learner");
+    succeed(&join);
+    assert_says(client.call(&["RAFT.STATUS"]), "2 Learner");
 
     // It is not said in clear to other machines.
     let words = ["status", "--password-file", secret, "--member"];
     let told = refusal(&[&words[..], &["192.0.2.1:7000"]].concat());
-    check(&told, "could read the password: give --tls-ca");
-    let told = support::run(&[&words[..], &[&member, "--insecure"]].concat());
-    assert!(told.status.success(), "{told:?}");
+    assert_says(&told, "could read the password: give --tls-ca");
+    succeed(&[&words[..], &[&member, "--insecure"]].concat());
 
     // Who never gives it is cut off; who has given it stays.
     assert_eq!(silent.answer(), "");
@@ -289,11 +262,9 @@ fn a_password_keeps_strangers_out_and_lets_nodes_join() {
 
 #[test]
 fn the_body_of_an_http_request_is_not_executed() {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
+    let mut node = Node::temporary(1);
     node.init();
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    node.start_and_lead();
     for method in ["POST", "PUT"] {
         let mut stream = TcpStream::connect(node.client).unwrap();
         let request = format!("{method} / HTTP/1.1\r\nHost: localhost\r\n\r\nSET a 1\r\nQUIT\r\n");
@@ -303,31 +274,27 @@ fn the_body_of_an_http_request_is_not_executed() {
         let _ = stream.read_to_string(&mut answer);
         assert!(!answer.contains("+OK"), "{answer}");
     }
-    assert_eq!(node.connect().call(&["EXISTS", "a"]), ":0");
+    assert_eq!(node.call(&["EXISTS", "a"]), ":0");
 }
 
 /// The program, limited to `files` open files.
 fn limited(files: usize) -> Command {
-    let mut command = Command::new("sh");
-    let script = format!("ulimit -n {files} && exec \"$0\" \"$@\"");
-    command.args(["-c", &script, env!("CARGO_BIN_EXE_kv")]);
-    command
+    in_shell(&format!("ulimit -n {files} &&"))
 }
 
 #[test]
 fn clients_get_no_more_files_than_others_leave_them() {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
+    let mut node = Node::temporary(1);
     node.init();
     let served = limited(64)
         .args(["serve", "--dir", node.directory.to_str().unwrap()])
         .output();
     let said = String::from_utf8(served.unwrap().stderr).unwrap();
-    check(&said, "at most 64 files may be open, which is too few");
+    assert_says(&said, "at most 64 files may be open, which is too few");
 
     node.start_as(limited(500), &[]);
-    wait_for("a leader", || node.leads().then_some(()));
-    check(&node.log(), "at most 500 files may be open: room for ");
+    node.wait_to_lead();
+    assert_says(node.log(), "at most 500 files may be open: room for ");
     let mut clients: Vec<Client> = (0..200)
         .map_while(|_| Client::connect(node.client))
         .collect();
@@ -338,5 +305,5 @@ fn clients_get_no_more_files_than_others_leave_them() {
     // There is room for nodes all the same.
     assert_eq!(tell_peer_port(&node, b"GET / HTTP/1.1\r\n\r\n"), b"");
     drop(clients);
-    assert_eq!(node.connect().call(&["SET", "still", "here"]), "+OK");
+    assert_eq!(node.call(&["SET", "still", "here"]), "+OK");
 }

@@ -8,10 +8,7 @@ mod long;
 mod quota;
 mod worst;
 
-use std::path::Path;
-use std::process::Command;
-
-use crate::support::{Client, Node, PROGRAM, wait_for};
+use crate::support::{Client, Node, in_shell};
 
 /// Encodes a request. In its text `ab^3` is the word `ababab`, and `a,b#2` the words `a b a b`.
 fn request(text: &str) -> Vec<u8> {
@@ -59,17 +56,15 @@ fn check(reply: &str, part: &str) {
 }
 
 /// A lone leader that the system ends if it takes more memory, or two minutes of CPU time.
-fn capped(root: &Path, mebibytes: usize) -> Node {
-    let mut node = Node::new(root, 1);
+fn capped(mebibytes: usize) -> Node {
+    let mut node = Node::temporary(1);
     node.found("raft");
     let limits = format!(
-        "ulimit -c 0; ulimit -d {}; ulimit -t 120; exec \"$0\" \"$@\"",
+        "ulimit -c 0; ulimit -d {}; ulimit -t 120;",
         mebibytes * 1024
     );
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &limits, PROGRAM]);
-    node.start_as(shell, &[]);
-    wait_for("a leader", || node.leads().then_some(()));
+    node.start_as(in_shell(&limits), &[]);
+    node.wait_to_lead();
     node
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use crate::forward::transfer;
-use crate::support::{Node, for_both, form_group, leader, run, stable_trio, wait_for};
+use crate::support::{
+    Node, PROGRAM, for_both, form_group, run, stable_trio, wait_for, wait_for_leader,
+};
 
 for_both! {
     #[ignore = "cargo xtask clients"]
@@ -20,14 +22,13 @@ for_both! {
 /// The addresses of a group, that of the leader first.
 fn addresses(nodes: &[Node]) -> Vec<String> {
     let mut addresses: Vec<String> = nodes.iter().map(|node| node.client.to_string()).collect();
-    addresses.rotate_left(wait_for("a leader", || leader(nodes)));
+    addresses.rotate_left(wait_for_leader(nodes));
     addresses
 }
 
 /// The scripts are in `KV_CLIENTS`, a command in each line; each is given the addresses.
 fn libraries_do_their_everyday_work(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let nodes = stable_trio(protocol, root.path(), &[]);
+    let nodes = stable_trio(protocol, &[]);
     let commands = std::env::var("KV_CLIENTS").expect("KV_CLIENTS names them");
     for command in commands.lines() {
         let mut words = command.split(' ');
@@ -40,8 +41,7 @@ fn libraries_do_their_everyday_work(protocol: &str) {
 /// The scripts are in `KV_FAILOVER`. Only the node that Django uses forwards, so the Sentinel
 /// clients have to find each leader.
 fn clients_without_cluster_support_outlive_two_killed_leaders(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = [1, 2, 3].map(|id| Node::new(root.path(), id));
+    let mut nodes = [1, 2, 3].map(Node::temporary);
     nodes[2].options.push("--forward".into());
     form_group(protocol, &mut nodes);
     transfer(&nodes, 0);
@@ -86,7 +86,7 @@ fn count_lost_jobs(options: &str) -> (bool, String) {
     let command = std::env::var("KV_LOST_JOBS").expect("KV_LOST_JOBS names it");
     let mut words = command.split(' ');
     let mut script = Command::new(words.next().unwrap());
-    script.args(words).arg(env!("CARGO_BIN_EXE_kv"));
+    script.args(words).arg(PROGRAM);
     script.args(["--linger", "0"]);
     let output = script.args(options.split(' ')).output().unwrap();
     let said = [output.stdout, output.stderr].concat();

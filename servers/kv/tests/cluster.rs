@@ -12,25 +12,15 @@ use std::process::{Command, Stdio};
 
 use kv::chaos::fault_test::audit;
 use kv::chaos::router::Router;
-use tokio::runtime::Builder;
 
-use crate::support::{Client, Node, PROGRAM, ask_leader, for_both, wait_for};
+use crate::support::{
+    Client, Node, PROGRAM, ask_leader, assert_says, block_on, for_both, group, wait_until,
+};
 
 const KEYS: usize = 60;
 
 for_both! {
     #[slow] a_group_grows_into_a_cluster_and_shrinks_again;
-}
-
-/// A group of one node, in a folder of its own.
-fn group(root: &Path, name: &str, protocol: &str) -> Node {
-    Node::alone(&folder(root, name), protocol)
-}
-
-fn folder(root: &Path, name: &str) -> std::path::PathBuf {
-    let path = root.join(name);
-    std::fs::create_dir(&path).unwrap();
-    path
 }
 
 fn command(member: &Node, line: &str) -> Command {
@@ -79,14 +69,6 @@ fn field(node: &Node, name: &str) -> String {
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
         .unwrap_or_default()
         .into()
-}
-
-fn block_on<T>(work: impl Future<Output = T>) -> T {
-    Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap()
-        .block_on(work)
 }
 
 /// What a cluster client is answered.
@@ -181,16 +163,16 @@ fn a_plan_outlives_its_command_and_ends_with_stop() {
     let start = || {
         let mut command = command(&a, "move --slots 0-999 --to 2");
         let child = loopback::Process::spawn(command.stderr(Stdio::piped())).unwrap();
-        wait_for("the plan", || {
-            (field(&a, "planned") == "0-999").then_some(())
-        });
+        wait_until("the plan", || field(&a, "planned") == "0-999");
         child
     };
     pause("600000");
     let stopped = start();
     cluster(&b, "stop");
-    let said = String::from_iter(&stopped.log);
-    assert!(said.contains("1000 of 1000 slots did not arrive"), "{said}");
+    assert_says(
+        String::from_iter(&stopped.log),
+        "1000 of 1000 slots did not arrive",
+    );
 
     start().crash();
     pause("0");

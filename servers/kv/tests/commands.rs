@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::{Node, for_both, leader, trio, wait_for};
+use crate::support::{Node, for_both, trio, wait_for_leader, wait_until};
 
 for_both! {
     commands_answer_as_the_servers_do_that_they_are_known_from;
@@ -84,8 +84,7 @@ const TALK: &[(&str, &str)] = &[
 ];
 
 fn commands_answer_as_the_servers_do_that_they_are_known_from(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut client = node.connect();
     for (request, answer) in TALK {
         let words: Vec<&str> = request.split(' ').collect();
@@ -155,16 +154,15 @@ fn commands_answer_as_the_servers_do_that_they_are_known_from(protocol: &str) {
 }
 
 fn the_others_are_known_as_replicas_and_can_be_read_without_a_leader(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
-    let leading = wait_for("a leader", || leader(&nodes));
+    let mut nodes = trio(protocol);
+    let leading = wait_for_leader(&nodes);
     let mut client = nodes[leading].connect();
     assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
     let role = client.call(&["ROLE"]);
     assert!(role.starts_with("master\n:"), "{role}");
-    wait_for("two replicas", || {
+    wait_until("two replicas", || {
         let info = client.call(&["INFO", "replication"]);
-        (info.matches("state=online").count() == 2).then_some(())
+        info.matches("state=online").count() == 2
     });
     assert_eq!(nodes[leading].field("connected_slaves").unwrap(), "2");
 
@@ -176,16 +174,14 @@ fn the_others_are_known_as_replicas_and_can_be_read_without_a_leader(protocol: &
     assert!(role.starts_with(&expected), "{role}");
     let owner = format!(":0\n:16383\n{}\n:{}\n", master.ip(), master.port());
     // It has no key, so this node answers by itself.
-    wait_for("the key", || {
-        (client.call(&["KEYS", "*"]) == "a").then_some(())
-    });
+    wait_until("the key", || client.call(&["KEYS", "*"]) == "a");
 
     // The leader dies last, so that it has no successor.
     nodes[(follower + 1) % 3].kill();
     nodes[leading].kill();
-    wait_for("the loss", || {
+    wait_until("the loss", || {
         let info = client.call(&["CLUSTER", "INFO"]);
-        info.starts_with("cluster_state:fail\r\n").then_some(())
+        info.starts_with("cluster_state:fail\r\n")
     });
     assert!(client.call(&["CLUSTER", "SLOTS"]).starts_with(&owner));
     assert!(client.call(&["SET", "a", "2"]).starts_with("-CLUSTERDOWN "));

@@ -2,7 +2,7 @@
 
 use crate::forward::{talk, transfer};
 use crate::subscribers::{hear, subscribe};
-use crate::support::{ask_leader, for_both, leader, stable_trio, trio, wait_for};
+use crate::support::{ask_leader, for_both, stable_trio, trio, wait_for_leader, wait_until};
 
 for_both! {
     #[slow] sentinel_clients_follow_a_transfer;
@@ -11,22 +11,19 @@ for_both! {
 }
 
 fn sentinel_clients_follow_a_transfer(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = stable_trio(protocol, root.path(), &["--sentinel-name", "kv"]);
-    let first = wait_for("a leader", || leader(&nodes));
+    let mut nodes = stable_trio(protocol, &["--sentinel-name", "kv"]);
+    let first = wait_for_leader(&nodes);
     nodes.rotate_left(first);
     let ports = [0, 1, 2].map(|node| nodes[node].client.port());
     for node in &nodes {
         let mut client = node.connect();
         let mut ask = |question, name| client.call(&["SENTINEL", question, name]);
         let address = format!("127.0.0.1\n{}", ports[0]);
-        wait_for("the master", || {
-            (ask("get-master-addr-by-name", "kv") == address).then_some(())
+        wait_until("the master", || {
+            ask("get-master-addr-by-name", "kv") == address
         });
-        wait_for("all members", || {
-            ask("master", "kv")
-                .ends_with("sentinels\n2\nquorum\n2")
-                .then_some(())
+        wait_until("all members", || {
+            ask("master", "kv").ends_with("sentinels\n2\nquorum\n2")
         });
         for (question, absent) in [("replicas", ports[0]), ("sentinels", node.client.port())] {
             let listed = ask(question, "kv");
@@ -51,12 +48,10 @@ fn sentinel_clients_follow_a_transfer(protocol: &str) {
     talk(&mut clustered, "CLUSTER SLOTS; GET a");
     transfer(&nodes, 1);
     let switch = format!("\nkv 127.0.0.1 {} 127.0.0.1 {}", ports[0], ports[1]);
-    wait_for("the switch", || {
-        listener.answer().ends_with(&switch).then_some(())
-    });
+    wait_until("the switch", || listener.answer().ends_with(&switch));
     let replica = format!("127.0.0.1 {} @ kv 127.0.0.1 {}", ports[0], ports[1]);
     for (mut listener, end) in patterns.into_iter().zip([&replica, &switch]) {
-        wait_for(end, || listener.answer().ends_with(end).then_some(()));
+        wait_until(end, || listener.answer().ends_with(end));
     }
     assert_eq!(pooled.answer(), "", "closed");
     assert!(clustered.call(&["GET", "a"]).starts_with("-MOVED "));
@@ -64,9 +59,8 @@ fn sentinel_clients_follow_a_transfer(protocol: &str) {
 }
 
 fn wait_counts_the_followers_that_hold_a_write(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = stable_trio(protocol, root.path(), &[]);
-    let first = wait_for("a leader", || leader(&nodes));
+    let mut nodes = stable_trio(protocol, &[]);
+    let first = wait_for_leader(&nodes);
     nodes.rotate_left(first);
     let mut client = nodes[0].connect();
     assert_eq!(talk(&mut client, "INCR a; WAIT 2 0"), ":1; :2");
@@ -84,8 +78,7 @@ fn wait_counts_the_followers_that_hold_a_write(protocol: &str) {
 }
 
 fn subscribers_of_a_node_without_a_leader_are_sent_away(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     // Neither a leader nor a learner campaigns, so only the silence tells them.
     ask_leader(&nodes, &["RAFT.NODE", "DEMOTE", "3"]);
     transfer(&nodes, 1);
@@ -97,9 +90,7 @@ fn subscribers_of_a_node_without_a_leader_are_sent_away(protocol: &str) {
     nodes[0].kill();
     let mut client = nodes[1].connect();
     let address = ["SENTINEL", "get-master-addr-by-name", "mymaster"];
-    wait_for("no master", || {
-        (client.call(&address) == "null").then_some(())
-    });
+    wait_until("no master", || client.call(&address) == "null");
     assert!(
         client
             .call(&["SENTINEL", "masters"])

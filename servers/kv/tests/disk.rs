@@ -4,8 +4,9 @@ use std::fs;
 use std::process::Command;
 
 use crate::group::{has_prlimit, limited, make_room};
-use crate::stored::has_snapshot;
-use crate::support::{Node, ask_leader, for_both, leader, trio, wait_for};
+use crate::support::{
+    Node, ask_leader, for_both, leader, set_at_leader, trio, wait_for, wait_for_leader, wait_until,
+};
 
 for_both! {
     #[cfg(target_os = "linux")] #[slow] a_lone_set_writes_one_block_on_each_node;
@@ -37,15 +38,14 @@ fn a_lone_set_writes_one_block_on_each_node(protocol: &str) {
     const SETS: u64 = 50;
     /// The thread wakes the engine by a write to an event descriptor.
     const WAKE_BYTES: u64 = 8;
-    let root = tempfile::tempdir().unwrap();
-    let nodes = trio(protocol, root.path());
+    let nodes = trio(protocol);
     let value = "v".repeat(80);
-    let set = || assert_eq!(ask_leader(&nodes, &["SET", "key", &value]), "+OK");
+    let set = || set_at_leader(&nodes, "key", &value);
     // A young journal zeroes a new segment now and then, so each node's best round counts.
     let mut least = [u64::MAX; 3];
     for _ in 0..6 {
         set();
-        let mut client = nodes[wait_for("a leader", || leader(&nodes))].connect();
+        let mut client = nodes[wait_for_leader(&nodes)].connect();
         let before: Vec<u64> = nodes.iter().map(bytes_written).collect();
         let is_whole = (0..SETS).all(|_| client.call(&["SET", "key", &value]) == "+OK");
         for (index, node) in nodes.iter().enumerate().filter(|_| is_whole) {
@@ -64,19 +64,14 @@ fn a_lone_set_writes_one_block_on_each_node(protocol: &str) {
 
 fn lone_writes_do_not_grow_the_journal_without_bound(protocol: &str) {
     const SETS: u64 = 3000;
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
-    node.window = Some("4");
-    node.found(protocol);
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    let node = Node::alone_with(protocol, &["--window", "4"]);
     let mut client = node.connect();
     for number in 1..=SETS {
         assert_eq!(client.call(&["INCR", "key"]), format!(":{number}"));
     }
     let reserve = fs::metadata(node.directory.join("reserve")).unwrap().len();
     let bytes: u64 = node.field("bytes_on_disk").unwrap().parse().unwrap();
-    assert!(has_snapshot(&node));
+    assert!(node.has_snapshot());
     assert!(bytes - reserve < SETS * BLOCK_BYTES, "{bytes} bytes");
 }
 
@@ -91,17 +86,16 @@ fn the_reserve_of_a_full_disk_is_kept_for_deletions(protocol: &str) {
     if !has_prlimit() {
         return;
     }
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::alone(root.path(), protocol);
-    assert_eq!(node.connect().call(&["MSET", "a", "1", "b", "2"]), "+OK");
+    let mut node = Node::alone(protocol);
+    assert_eq!(node.call(&["MSET", "a", "1", "b", "2"]), "+OK");
     restart_on_reserve(&mut node);
-    wait_for("a leader", || node.leads().then_some(()));
+    node.wait_to_lead();
     let mut client = node.connect();
     let refused = client.call(&["SET", "c", "3"]);
     assert!(refused.starts_with("-MISCONF"), "{refused}");
     assert!(refused.contains("the disk is full") && refused.contains("delete keys"));
     assert_eq!(client.call(&["DEL", "a"]), ":1");
-    wait_for("a snapshot", || has_snapshot(&node).then_some(()));
+    wait_until("a snapshot", || node.has_snapshot());
     make_room(&node);
     assert_eq!(client.call(&["SET", "c", "3"]), "+OK");
     assert_eq!(client.call(&["DBSIZE"]), ":2");
@@ -109,15 +103,14 @@ fn the_reserve_of_a_full_disk_is_kept_for_deletions(protocol: &str) {
 }
 
 fn a_node_on_its_reserve_that_is_elected_again_hands_over_again(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     restart_on_reserve(&mut nodes[2]);
-    let set = |node: &Node| node.connect().call(&["SET", "key", "value"]);
+    let set = |node: &Node| node.call(&["SET", "key", "value"]);
     let elect = |has_led: &dyn Fn() -> bool| {
         wait_for("its election", || {
             let now = leader(&nodes)?;
             if now != 2 {
-                nodes[now].connect().call(&["RAFT.TRANSFER_LEADER", "3"]);
+                nodes[now].call(&["RAFT.TRANSFER_LEADER", "3"]);
             }
             has_led().then_some(())
         });
@@ -135,13 +128,12 @@ fn a_node_on_its_reserve_that_is_elected_again_hands_over_again(protocol: &str) 
 
 fn deletions_on_a_full_disk_free_space_without_a_further_write(protocol: &str) {
     const VALUE_BYTES: usize = 10_000;
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::alone(root.path(), protocol);
+    let mut node = Node::alone(protocol);
     let value = "v".repeat(VALUE_BYTES);
     let set = ["MSET", "a", &value, "b", &value, "c", &value];
-    assert_eq!(node.connect().call(&set), "+OK");
+    assert_eq!(node.call(&set), "+OK");
     restart_on_reserve(&mut node);
-    wait_for("a leader", || node.leads().then_some(()));
+    node.wait_to_lead();
     let holds = |values: usize| {
         let files = fs::read_dir(&node.directory).unwrap().flatten();
         let snapshots = files.filter(|file| file.path().extension().is_some_and(|it| it == "map"));
@@ -149,10 +141,8 @@ fn deletions_on_a_full_disk_free_space_without_a_further_write(protocol: &str) {
         sizes.map(|size| size / VALUE_BYTES).eq([values])
     };
     for (key, left) in [("a", 2), ("b", 1)] {
-        assert_eq!(node.connect().call(&["DEL", key]), ":1");
-        wait_for("a single snapshot without the key", || {
-            holds(left).then_some(())
-        });
+        assert_eq!(node.call(&["DEL", key]), ":1");
+        wait_until("a single snapshot without the key", || holds(left));
     }
     node.kill();
     node.start();
@@ -164,11 +154,10 @@ fn a_write_in_place_that_finds_the_disk_full_is_repeated(protocol: &str) {
     if !has_prlimit() {
         return;
     }
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
+    let mut node = Node::temporary(1);
     node.found(protocol);
     node.start_as(limited(), &[]);
-    wait_for("a leader", || node.leads().then_some(()));
+    node.wait_to_lead();
     let process = node.process.pid().unwrap().to_string();
     let mut client = node.connect();
     // With the first limit no file can be written, and with the second none beyond its first block.
@@ -191,19 +180,17 @@ fn a_write_in_place_that_finds_the_disk_full_is_repeated(protocol: &str) {
 }
 
 fn a_torn_last_batch_is_dropped_and_logged(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::alone(root.path(), protocol);
-    assert_eq!(node.connect().call(&["SET", "kept", "1"]), "+OK");
-    assert_eq!(node.connect().call(&["SET", "torn", "2"]), "+OK");
+    let mut node = Node::alone(protocol);
+    assert_eq!(node.call(&["SET", "kept", "1"]), "+OK");
+    assert_eq!(node.call(&["SET", "torn", "2"]), "+OK");
     node.kill();
     let segment = node.directory.join("segment-0000000001");
     let mut bytes = fs::read(&segment).unwrap();
     let last = bytes.windows(4).rposition(|it| it == b"torn").unwrap();
     bytes[last] ^= 1;
     fs::write(&segment, bytes).unwrap();
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
-    assert_eq!(node.connect().call(&["EXISTS", "kept", "torn"]), ":1");
+    node.start_and_lead();
+    assert_eq!(node.call(&["EXISTS", "kept", "torn"]), ":1");
     let log = node.log();
     let is_told = |line: &str| line.contains("dropped") && line.contains("segment-0000000001");
     assert!(log.lines().any(is_told), "{log}");

@@ -8,7 +8,7 @@ use kv::fault_test::faults::{Fault, Faults};
 use kv::fault_test::{clients::Clients, network::Network};
 use proof_kit::{Random, random::Stream};
 
-use crate::support::{PROGRAM, for_both, run};
+use crate::support::{PROGRAM, assert_says, for_both, run};
 
 for_both! {
     #[slow] a_read_that_is_old_is_found;
@@ -110,20 +110,14 @@ fn find_bug_in_move(bug: &str) -> String {
 #[ignore = "cargo xtask storm: nine busy nodes would starve other tests"]
 fn a_write_to_a_frozen_slot_is_found() {
     let said = find_bug_in_move("write-while-frozen");
-    assert!(
-        said.contains("These requests are not linearizable"),
-        "{said}"
-    );
+    assert_says(&said, "These requests are not linearizable");
 }
 
 #[test]
 #[ignore = "starts three more clusters"]
 fn keys_that_a_move_loses_expires_or_leaves_behind_are_found() {
     let said = find_bug_in_move("keep-keys");
-    assert!(
-        said.contains("holds keys of slots that its shard does not own"),
-        "{said}"
-    );
+    assert_says(&said, "holds keys of slots that its shard does not own");
     let said = find_bug_in_move("keep-times");
     assert!(
         said.contains("not linearizable") || said.contains("ms early"),

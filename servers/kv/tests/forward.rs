@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::support::{
     Client, Node, Signal, accepted, ask_leader, expect, for_both, leader, signal, wait_for,
-    with_new_trio,
+    wait_until, with_new_trio,
 };
 
 for_both! {
@@ -30,10 +30,7 @@ pub(crate) fn talk(client: &mut Client, requests: &str) -> String {
 
 /// How many clients of a node have a blocking read as their last command.
 fn readers(node: &Node) -> usize {
-    node.connect()
-        .call(&["CLIENT", "LIST"])
-        .matches("cmd=xread")
-        .count()
+    node.call(&["CLIENT", "LIST"]).matches("cmd=xread").count()
 }
 
 /// Compares the replies of [`talk`] with the expected ones, up to the first refusal.
@@ -81,9 +78,7 @@ fn block(node: &Node, leader: &Node, request: &str) -> Option<Client> {
 pub(crate) fn transfer(nodes: &[Node], to: usize) {
     wait_for("the successor", || {
         let id = nodes[to].id.to_string();
-        nodes[leader(nodes)?]
-            .connect()
-            .call(&["RAFT.TRANSFER_LEADER", &id]);
+        nodes[leader(nodes)?].call(&["RAFT.TRANSFER_LEADER", &id]);
         nodes[to].leads().then_some(())
     });
 }
@@ -134,9 +129,7 @@ fn a_follower_answers_as_the_leader_does(protocol: &str) {
         }
 
         drop(block(&nodes[1], &nodes[0], "XREAD BLOCK 0 STREAMS s 0")?);
-        wait_for("the reader to go", || {
-            (readers(&nodes[0]) == 0).then_some(())
-        });
+        wait_until("the reader to go", || readers(&nodes[0]) == 0);
 
         let twice = talk(&mut client, "CLIENT SETINFO LIB-NAME kv-forward; DBSIZE");
         // After an election this node may lead, and then answers itself.

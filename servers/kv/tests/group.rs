@@ -1,13 +1,13 @@
 //! Groups of real processes, through the command line and the ports that people use.
 
-use std::path::Path;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, accepted, ask_leader, expect, for_both, leader, remove, run,
-    set_at_leader, signal, trio, wait_for, with_one_leader,
+    Client, Node, PROGRAM, Signal, accepted, ask_leader, assert_says, expect, for_both, in_shell,
+    leader, remove, run, set_at_leader, signal, trio, wait_for, wait_for_leader, wait_until,
+    with_one_leader,
 };
 
 for_both! {
@@ -18,16 +18,6 @@ for_both! {
     #[slow] a_removed_node_is_forgotten_and_may_come_back_as_a_new_one;
     #[slow] a_full_disk_stops_acknowledgements_until_there_is_room;
     #[slow] a_leader_whose_disk_is_full_hands_over;
-}
-
-/// Reads a key from one node alone until it has that value.
-#[track_caller]
-fn wait_for_value(node: &Node, key: &str, value: &str) {
-    let mut client = node.connect();
-    assert_eq!(client.call(&["READONLY"]), "+OK");
-    wait_for(&format!("{key} on n{}", node.id), || {
-        (client.call(&["GET", key]) == value).then_some(())
-    });
 }
 
 /// Polls the current leader until it gives the expected reply.
@@ -46,8 +36,7 @@ fn wait_for_answer<'a>(
 }
 
 fn three_processes_agree_and_survive_their_leader_and_a_restart(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     let (first, redirected) = with_one_leader(&nodes, |first| {
         let mut client = nodes[first].connect();
         accepted(client.call(&["DEL", "b"]))?;
@@ -74,23 +63,19 @@ fn three_processes_agree_and_survive_their_leader_and_a_restart(protocol: &str) 
     let follower = (first + 1) % 3;
     let moved = format!("-MOVED 15495 {}", nodes[first].client);
     assert_eq!(redirected, [moved.as_str(); 2]);
-    wait_for_value(&nodes[follower], "a", "42");
+    nodes[follower].wait_for_read(&["GET", "a"], "42");
 
     nodes[first].kill();
     wait_for_answer(&nodes, &["GET", "a"], "42");
     wait_for_answer(&nodes, &["SET", "after", "kill"], "+OK");
     nodes[first].start();
-    wait_for_value(&nodes[first], "after", "kill");
+    nodes[first].wait_for_read(&["GET", "after"], "kill");
 
-    for node in &mut nodes {
-        node.end();
-    }
-    for node in &mut nodes {
-        node.start();
-    }
+    nodes.iter_mut().for_each(Node::end);
+    nodes.iter_mut().for_each(Node::start);
     wait_for_answer(&nodes, &["MGET", "a", "after"], "42\nkill");
     for node in &nodes {
-        wait_for_value(node, "after", "kill");
+        node.wait_for_read(&["GET", "after"], "kill");
     }
 }
 
@@ -110,50 +95,40 @@ fn fill(client: &mut Client, count: usize) {
     }
 }
 
-fn has_snapshot(directory: &Path) -> bool {
-    let mut entries = std::fs::read_dir(directory).unwrap().flatten();
-    entries.any(|entry| entry.path().extension().is_some_and(|word| word == "map"))
-}
-
 fn values_that_are_large_for_the_window_go_on(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
     // The id of a node that saves late.
-    let mut node = Node::new(root.path(), 3);
+    let mut node = Node::temporary(3);
     node.window = Some("4");
     node.found(protocol);
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    node.start_and_lead();
     let mut client = node.connect();
     let value = "v".repeat(1_000_000);
     for number in 0..12 {
         let key = format!("key{number}");
         assert_eq!(client.call(&["SET", &key, &value]), "+OK");
     }
-    wait_for("a snapshot", || has_snapshot(&node.directory).then_some(()));
+    wait_until("a snapshot", || node.has_snapshot());
 }
 
 fn a_full_window_is_compacted_and_a_newcomer_is_sent_the_snapshot(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut founder = Node::new(root.path(), 1);
+    let mut founder = Node::temporary(1);
     founder.window = Some("4");
     founder.found(protocol);
     founder.start();
     let mut client = founder.connect();
-    wait_for("a leader", || founder.leads().then_some(()));
+    founder.wait_to_lead();
     // Three times the window.
     fill(&mut client, 12_000);
-    wait_for("a snapshot", || {
-        has_snapshot(&founder.directory).then_some(())
-    });
+    wait_until("a snapshot", || founder.has_snapshot());
 
-    let mut newcomer = Node::new(root.path(), 2);
+    let mut newcomer = Node::temporary(2);
     newcomer.window = Some("4");
     newcomer.join(&founder);
     newcomer.start();
-    wait_for_value(&newcomer, "key699", &"v".repeat(1000));
-    wait_for("the newcomer's vote", || {
+    newcomer.wait_for_read(&["GET", "key699"], &"v".repeat(1000));
+    wait_until("the newcomer's vote", || {
         let status = client.call(&["RAFT.STATUS"]);
-        (status.matches(" Voter ").count() == 2).then_some(())
+        status.matches(" Voter ").count() == 2
     });
     assert!(
         newcomer.log().contains("receiving a snapshot"),
@@ -161,21 +136,20 @@ fn a_full_window_is_compacted_and_a_newcomer_is_sent_the_snapshot(protocol: &str
         newcomer.log()
     );
     let mut nodes = [founder, newcomer];
-    assert_eq!(ask_leader(&nodes, &["SET", "last", "word"]), "+OK");
+    set_at_leader(&nodes, "last", "word");
 
     // Both come back from a snapshot and the entries after it.
     nodes[0].kill();
     nodes[1].end();
     nodes.iter_mut().for_each(Node::start);
-    let leading = wait_for("a leader", || leader(&nodes));
+    let leading = wait_for_leader(&nodes);
     assert_eq!(ask_leader(&nodes, &["GET", "last"]), "word");
     assert_eq!(ask_leader(&nodes, &["DBSIZE"]), ":701");
-    wait_for_value(&nodes[1 - leading], "last", "word");
+    nodes[1 - leading].wait_for_read(&["GET", "last"], "word");
 }
 
 fn a_leader_that_was_asleep_does_not_answer_with_old_values(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let nodes = trio(protocol, root.path());
+    let nodes = trio(protocol);
     let (first, mut asleep) = set_at_leader(&nodes, "a", "old");
     signal(&nodes[first], Signal::STOP);
     let others = nodes.iter().filter(|node| node.id != nodes[first].id);
@@ -192,9 +166,8 @@ fn a_leader_that_was_asleep_does_not_answer_with_old_values(protocol: &str) {
 }
 
 fn a_removed_node_is_forgotten_and_may_come_back_as_a_new_one(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
-    let leading = wait_for("a leader", || leader(&nodes));
+    let mut nodes = trio(protocol);
+    let leading = wait_for_leader(&nodes);
     let gone = (leading + 1) % 3;
     let id = nodes[gone].id.to_string();
     nodes[gone].kill();
@@ -203,25 +176,28 @@ fn a_removed_node_is_forgotten_and_may_come_back_as_a_new_one(protocol: &str) {
     std::fs::remove_dir_all(&nodes[gone].directory).unwrap();
     let member = nodes[leading].client.to_string();
     let words = nodes[gone].words("join", &["--member", &member]);
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let output = run(&words);
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("in another incarnation"), "{said}");
+    assert_says(
+        String::from_utf8_lossy(&output.stderr),
+        "in another incarnation",
+    );
     assert!(!nodes[gone].directory.exists());
 
     let mut client = nodes[leading].connect();
     remove(&nodes, nodes[gone].id);
-    wait_for("the address to be forgotten", || {
+    wait_until("the address to be forgotten", || {
         let slots = client.call(&["CLUSTER", "SLOTS"]);
-        (!slots.contains(&nodes[gone].client.port().to_string())).then_some(())
+        !slots.contains(&nodes[gone].client.port().to_string())
     });
-    let refused = ask_leader(&nodes, &["RAFT.NODE", "REMOVE", &id]);
-    assert!(refused.contains("is no member"), "{refused}");
-    assert_eq!(ask_leader(&nodes, &["SET", "two", "agree"]), "+OK");
+    assert_says(
+        ask_leader(&nodes, &["RAFT.NODE", "REMOVE", &id]),
+        "is no member",
+    );
+    set_at_leader(&nodes, "two", "agree");
 
     nodes[gone].join(&nodes[leading]);
     nodes[gone].start();
-    wait_for_value(&nodes[gone], "two", "agree");
+    nodes[gone].wait_for_read(&["GET", "two"], "agree");
 }
 
 /// A value that no file of a [`limited`] program has room for.
@@ -229,10 +205,7 @@ const TOO_LARGE_BYTES: usize = 600_000;
 
 /// The program, with a limit on the size of files that stands in for the end of the disk.
 pub(crate) fn limited() -> Command {
-    let mut limited = Command::new("sh");
-    let script = "trap '' XFSZ; ulimit -S -f 1000; exec \"$0\" \"$@\"";
-    limited.args(["-c", script, env!("CARGO_BIN_EXE_kv")]);
-    limited
+    in_shell("trap '' XFSZ; ulimit -S -f 1000;")
 }
 
 /// Lifts the limit of a [`limited`] program, and waits until it has noticed.
@@ -257,16 +230,15 @@ pub(crate) fn has_prlimit() -> bool {
 }
 
 fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
-    let full = wait_for("a leader", || leader(&nodes));
+    let mut nodes = trio(protocol);
+    let full = wait_for_leader(&nodes);
     nodes[full].end();
     nodes[full].start_as(limited(), &[]);
     wait_for("its election", || {
         let id = nodes[full].id.to_string();
         let now = leader(&nodes)?;
         if now != full {
-            nodes[now].connect().call(&["RAFT.TRANSFER_LEADER", &id]);
+            nodes[now].call(&["RAFT.TRANSFER_LEADER", &id]);
         }
         (now == full).then_some(())
     });
@@ -294,26 +266,23 @@ fn a_full_disk_stops_acknowledgements_until_there_is_room(protocol: &str) {
     if !has_prlimit() {
         return;
     }
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
+    let mut node = Node::temporary(1);
     node.found(protocol);
     node.start_as(limited(), &[]);
     let mut client = node.connect();
-    wait_for("a leader", || node.leads().then_some(()));
+    node.wait_to_lead();
     assert_eq!(client.call(&["SET", "early", "fits"]), "+OK");
     // The write that meets the end of the disk is not answered: it may still take place.
     client.push(&["SET", "large", &"v".repeat(TOO_LARGE_BYTES)]);
     let complaint = "cannot store writes, nothing is acknowledged: the disk is full";
-    wait_for("the end of the disk", || {
-        node.log().contains(complaint).then_some(())
-    });
+    wait_until("the end of the disk", || node.log().contains(complaint));
     assert_eq!(node.field("aof_last_write_status").as_deref(), Some("err"));
-    let refused = node.connect().call(&["SET", "refused", "x"]);
+    let refused = node.call(&["SET", "refused", "x"]);
     assert!(
         refused.starts_with("-MISCONF this node cannot store writes"),
         "{refused}"
     );
-    assert!(refused.contains("free some space"), "{refused}");
+    assert_says(&refused, "free some space");
 
     make_room(&node);
     // What was waiting is answered in the end, and nothing is lost.
@@ -321,8 +290,7 @@ fn a_full_disk_stops_acknowledgements_until_there_is_room(protocol: &str) {
     assert_eq!(client.call(&["SET", "there", "is room"]), "+OK");
     assert_eq!(node.field("aof_last_write_status").as_deref(), Some("ok"));
     node.kill();
-    node.start();
-    wait_for("a leader again", || node.leads().then_some(()));
+    node.start_and_lead();
     let mut client = node.connect();
     assert_eq!(client.call(&["GET", "there"]), "is room");
     assert_eq!(client.call(&["GET", "refused"]), "null");
@@ -332,11 +300,10 @@ fn a_full_disk_stops_acknowledgements_until_there_is_room(protocol: &str) {
 #[slow]
 #[test]
 fn a_node_may_join_before_the_member_it_asks_listens() {
-    let root = tempfile::tempdir().unwrap();
-    let [mut founder, newcomer] = [1, 2].map(|id| Node::new(root.path(), id));
+    let [mut founder, newcomer] = [1, 2].map(Node::temporary);
     founder.init();
     let member = founder.client.to_string();
-    let mut joining = Command::new(env!("CARGO_BIN_EXE_kv"))
+    let mut joining = Command::new(PROGRAM)
         .args(newcomer.words("join", &["--member", &member]))
         .spawn()
         .unwrap();

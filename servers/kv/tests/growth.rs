@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::path::Path;
 
 use crate::stored::{pack, unpack};
-use crate::support::{Node, ask_leader, for_both, form_group, leader, run, wait_for};
+use crate::support::{
+    Node, ask_leader, for_both, form_group, set_at_leader, wait_for, wait_for_leader, wait_until,
+};
 
 for_both! {
     #[slow] snapshots_cost_in_proportion_to_the_writes;
@@ -35,27 +37,14 @@ fn value(number: usize) -> String {
 
 fn fill(nodes: &[Node], numbers: Range<usize>) {
     for number in numbers {
-        assert_eq!(
-            ask_leader(nodes, &["SET", &number.to_string(), &value(number)]),
-            "+OK"
-        );
+        set_at_leader(nodes, &number.to_string(), &value(number));
     }
-}
-
-/// Waits until a node's own map gives this answer.
-#[track_caller]
-fn expect(node: &Node, words: &[&str], answer: &str) {
-    let mut client = node.connect();
-    client.call(&["READONLY"]);
-    wait_for(&format!("{words:?} at node {}", node.id), || {
-        (client.call(words) == answer).then_some(())
-    });
 }
 
 #[track_caller]
 fn check(node: &Node, numbers: Range<usize>) {
     for number in numbers {
-        expect(node, &["GET", &number.to_string()], &value(number));
+        node.wait_for_read(&["GET", &number.to_string()], &value(number));
     }
 }
 
@@ -109,33 +98,27 @@ fn snapshots_cost_in_proportion_to_the_writes(protocol: &str) {
     wait_for("a small snapshot", || {
         saved(&nodes[0]).pop().filter(|size| *size < VALUE_BYTES)
     });
-    wait_for("one file", || {
-        (files(&nodes[0], "snapshot-").len() == 1).then_some(())
-    });
+    wait_until("one file", || files(&nodes[0], "snapshot-").len() == 1);
 }
 
 /// Makes the leader drop the log that a killed or paused member lacks.
 pub(crate) fn drop_log(nodes: &[Node], away: &Node) {
-    let leading = &nodes[wait_for("a leader", || leader(nodes))];
+    let leading = &nodes[wait_for_leader(nodes)];
     let lost = format!("lost the connection to node {}", away.id);
-    wait_for(&lost, || leading.log().contains(&lost).then_some(()));
+    wait_until(&lost, || leading.log().contains(&lost));
     // A backup causes a snapshot.
-    let (member, to) = (
-        leading.client.to_string(),
-        leading.directory.with_extension("dropped"),
-    );
-    let output = run(&["backup", "--member", &member, "--to", to.to_str().unwrap()]);
-    assert!(output.status.success(), "{output:?}");
+    let to = leading.directory.with_extension("dropped");
+    leading.back_up(to.to_str().unwrap());
 }
 
 /// Kills a follower that has all of the log, and returns its place.
 fn kill_follower(nodes: &mut [Node]) -> usize {
-    let away = (wait_for("a leader", || leader(nodes)) + 1) % nodes.len();
+    let away = (wait_for_leader(nodes) + 1) % nodes.len();
     ask_leader(nodes, &["SET", "before", "the kill"]);
-    expect(&nodes[away], &["GET", "before"], "the kill");
+    nodes[away].wait_for_read(&["GET", "before"], "the kill");
     // With this one it stores that the last one is committed.
     ask_leader(nodes, &["DEL", "before"]);
-    expect(&nodes[away], &["EXISTS", "before"], ":0");
+    nodes[away].wait_for_read(&["EXISTS", "before"], ":0");
     nodes[away].kill();
     away
 }
@@ -154,9 +137,7 @@ fn writes_restarts_and_a_catch_up_need_no_snapshot(protocol: &str) {
             // The second attempt begins when the cut of the first is durable.
             let attempts = || node.log().matches("saving the map").count();
             let earlier = attempts();
-            wait_for("a cut at the end", || {
-                (attempts() >= earlier + 2).then_some(())
-            });
+            wait_until("a cut at the end", || attempts() >= earlier + 2);
         }
     }
     nodes.iter_mut().for_each(Node::kill);
@@ -249,9 +230,7 @@ fn the_log_is_kept_for_a_member_that_catches_up_within_a_limit(protocol: &str) {
     fill(&nodes, 8..9);
     unblock(&newcomer, "receiving.tmp");
     check(&newcomer, 0..9);
-    wait_for("one file", || {
-        (files(&nodes[0], "snapshot-").len() == 1).then_some(())
-    });
+    wait_until("one file", || files(&nodes[0], "snapshot-").len() == 1);
 }
 
 fn a_member_gets_a_snapshot_if_the_log_cannot_be_read(protocol: &str) {
@@ -278,17 +257,6 @@ fn a_member_gets_a_snapshot_if_the_log_cannot_be_read(protocol: &str) {
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn a_catch_up_and_a_restart_never_hold_two_maps(protocol: &str) {
-    let peak = |node: &Node| {
-        let status = format!("/proc/{}/status", node.process.pid().unwrap());
-        let status = fs::read_to_string(status).unwrap();
-        let words = status.split_once("VmHWM:").unwrap().1;
-        1024 * words
-            .split_whitespace()
-            .next()
-            .unwrap()
-            .parse::<usize>()
-            .unwrap()
-    };
     let root = tempfile::tempdir().unwrap();
     // What a node takes whatever its map holds: the program, the window and buffers.
     let small = group(protocol, &root.path().join("small"), 1);
@@ -320,17 +288,17 @@ fn a_catch_up_and_a_restart_never_hold_two_maps(protocol: &str) {
             let mut client = nodes[away].connect();
             client.call(&["READONLY"]);
             scope.spawn(move || {
-                wait_for("the load", || {
+                wait_until("the load", || {
                     let answer = requests.iter().fold(String::new(), |_, it| client.call(it));
                     assert!(answer == ":1" || answer.starts_with("-LOADING"), "{answer}");
-                    (client.call(&["EXISTS", "80"]) == ":1").then_some(())
+                    client.call(&["EXISTS", "80"]) == ":1"
                 })
             });
         }
     });
     assert!(received(&nodes[away]) > before);
-    expect(&nodes[away], &["HGET", "hash", "119"], &value(119));
-    let (peak, fixed) = (peak(&nodes[away]), peak(&small[0]));
+    nodes[away].wait_for_read(&["HGET", "hash", "119"], &value(119));
+    let (peak, fixed) = (nodes[away].peak_bytes(), small[0].peak_bytes());
     assert!(
         peak < fixed + 201 * VALUE_BYTES * 13 / 10,
         "{peak}, of which {fixed} are fixed"
@@ -352,8 +320,7 @@ fn node_with_cuts(protocol: &str, root: &Path) -> Vec<Node> {
 #[slow]
 #[test]
 fn only_the_last_window_has_to_fit_a_smaller_one() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = [Node::new(root.path(), 1)];
+    let mut nodes = [Node::temporary(1)];
     nodes[0].window = Some("16");
     form_group("raft", &mut nodes);
     block(&nodes[0], "saving.tmp");
@@ -369,13 +336,7 @@ fn only_the_last_window_has_to_fit_a_smaller_one() {
 fn recovery_keeps_the_log_before_the_window() {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = node_with_cuts("raft", root.path());
-    let output = run(&[
-        "recover",
-        "--accept-data-loss",
-        "--dir",
-        nodes[0].directory.to_str().unwrap(),
-    ]);
-    assert!(output.status.success(), "{output:?}");
+    nodes[0].recover(&[]);
     nodes[0].start();
     fill(&nodes, 28..29);
     let mut newcomer = Node::new(root.path(), 2);
@@ -394,10 +355,7 @@ fn a_stored_log_with_cuts_opens_whole_but_not_without_its_snapshot(protocol: &st
     let root = tempfile::tempdir().unwrap();
     unpack(&format!("cuts-{protocol}"), root.path());
     let mut node = Node::new(root.path(), 1);
-    node.options = vec![
-        format!("--listen={}", node.client),
-        format!("--peer-listen={}", node.peer),
-    ];
+    node.insist_on_addresses();
     let (snapshot, aside) = (
         files(&node, "snapshot-").remove(0),
         root.path().join("aside"),

@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Client, Node, free_addresses, run, settled_leader, trio, wait_for};
+use crate::support::{
+    Client, Node, Stop, free_addresses, settled_leader, succeed, trio, wait_until,
+};
 use servers::{Import, Valkey, assert_same, dump, play};
 
 /// Every type, with the odd states of streams: pending entries that were trimmed or deleted, an
@@ -58,8 +60,7 @@ fn fill_large(client: &mut Client) {
 #[track_caller]
 fn cluster(member: &Node, line: &str) {
     let line = format!("cluster {line} --member {}", member.client);
-    let output = run(&Vec::from_iter(line.split(' ')));
-    assert!(output.status.success(), "{line}: {output:?}");
+    succeed(&Vec::from_iter(line.split(' ')));
 }
 
 /// Writes until it is told to stop, and connects again after a kill.
@@ -80,20 +81,11 @@ fn write(source: SocketAddr, is_stopped: &AtomicBool) {
     }
 }
 
-/// Stops the writer also when an assertion fails.
-struct Stop<'a>(&'a AtomicBool);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Relaxed);
-    }
-}
-
 #[test]
 #[ignore = "cargo xtask clients"]
 fn a_busy_source_arrives_whole_though_it_the_import_and_a_leader_are_killed_and_slots_move() {
-    let [root, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let (mut nodes, alone) = (trio("raft", root.path()), Node::alone(other.path(), "raft"));
+    let root = tempfile::tempdir().unwrap();
+    let (mut nodes, alone) = (trio("raft"), Node::alone("raft"));
     let add = format!("add --group {}", alone.client);
     for line in ["create", &add, "move --slots 0-999 --to 2"] {
         cluster(&nodes[0], line);
@@ -108,9 +100,7 @@ fn a_busy_source_arrives_whole_though_it_the_import_and_a_leader_are_killed_and_
         scope.spawn(|| write(from, &is_stopped));
         let mut import = start();
         import.wait_for("copying");
-        wait_for("a key", || {
-            (alone.connect().call(&["DBSIZE"]) != ":0").then_some(())
-        });
+        wait_until("a key", || alone.call(&["DBSIZE"]) != ":0");
         drop(import);
 
         let mut import = start();
@@ -137,10 +127,7 @@ fn a_busy_source_arrives_whole_though_it_the_import_and_a_leader_are_killed_and_
 #[ignore = "cargo xtask clients"]
 fn changes_without_a_notification_arrive_and_each_planted_difference_is_repaired() {
     let root = tempfile::tempdir().unwrap();
-    let (source, target) = (
-        Valkey::start(root.path(), ""),
-        Node::alone(root.path(), "raft"),
-    );
+    let (source, target) = (Valkey::start(root.path(), ""), Node::alone("raft"));
     let start = |options| Import::start(root.path(), source.address, target.client, options);
     let client = &mut source.connect();
     play(client, "SELECT 1\nSET flushed 1\nSELECT 0\nSET swapped 1");
@@ -148,9 +135,9 @@ fn changes_without_a_notification_arrive_and_each_planted_difference_is_repaired
     first.wait_for("following");
     for (line, key) in [("SWAPDB 0 1", "flushed"), ("FLUSHALL\nSET new 1", "new")] {
         play(client, line);
-        wait_for(key, || {
-            let keys = target.connect().call(&["KEYS", "*"]);
-            (keys.lines().count() == 2 && keys.contains(key)).then_some(())
+        wait_until(key, || {
+            let keys = target.call(&["KEYS", "*"]);
+            keys.lines().count() == 2 && keys.contains(key)
         });
     }
     play(client, SMALL);
@@ -179,17 +166,14 @@ fn changes_without_a_notification_arrive_and_each_planted_difference_is_repaired
     // From now on the keys belong to the applications.
     play(&mut target.connect(), "SET text newer");
     start("").ends(1, &["the target has 10 keys and no unfinished import"]);
-    assert_eq!(target.connect().call(&["GET", "text"]), "newer");
+    assert_eq!(target.call(&["GET", "text"]), "newer");
 }
 
 #[test]
 #[ignore = "cargo xtask clients"]
 fn the_check_names_every_obstacle_before_any_write_and_counts_memory_as_kv_does() {
     let root = tempfile::tempdir().unwrap();
-    let (source, target) = (
-        Valkey::start(root.path(), ""),
-        Node::alone(root.path(), "raft"),
-    );
+    let (source, target) = (Valkey::start(root.path(), ""), Node::alone("raft"));
     let start = |options| Import::start(root.path(), source.address, target.client, options);
     let (client, kv) = (&mut source.connect(), &mut target.connect());
     cluster(&target, "create");
@@ -251,10 +235,7 @@ fn the_check_names_every_obstacle_before_any_write_and_counts_memory_as_kv_does(
 #[ignore = "cargo xtask clients"]
 fn an_import_does_not_end_well_while_either_end_is_written_to() {
     let root = tempfile::tempdir().unwrap();
-    let (source, target) = (
-        Valkey::start(root.path(), ""),
-        Node::alone(root.path(), "raft"),
-    );
+    let (source, target) = (Valkey::start(root.path(), ""), Node::alone("raft"));
     let start = |options| Import::start(root.path(), source.address, target.client, options);
     let is_stopped = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -270,7 +251,7 @@ fn an_import_does_not_end_well_while_either_end_is_written_to() {
     play(&mut target.connect(), "SET foreign 1");
     import.cut();
     import.ends(1, &["another client writes"]);
-    assert_eq!(target.connect().call(&["GET", "foreign"]), "1");
+    assert_eq!(target.call(&["GET", "foreign"]), "1");
     // A failed cut-over ends the pause.
     play(&mut source.connect(), "SET later 1");
 }
@@ -286,7 +267,7 @@ fn a_clustered_source_is_renamed_and_stays_paused_after_the_cut_over() {
     for number in 0..20 {
         everywhere(&["SET", &format!("old:{number}"), "early"]);
     }
-    let target = Node::alone(root.path(), "raft");
+    let target = Node::alone("raft");
     let options = "--follow --pause 600 --rename old:={new}:";
     let mut import = Import::start(root.path(), masters[0].address, target.client, options);
     import.wait_for("following");

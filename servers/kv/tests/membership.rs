@@ -1,8 +1,8 @@
 //! Demotion and promotion of voters, and recovery from one survivor after the loss of a majority.
 
 use crate::support::{
-    self, Node, ask_leader, for_both, form_group, refusal, run, set_at_leader, stable_trio, trio,
-    wait_for,
+    Node, ask_leader, assert_says, for_both, form_group, refusal, run, set_at_leader, stable_trio,
+    succeed, trio, wait_for_leader, wait_until,
 };
 
 for_both! {
@@ -16,41 +16,33 @@ fn words<'a>(node: &'a Node, more: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn holds(node: &Node, key: &str, value: &str) {
-    wait_for("the value", || {
+    wait_until("the value", || {
         let mut client = node.connect();
         client.call(&["READONLY"]);
-        (client.call(&["GET", key]) == value).then_some(())
+        client.call(&["GET", key]) == value
     });
 }
 
 #[slow]
 #[test]
 fn a_survivor_goes_on_with_what_it_holds() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio("raft", root.path());
+    let mut nodes = trio("raft");
     let (leading, _) = set_at_leader(&nodes, "one", "kept");
     let last = (leading + 1) % 3;
     holds(&nodes[last], "one", "kept");
-    let running = refusal(&words(&nodes[last], &[]));
-    assert!(running.contains("in use"), "{running}");
+    assert_says(refusal(&words(&nodes[last], &[])), "in use");
     for node in &mut nodes {
         node.kill();
     }
     // Asked only, it changes nothing.
     for _ in 0..2 {
-        let output = run(&words(&nodes[last], &[]));
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(
-            output.status.success() && said.contains("nothing was changed"),
-            "{said}"
-        );
-        assert!(said.contains("voter of group"), "{said}");
+        let said = succeed(&words(&nodes[last], &[]));
+        assert_says(&said, "nothing was changed");
+        assert_says(&said, "voter of group");
     }
-    let output = run(&words(&nodes[last], &["--accept-data-loss"]));
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(
-        output.status.success() && said.contains("the only one"),
-        "{said}"
+    assert_says(
+        succeed(&words(&nodes[last], &["--accept-data-loss"])),
+        "the only one",
     );
     // The old majority comes back, and does not meet it.
     for number in (0..3).filter(|number| *number != last) {
@@ -62,17 +54,12 @@ fn a_survivor_goes_on_with_what_it_holds() {
     for number in (0..3).filter(|number| *number != last) {
         nodes[number].kill();
         let port = nodes[number].client.port().to_string();
-        wait_for("its address to be forgotten", || {
-            (!client.call(&["CLUSTER", "SLOTS"]).contains(&port)).then_some(())
+        wait_until("its address to be forgotten", || {
+            !client.call(&["CLUSTER", "SLOTS"]).contains(&port)
         });
         std::fs::remove_dir_all(&nodes[number].directory).unwrap();
     }
-    let joining = (last + 1) % 3;
-    let (a, b) = nodes.split_at_mut(joining.max(last));
-    let (member, newcomer) = match last < joining {
-        true => (&a[last], &mut b[0]),
-        false => (&b[0], &mut a[joining]),
-    };
+    let [member, newcomer] = nodes.get_disjoint_mut([last, (last + 1) % 3]).unwrap();
     newcomer.join(member);
     newcomer.start();
     holds(newcomer, "two", "new");
@@ -82,20 +69,18 @@ fn a_survivor_goes_on_with_what_it_holds() {
 #[slow]
 #[test]
 fn a_group_grows_although_a_voter_has_never_greeted_its_leader() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio("raft", root.path());
+    let mut nodes = trio("raft");
     nodes.iter_mut().for_each(Node::kill);
     nodes[..2].iter_mut().for_each(Node::start);
-    let leading = wait_for("a leader", || support::leader(&nodes));
-    Node::new(root.path(), 4).join(&nodes[leading]);
+    let leading = wait_for_leader(&nodes);
+    Node::temporary(4).join(&nodes[leading]);
 }
 
 /// The leader lets no more wait for its commit than the smallest window takes. The other writes go on after the commit.
 #[slow]
 #[test]
 fn writes_that_wait_for_a_smaller_window_go_on_without_a_snapshot() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = [1, 2].map(|id| Node::new(root.path(), id));
+    let mut nodes = [1, 2].map(Node::temporary);
     nodes[1].window = Some("4");
     form_group("raft", &mut nodes);
     let value = "v".repeat(1_000_000);
@@ -109,9 +94,8 @@ fn writes_that_wait_for_a_smaller_window_go_on_without_a_snapshot() {
 }
 
 fn a_demoted_node_stays_a_learner_until_it_is_promoted(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let nodes = stable_trio(protocol, root.path(), &[]);
-    let leading = wait_for("a leader", || support::leader(&nodes));
+    let nodes = stable_trio(protocol, &[]);
+    let leading = wait_for_leader(&nodes);
     let ask = |words: &[&str]| ask_leader(&nodes, words);
     let node = &nodes[(leading + 1) % 3];
     let id = node.id.to_string();
@@ -124,9 +108,7 @@ fn a_demoted_node_stays_a_learner_until_it_is_promoted(protocol: &str) {
     for _ in 0..2 {
         assert_eq!(ask(&["RAFT.NODE", "DEMOTE", &id]), "+OK");
     }
-    wait_for("the vote to be gone", || {
-        table().contains("learner").then_some(())
-    });
+    wait_until("the vote to be gone", || table().contains("learner"));
     assert_eq!(ask(&["SET", "still", "here"]), "+OK");
     holds(node, "still", "here");
     assert!(
@@ -134,9 +116,6 @@ fn a_demoted_node_stays_a_learner_until_it_is_promoted(protocol: &str) {
         "level, and still without a vote"
     );
     assert_eq!(ask(&["RAFT.NODE", "PROMOTE", &id]), "+OK");
-    wait_for("the vote to be back", || {
-        (!table().contains("learner")).then_some(())
-    });
-    let unknown = ask(&["RAFT.NODE", "DEMOTE", "77"]);
-    assert!(unknown.contains("is no member"), "{unknown}");
+    wait_until("the vote to be back", || !table().contains("learner"));
+    assert_says(ask(&["RAFT.NODE", "DEMOTE", "77"]), "is no member");
 }

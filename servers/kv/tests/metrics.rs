@@ -2,13 +2,13 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
 
 use harness::monitoring::{Server, missing};
 
 use crate::disasters::wait_for_latest_version;
 use crate::support::{
-    Node, expect, free_addresses, remove, run, set_at_leader, wait_for, with_one_leader,
+    Node, assert_says, expect, free_addresses, remove, run, set_at_leader, wait_for, wait_until,
+    with_one_leader,
 };
 
 /// Sends bytes and returns everything that comes back.
@@ -49,8 +49,8 @@ pub(crate) fn is_ok_to_stop(member: &Node, id: u64) -> bool {
         .success()
 }
 
-fn node(root: &Path, id: u64) -> (Node, SocketAddr) {
-    let mut node = Node::new(root, id);
+fn node(id: u64) -> (Node, SocketAddr) {
+    let mut node = Node::temporary(id);
     let [metrics] = free_addresses();
     node.options = ["--metrics", &metrics.to_string(), "--max-memory", "1gb"]
         .map(str::to_owned)
@@ -61,9 +61,7 @@ fn node(root: &Path, id: u64) -> (Node, SocketAddr) {
 #[slow]
 #[test]
 fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut nodes, metrics): (Vec<Node>, Vec<SocketAddr>) =
-        (1..=3).map(|id| node(root.path(), id)).unzip();
+    let (mut nodes, metrics): (Vec<Node>, Vec<SocketAddr>) = (1..=3).map(node).unzip();
     for index in 0..3 {
         match index {
             0 => nodes[index].init(),
@@ -122,8 +120,8 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
     nodes[other].kill();
     assert!(!is_ok_to_stop(&nodes[first], nodes[first].id));
     set_at_leader(&nodes, "meanwhile", "y");
-    wait_for("leave to stop the dead node", || {
-        is_ok_to_stop(&nodes[first], nodes[other].id).then_some(())
+    wait_until("leave to stop the dead node", || {
+        is_ok_to_stop(&nodes[first], nodes[other].id)
     });
     nodes[other].start();
     wait_for("readiness again", || {
@@ -137,9 +135,9 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
     // A removed node is not ready, and then it ends.
     let third = (first + 2) % 3;
     remove(&nodes, nodes[third].id);
-    wait_for("the end of a removed node's readiness", || {
+    wait_until("the end of a removed node's readiness", || {
         let answer = fetch(metrics[third], "/readyz");
-        answer.is_none_or(|(status, _)| status == 503).then_some(())
+        answer.is_none_or(|(status, _)| status == 503)
     });
 
     // A node without a majority is alive and not ready.
@@ -155,8 +153,7 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
 
 #[test]
 fn requests_that_make_no_sense_are_answered_and_do_no_harm() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut node, metrics) = node(root.path(), 1);
+    let (mut node, metrics) = node(1);
     node.init();
     node.start();
     wait_for("the port", || fetch(metrics, "/livez"));
@@ -175,7 +172,7 @@ fn requests_that_make_no_sense_are_answered_and_do_no_harm() {
     let head = starts(ask(metrics, "HEAD", "/metrics"), "HTTP/1.1 200 ");
     assert!(head.ends_with("\r\n\r\n"), "{head}");
     let kind = "content-type: text/plain; version=0.0.4";
-    assert!(head.contains(kind), "{head}");
+    assert_says(&head, kind);
     assert!(
         ask(metrics, "GET", "/livez?verbose")
             .unwrap()
@@ -188,15 +185,14 @@ fn requests_that_make_no_sense_are_answered_and_do_no_harm() {
         .collect();
     wait_for("an answer", || fetch(metrics, "/livez"));
     drop(silent);
-    assert_eq!(node.connect().call(&["PING"]), "+PONG");
+    assert_eq!(node.call(&["PING"]), "+PONG");
     node.end();
 }
 
 #[slow]
 #[test]
 fn silent_connections_make_room_for_a_scrape_and_time_out() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut node, metrics) = node(root.path(), 1);
+    let (mut node, metrics) = node(1);
     node.init();
     node.start();
     wait_for("the port", || fetch(metrics, "/livez"));

@@ -11,9 +11,11 @@ use std::fs;
 use std::path::Path;
 
 use hashring::handoff::Slots;
-use kv::state::operation::{Change, Draft, Operation, ShardChange};
+use kv::state::operation::{Change, Draft, ShardChange};
 use kv::state::store::{ALL_SLOTS, Arrival, CROSSSLOT, Item, Mark, Outcome, Step, Store, View};
-use maps::{CLUSTER, Maps, saved, slot};
+use maps::{CLUSTER, Maps, slot};
+
+use crate::support::{decoded, saved};
 
 const WRITES: [&str; 7] = [
     "SET {a}string 1 PX 5000",
@@ -320,8 +322,7 @@ fn stored_logs_lead_to_the_stored_maps_and_their_move_goes_on() {
     let load = |maps: &mut Maps, id, name: &str| {
         let read = |kind| fs::read(folder.join(format!("shard-{name}.{kind}"))).unwrap();
         let (log, mut replayed) = (read("operations"), Store::default());
-        kv::chaos::fuzz::framed(&log)
-            .for_each(|entry| replayed.replay(&Operation::decode(entry).unwrap()));
+        kv::chaos::fuzz::framed(&log).for_each(|entry| replayed.replay(&decoded(entry)));
         maps.load(id, &read("map"));
         assert!(*maps.store(id) == replayed);
     };

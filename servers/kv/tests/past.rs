@@ -6,8 +6,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, expect, for_both, leader, refusal, run, signal, trio,
-    wait_for,
+    Client, Node, Signal, ask_leader, assert_says, expect, for_both, leader, refusal,
+    set_at_leader, signal, succeed, trio, wait_for, wait_for_leader, wait_until,
 };
 
 for_both! {
@@ -31,7 +31,7 @@ fn wait_until_met(other: &Node, node: &Node) {
 
 /// Two nodes have acknowledged a key while node 2 was away. Nobody runs, and node 3 has an earlier directory than then.
 fn put_back(protocol: &str, root: &Path) -> Vec<Node> {
-    let mut nodes = trio(protocol, root);
+    let mut nodes = trio(protocol);
     let [other, witness, old] = [0, 1, 2];
     nodes[old].end();
     let copy = root.join("copy");
@@ -43,7 +43,7 @@ fn put_back(protocol: &str, root: &Path) -> Vec<Node> {
     for _ in 0..50 {
         wait_for("a write", || {
             let leading = leader(&nodes)?;
-            (nodes[leading].connect().call(&["SET", "key", "kept"]) == "+OK").then_some(())
+            (nodes[leading].call(&["SET", "key", "kept"]) == "+OK").then_some(())
         });
     }
     nodes[other].kill();
@@ -66,27 +66,23 @@ fn a_node_from_the_past_ends_and_nothing_acknowledged_is_lost(protocol: &str) {
             said.starts_with("kv: the data directory is an older copy"),
             "{said}"
         );
-        assert!(said.contains("`RAFT.NODE REMOVE 3`"), "{said}");
+        assert_says(&said, "`RAFT.NODE REMOVE 3`");
     }
     nodes[other].start();
     wait_for("the value", || {
         let leading = leader(&nodes)?;
-        expect(&nodes[leading].connect().call(&["GET", "key"]), "kept")
+        expect(&nodes[leading].call(&["GET", "key"]), "kept")
     });
 }
 
 /// The image is from the node's latest start, so only its leader's match index gives it away.
 fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     let image = root.path().join("image");
     let write = |nodes: &[Node], index: usize| {
         let count = ask_leader(nodes, &["INCR", "count"]);
-        let mut client = nodes[index].connect();
-        client.call(&["READONLY"]);
-        wait_for("the write", || {
-            (client.call(&["GET", "count"]) == count[1..]).then_some(())
-        });
+        nodes[index].wait_for_read(&["GET", "count"], &count[1..]);
     };
     // A new leader knows no match index, and lets the node catch up. Then the test begins again.
     let (index, status) = wait_for("the end of a follower", || {
@@ -110,7 +106,7 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         nodes[index].start();
         wait_for("its end, or a new leader", || {
             // With Paxos the node accepts these, so its log has a gap instead of an early end.
-            nodes[leading].connect().call(&["SET", "later", "write"]);
+            nodes[leading].call(&["SET", "later", "write"]);
             let status = nodes[index].process.exit_status();
             (status.is_some() || has_caught_up(&nodes[index])).then(|| Some((index, status?)))
         })
@@ -124,7 +120,7 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         last.ends_with("join again with an empty directory"),
         "{log}"
     );
-    assert_eq!(ask_leader(&nodes, &["SET", "key", "kept"]), "+OK");
+    set_at_leader(&nodes, "key", "kept");
 
     // No leader has to tell it again.
     nodes.iter_mut().for_each(Node::kill);
@@ -133,10 +129,8 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         refusal(&["serve", "--exit-with-stdin", "--dir", directory]),
         last
     );
-    let recovered = run(&["recover", "--accept-data-loss", "--dir", directory]);
-    assert!(recovered.status.success(), "{recovered:?}");
-    nodes[index].start();
-    wait_for("a group of its own", || nodes[index].leads().then_some(()));
+    nodes[index].recover(&[]);
+    nodes[index].start_and_lead();
 }
 
 fn a_node_that_the_others_contradict_stops_and_keeps_its_writes(protocol: &str) {
@@ -150,34 +144,25 @@ fn a_node_that_the_others_contradict_stops_and_keeps_its_writes(protocol: &str) 
     // Logs are compared by their terms. A busy machine may have elected again since the copy, so
     // these two get beyond that term before they write.
     for _ in 0..2 {
-        wait_for("a leader", || leader(&nodes[1..]));
+        wait_for_leader(&nodes[1..]);
         nodes[1..].iter_mut().for_each(Node::kill);
         nodes[1..].iter_mut().for_each(Node::start);
     }
     for _ in 0..5 {
-        assert_eq!(ask_leader(&nodes[1..], &["SET", "key", "later"]), "+OK");
+        set_at_leader(&nodes[1..], "key", "later");
     }
     nodes[0].start();
-    let said = nodes[0].last_words();
-    assert!(said.contains("keep this directory"), "{said}");
+    assert_says(nodes[0].last_words(), "keep this directory");
     let directory = nodes[0].directory.to_str().unwrap();
     let again = refusal(&["serve", "--exit-with-stdin", "--dir", directory]);
-    assert!(again.contains("keep this directory"), "{again}");
+    assert_says(&again, "keep this directory");
 
     // Its writes come out as the message says.
     let (mut copy, file) = ([Node::new(root.path(), 9)], root.path().join("salvage"));
     let file = file.to_str().unwrap();
-    assert!(
-        run(&["recover", "--dir", directory, "--to", file])
-            .status
-            .success()
-    );
+    succeed(&["recover", "--dir", directory, "--to", file]);
     let restore = copy[0].words("restore", &["--from", file]);
-    assert!(
-        run(&Vec::from_iter(restore.iter().map(String::as_str)))
-            .status
-            .success()
-    );
+    succeed(&restore);
     copy[0].start();
     assert_eq!(ask_leader(&copy, &["GET", "key"]), "kept");
     assert_eq!(ask_leader(&nodes[1..], &["GET", "key"]), "later");
@@ -186,14 +171,13 @@ fn a_node_that_the_others_contradict_stops_and_keeps_its_writes(protocol: &str) 
 #[slow]
 #[test]
 fn a_node_that_is_cut_off_says_so_once_and_a_file_gets_no_colours() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio("raft", root.path());
-    let last = (wait_for("a leader", || leader(&nodes)) + 1) % 3;
+    let mut nodes = trio("raft");
+    let last = (wait_for_leader(&nodes) + 1) % 3;
     // The leader dies last, so that it has no successor.
     nodes[(last + 1) % 3].kill();
     nodes[(last + 2) % 3].kill();
     let asks = || nodes[last].log().matches("now PreCandidate").count();
-    wait_for("it to miss its leader", || (asks() > 0).then_some(()));
+    wait_until("it to miss its leader", || asks() > 0);
     let before = asks();
     sleep(Duration::from_secs(3));
     assert_eq!(asks(), before);

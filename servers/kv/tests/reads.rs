@@ -1,13 +1,12 @@
 //! Reads that the leader answers by its clock, with `--lease-drift`.
 
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, for_both, is_excuse, leader, set_at_leader, settled_leader,
-    signal, trio, trio_with, wait_for,
+    Client, Node, Signal, Stop, ask_leader, for_both, is_excuse, leader, set_at_leader,
+    settled_leader, signal, trio, trio_with, wait_for, wait_for_leader, wait_until,
 };
 
 for_both! {
@@ -16,8 +15,8 @@ for_both! {
     #[slow] no_read_is_older_than_what_was_acknowledged_before_it_while_leaders_change_all_the_time;
 }
 
-fn leased(protocol: &str, root: &Path) -> Vec<Node> {
-    trio_with(protocol, root, &["--lease-drift", "1000"])
+fn leased(protocol: &str) -> Vec<Node> {
+    trio_with(protocol, &["--lease-drift", "1000"])
 }
 
 /// Writes and reads by turns, some of it in one go; every read has to see the last write before it.
@@ -62,22 +61,16 @@ fn answers_alone(nodes: &[Node]) -> bool {
 }
 
 fn a_leader_with_a_lease_asks_nobody_and_one_without_does(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let places = ["a", "b"].map(|name| root.path().join(name));
-    places
-        .iter()
-        .for_each(|place| std::fs::create_dir(place).unwrap());
-    let nodes = leased(protocol, &places[0]);
+    let nodes = leased(protocol);
     // Not if this machine is so busy that the lease ends before the read comes.
-    wait_for("a read by lease", || answers_alone(&nodes).then_some(()));
+    wait_until("a read by lease", || answers_alone(&nodes));
     drop(nodes);
-    let nodes = trio(protocol, &places[1]);
+    let nodes = trio(protocol);
     assert!(!answers_alone(&nodes));
 }
 
 fn reads_by_lease_are_right_across_changes_of_leader(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = leased(protocol, root.path());
+    let mut nodes = leased(protocol);
     count(&nodes, 1, 199);
 
     // Transfer leadership as fast as possible, while the old leader's lease is still valid.
@@ -122,22 +115,12 @@ fn reads_by_lease_are_right_across_changes_of_leader(protocol: &str) {
     count(&nodes, 400, 500);
 }
 
-/// Ends the others, also when a check fails.
-struct Over<'a>(&'a AtomicBool);
-
-impl Drop for Over<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, SeqCst);
-    }
-}
-
 fn no_read_is_older_than_what_was_acknowledged_before_it_while_leaders_change_all_the_time(
     protocol: &str,
 ) {
-    let root = tempfile::tempdir().unwrap();
     let nodes = match protocol {
-        "raft" => leased(protocol, root.path()),
-        _ => trio(protocol, root.path()),
+        "raft" => leased(protocol),
+        _ => trio(protocol),
     };
     let (acknowledged, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
     let write = || {
@@ -173,10 +156,10 @@ fn no_read_is_older_than_what_was_acknowledged_before_it_while_leaders_change_al
             .iter()
             .map(|node| scope.spawn(|| read(node)))
             .collect();
-        let over = Over(&is_over);
+        let over = Stop(&is_over);
         for _ in 0..30 {
-            let leading = wait_for("a leader", || leader(&nodes));
-            let answer = nodes[leading].connect().call(&["RAFT.TRANSFER_LEADER"]);
+            let leading = wait_for_leader(&nodes);
+            let answer = nodes[leading].call(&["RAFT.TRANSFER_LEADER"]);
             let is_told = answer == "+OK" || is_excuse(&answer) || answer.starts_with("-ERR node ");
             assert!(is_told, "{answer}");
         }

@@ -32,8 +32,7 @@ fn differences(mut clients: [Client; 2]) -> String {
 
 #[test]
 fn replies_are_those_of_redis() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let found = differences([node.connect(), node.connect()]);
     assert!(found.is_empty(), "{found}");
 }

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    Node, accepted, expect, for_both, leader, remove, run, set_at_leader, settled_leader,
-    stable_trio, trio, wait_for, with_new_trio, with_one_leader,
+    Node, accepted, assert_says, expect, for_both, leader, remove, run, set_at_leader,
+    settled_leader, stable_trio, trio, wait_for, with_new_trio, with_one_leader,
 };
 
 for_both! {
@@ -20,11 +20,7 @@ for_both! {
 fn wait_for_end(node: &mut Node) {
     let status = node.process.expect_exit();
     assert!(status.success(), "{status}");
-    let log = node.log();
-    assert!(
-        log.contains("this node was removed from its group"),
-        "{log}"
-    );
+    assert_says(node.log(), "this node was removed from its group");
 }
 
 fn a_removed_leader_hands_over_and_ends(protocol: &str) {
@@ -61,10 +57,9 @@ fn a_removed_leader_hands_over_and_ends(protocol: &str) {
 #[slow]
 #[test]
 fn paxos_followers_start_no_election_in_the_first_second_of_an_epoch() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio("paxos", root.path());
+    let mut nodes = trio("paxos");
     let start = Instant::now();
-    Node::new(root.path(), 4).join(&nodes[0]);
+    Node::temporary(4).join(&nodes[0]);
     let gone = settled_leader(&nodes);
     nodes[gone].kill();
     wait_for("another leader", || leader(&nodes));
@@ -72,8 +67,7 @@ fn paxos_followers_start_no_election_in_the_first_second_of_an_epoch() {
 }
 
 fn a_removed_follower_ends_and_says_why(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     let leading = settled_leader(&nodes);
     let gone = (leading + 1) % 3;
     remove(&nodes, nodes[gone].id);
@@ -90,8 +84,7 @@ fn contact_millis(status: &str, id: u64) -> Option<u64> {
 }
 
 fn a_healthy_member_is_not_removed_while_another_is_down(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     let leading = settled_leader(&nodes);
     nodes.rotate_left(leading);
     nodes[2].kill();
@@ -121,12 +114,11 @@ fn a_healthy_member_is_not_removed_while_another_is_down(protocol: &str) {
 
 fn a_newcomer_with_the_id_or_address_of_a_member_is_refused(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let nodes = stable_trio(protocol, root.path(), &[]);
+    let nodes = stable_trio(protocol, &[]);
     let leading = settled_leader(&nodes);
     let member = nodes[leading].client.to_string();
     let join = |newcomer: &Node| {
         let words = newcomer.words("join", &["--member", &member]);
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let output = run(&words);
         assert!(!output.status.success());
         assert!(!newcomer.directory.exists(), "nothing is left of it");
@@ -134,13 +126,8 @@ fn a_newcomer_with_the_id_or_address_of_a_member_is_refused(protocol: &str) {
     };
     let mut newcomer = Node::new(root.path(), nodes[(leading + 1) % 3].id);
     newcomer.directory = root.path().join("new");
-    let said = join(&newcomer);
-    assert!(said.contains("run `kv join` with another id"), "{said}");
+    assert_says(join(&newcomer), "run `kv join` with another id");
     let mut newcomer = Node::new(root.path(), 4);
     newcomer.peer = nodes[(leading + 1) % 3].peer;
-    let said = join(&newcomer);
-    assert!(
-        said.contains(&format!("is the one at {}", newcomer.peer)),
-        "{said}"
-    );
+    assert_says(join(&newcomer), &format!("is the one at {}", newcomer.peer));
 }

@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use crate::support::{Client, Node, for_both, leader, trio, wait_for};
+use crate::support::{Client, Node, for_both, leader, trio, wait_for, wait_until};
 
 for_both! {
     #[slow] scripts_on_one_key_lose_nothing_and_keep_the_order_of_a_pipeline;
@@ -16,8 +16,7 @@ const COUNT: &str = "local count = 1 + (redis.call('get', KEYS[1]) or 0) redis.c
 
 fn scripts_on_one_key_lose_nothing_and_keep_the_order_of_a_pipeline(protocol: &str) {
     const ROUNDS: usize = 100;
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let work = |mut client: Client, own: String| {
         for round in 0..ROUNDS {
             client.push(&["SET", &own, &round.to_string()]);
@@ -48,36 +47,32 @@ fn scripts_on_one_key_lose_nothing_and_keep_the_order_of_a_pipeline(protocol: &s
 }
 
 fn followers_get_the_writes_of_a_script_and_run_only_those_that_read(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     let first = wait_for("a script that takes place", || {
         let first = leader(&nodes)?;
         let script = "redis.call('hset', KEYS[1], 'field', 'value') return 1";
-        let reply = nodes[first].connect().call(&["EVAL", script, "1", "hash"]);
+        let reply = nodes[first].call(&["EVAL", script, "1", "hash"]);
         (reply == ":1").then_some(first)
     });
     let read = "return redis.call('hget', KEYS[1], 'field')";
     let mut follower = nodes[(first + 1) % 3].connect();
-    wait_for("the way to the leader", || {
+    wait_until("the way to the leader", || {
         let reply = follower.call(&["EVAL_RO", read, "1", "hash"]);
-        reply.starts_with("-MOVED ").then_some(())
+        reply.starts_with("-MOVED ")
     });
     follower.call(&["READONLY"]);
-    wait_for("the field", || {
-        (follower.call(&["EVAL_RO", read, "1", "hash"]) == "value").then_some(())
+    wait_until("the field", || {
+        follower.call(&["EVAL_RO", read, "1", "hash"]) == "value"
     });
     nodes[first].kill();
     wait_for("the field at the next leader", || {
-        let reply = nodes[leader(&nodes)?]
-            .connect()
-            .call(&["EVAL", read, "1", "hash"]);
+        let reply = nodes[leader(&nodes)?].call(&["EVAL", read, "1", "hash"]);
         (reply == "value").then_some(())
     });
 }
 
 fn a_script_that_is_ended_changes_nothing(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut client = node.connect();
     let endless = "redis.call('incr', KEYS[1]) while true do end";
     // This fits the bound of a script, but no entry of the log.

@@ -5,12 +5,11 @@
 mod clients;
 mod loss;
 
-use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 
-use crate::support::{Client, Node, ask_leader, form_group, wait_for};
+use crate::support::{Client, Node, ask_leader, folder, form_group, group, wait_for, wait_until};
 
 /// The slot of the keys with `{a}`. Those with `{b}` are in slot 3300.
 const SLOT: &str = "15495";
@@ -47,7 +46,7 @@ fn talk(client: &mut Client, dialogue: &[(&str, &str)]) {
 
 fn status(node: &Node, name: &str) -> String {
     let text = wait_for("a status", || {
-        Some(node.connect().call(&["SHARD", "STATUS"])).filter(|text| !text.starts_with('-'))
+        Some(node.call(&["SHARD", "STATUS"])).filter(|text| !text.starts_with('-'))
     });
     let value = text
         .lines()
@@ -57,34 +56,27 @@ fn status(node: &Node, name: &str) -> String {
 
 #[track_caller]
 fn await_status(node: &Node, name: &str, value: &str) {
-    wait_for(&format!("{name}:{value}"), || {
-        (status(node, name) == value).then_some(())
-    });
+    wait_until(&format!("{name}:{value}"), || status(node, name) == value);
 }
 
 fn moved_to(node: &Node) -> String {
     format!("-MOVED {SLOT} {}", node.client)
 }
 
-fn group(root: &Path, name: &str, protocol: &str) -> Node {
-    fs::create_dir(root.join(name)).unwrap();
-    Node::alone(&root.join(name), protocol)
-}
-
 /// A leader, and a learner that forwards requests.
 fn group_with_learner(root: &Path, name: &str) -> [Node; 2] {
-    fs::create_dir(root.join(name)).unwrap();
-    let mut nodes = [1, 2].map(|id| Node::new(&root.join(name), id));
+    let folder = folder(root, name);
+    let mut nodes = [1, 2].map(|id| Node::new(&folder, id));
     nodes[1].options.push("--forward".into());
     form_group("raft", &mut nodes);
-    wait_for("a single voter", || {
+    wait_until("a single voter", || {
         if nodes[1].leads() {
             ask_leader(&nodes, &["RAFT.TRANSFER_LEADER", "1"]);
         }
         let mut client = nodes[0].connect();
         client.call(&["RAFT.NODE", "DEMOTE", "2"]);
         let voters = client.call(&["RAFT.STATUS"]).matches(" Voter ").count();
-        (voters == 1 && nodes[0].leads()).then_some(())
+        voters == 1 && nodes[0].leads()
     });
     nodes
 }
@@ -221,11 +213,10 @@ fn a_large_hash_moves_only_on_request_and_in_pieces_between_other_requests() {
     unite(&one, &two);
     let (mut client, value) = (one.connect(), "x".repeat(1_000_000));
     for field in 0..68 {
-        wait_for("a write", || {
+        wait_until("a write", || {
             client
                 .call(&["HSET", "a", &field.to_string(), &value])
                 .starts_with(':')
-                .then_some(())
         });
     }
     check(&one, &format!("SHARD MOVE 2 {SLOT} 0"), "+OK");

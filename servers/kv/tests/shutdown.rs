@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::support::{
     Client, Node, Signal, ask_leader, for_both, set_at_leader, signal, stable_trio, trio, wait_for,
+    wait_until,
 };
 
 for_both! {
@@ -13,12 +14,10 @@ for_both! {
 }
 
 fn what_was_taken_is_answered_and_kept(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
+    let mut node = Node::temporary(1);
     node.found(protocol);
     for (name, sent) in [("TERM", Signal::TERM), ("INT", Signal::INT)] {
-        node.start();
-        wait_for("a leader", || node.leads().then_some(()));
+        node.start_and_lead();
         let mut idle = node.connect();
         assert_eq!(idle.call(&["PING"]), "+PONG");
         let mut client = node.connect();
@@ -38,8 +37,7 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
         assert_eq!(idle.answer(), "");
         assert_eq!(node.process.expect_exit().code(), Some(0), "{}", node.log());
         assert!(node.log().contains("all clients are answered"));
-        node.start();
-        wait_for("a leader", || node.leads().then_some(()));
+        node.start_and_lead();
         // Each that was taken is answered, and none but those took place.
         let mut client = node.connect();
         // Only a read waits for what was acknowledged before.
@@ -51,8 +49,7 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
 }
 
 fn a_leader_that_ends_hands_over_and_nobody_waits_for_an_election(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let nodes = stable_trio(protocol, root.path(), &[]);
+    let nodes = stable_trio(protocol, &[]);
     let (first, _client) = set_at_leader(&nodes, "a", "1");
     let timeouts = |node: &Node| node.log().matches("now PreCandidate").count();
     let before = Vec::from_iter(nodes.iter().map(timeouts));
@@ -93,8 +90,7 @@ fn stranded(nodes: &mut [Node]) -> (usize, Client) {
 }
 
 fn who_cannot_be_answered_is_told_so_in_time(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     let (first, mut client) = stranded(&mut nodes);
     // A client that never reads keeps nobody from ending.
     let mut deaf = nodes[first].connect();
@@ -103,9 +99,7 @@ fn who_cannot_be_answered_is_told_so_in_time(protocol: &str) {
     std::thread::sleep(Duration::from_millis(100));
     signal(&nodes[first], Signal::TERM);
     let address = nodes[first].client;
-    wait_for("no new clients", || {
-        Client::connect(address).is_none().then_some(())
-    });
+    wait_until("no new clients", || Client::connect(address).is_none());
     // Not only when there is nobody any more who could let them in.
     let log = nodes[first].log();
     assert!(!log.contains("could not be answered in time"), "{log}");
@@ -120,12 +114,11 @@ fn who_cannot_be_answered_is_told_so_in_time(protocol: &str) {
 #[slow]
 #[test]
 fn a_second_signal_ends_at_once() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio("raft", root.path());
+    let mut nodes = trio("raft");
     let (first, mut client) = stranded(&mut nodes);
     signal(&nodes[first], Signal::TERM);
-    wait_for("the first signal", || {
-        nodes[first].log().contains("SIGTERM: ending").then_some(())
+    wait_until("the first signal", || {
+        nodes[first].log().contains("SIGTERM: ending")
     });
     signal(&nodes[first], Signal::TERM);
     let code = nodes[first].process.expect_exit().code();

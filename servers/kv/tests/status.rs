@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    Node, ask_leader, for_both, free_addresses, refusal, remove, run, set_at_leader,
-    settled_leader, stable_trio, trio, wait_for, with_one_leader,
+    Node, ask_leader, assert_says, for_both, free_addresses, refusal, remove, set_at_leader,
+    settled_leader, stable_trio, succeed, trio, wait_for, wait_until, with_one_leader,
 };
 
 for_both! {
@@ -19,9 +19,7 @@ const MOMENT: Duration = Duration::from_millis(1);
 
 /// The lines of `kv status`, asked of that node.
 fn status(node: &Node) -> Vec<String> {
-    let output = run(&["status", "--member", &node.client.to_string()]);
-    assert!(output.status.success(), "{output:?}");
-    let said = String::from_utf8(output.stdout).unwrap();
+    let said = succeed(&["status", "--member", &node.client.to_string()]);
     said.lines().map(str::to_owned).collect()
 }
 
@@ -33,8 +31,7 @@ fn row(lines: &[String], id: u64) -> Option<Vec<&str>> {
 }
 
 fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = stable_trio(protocol, root.path(), &[]);
+    let mut nodes = stable_trio(protocol, &[]);
     set_at_leader(&nodes, "a", "1");
     // Any member can be asked.
     let (first, lines) = with_one_leader(&nodes, |first| {
@@ -66,15 +63,15 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     assert_eq!(row(&lines, nodes[other].id).unwrap()[2], "-");
     let gone = format!("node {} does not answer: ", nodes[other].id);
     assert!(lines.last().unwrap().starts_with(&gone), "{lines:?}");
-    let info = nodes[first].connect().call(&["RAFT.INFO"]);
+    let info = nodes[first].call(&["RAFT.INFO"]);
     let expected = format!("id={},state=disconnected,voting=yes", nodes[other].id);
-    assert!(info.contains(&expected), "{info}");
-    assert!(info.contains("num_voting_nodes:3\r\n"), "{info}");
+    assert_says(&info, &expected);
+    assert_says(&info, "num_voting_nodes:3\r\n");
 
     remove(&nodes, nodes[other].id);
-    wait_for("two rows", || {
+    wait_until("two rows", || {
         let lines = status(&nodes[first]);
-        (lines.len() == 5 && row(&lines, nodes[other].id).is_none()).then_some(())
+        lines.len() == 5 && row(&lines, nodes[other].id).is_none()
     });
     // It comes back as a new node.
     std::fs::remove_dir_all(&nodes[other].directory).unwrap();
@@ -87,7 +84,7 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
 
     let [nobody] = free_addresses();
     let told = refusal(&["status", "--member", &nobody.to_string()]);
-    assert!(told.contains(&nobody.to_string()), "{told}");
+    assert_says(&told, &nobody.to_string());
 }
 
 /// Transfers leadership, to a named member or to the most up-to-date one. A write behind the request
@@ -105,9 +102,9 @@ fn transfer_unnoticed(nodes: &[Node], is_named: bool, value: &str) -> Option<()>
     }
     client.push(&["SET", "a", value]);
     let mut reads = BTreeSet::new();
-    wait_for("the end of the transfer", || {
+    wait_until("the end of the transfer", || {
         reads.insert(reader.call(&["GET", "a"]));
-        client.is_answered_within(MOMENT).then_some(())
+        client.is_answered_within(MOMENT)
     });
     let last_read = reader.call(&["GET", "a"]);
     let answers = [first, client.answer(), client.answer(), last_read];
@@ -134,15 +131,14 @@ fn transfer_unnoticed(nodes: &[Node], is_named: bool, value: &str) -> Option<()>
 }
 
 fn leadership_is_transferred_on_request(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let nodes = trio(protocol, root.path());
+    let nodes = trio(protocol);
     set_at_leader(&nodes, "a", "1");
     let (_, [own, stranger]) = with_one_leader(&nodes, |first| {
         let mut client = nodes[first].connect();
         let ids = [nodes[first].id, 9];
         Some(ids.map(|id| client.call(&["RAFT.TRANSFER_LEADER", &id.to_string()])))
     });
-    assert!(own.contains("leads already"), "{own}");
+    assert_says(&own, "leads already");
     assert!(stranger.starts_with("-ERR node 9 "), "{stranger}");
     for _ in 0..11 {
         wait_for("a transfer", || transfer_unnoticed(&nodes, true, "1"));

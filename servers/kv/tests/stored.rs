@@ -3,13 +3,16 @@
 //! `tests/specimens/README.md` says how they were made. They never change.
 
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::support::{Client, Node, for_both, form_group, leader, refusal, run, wait_for};
+use crate::support::{
+    Client, Node, assert_says, for_both, form_group, leader, refusal, succeed, wait_for,
+    wait_for_leader, wait_until,
+};
 use crate::upgrade::Program;
 
 for_both! {
@@ -31,14 +34,16 @@ fn nodes(protocol: &str, root: &Path) -> Vec<Node> {
         "raft" => 1,
         _ => 2,
     };
-    let node = |id| {
-        let mut node = Node::new(root, id);
-        let address = |port| SocketAddr::from((Ipv4Addr::new(127, 61, subnet, id as u8), port));
-        (node.client, node.peer) = (address(7001), address(8001));
-        node.window = Some("4");
-        node
-    };
-    (1..=3).map(node).collect()
+    (1..=3).map(|id| stored_node(root, subnet, id)).collect()
+}
+
+/// A node at the fixed addresses that a fixture has stored.
+pub(crate) fn stored_node(root: &Path, subnet: u8, id: u8) -> Node {
+    let mut node = Node::new(root, id.into());
+    let address = |port| SocketAddr::from(([127, 61, subnet, id], port));
+    (node.client, node.peer) = (address(7001), address(8001));
+    node.window = Some("4");
+    node
 }
 
 /// Keeps other runs of this test away from these addresses.
@@ -71,9 +76,9 @@ fn check(node: &Node, count: usize) {
     let mut client = node.connect();
     client.call(&["READONLY"]);
     // The counter is the last one that was written.
-    wait_for("all keys", || {
+    wait_until("all keys", || {
         let expected = [format!(":{}", count + 1), count.to_string()];
-        ([client.call(&["DBSIZE"]), client.call(&["GET", "counter"])] == expected).then_some(())
+        [client.call(&["DBSIZE"]), client.call(&["GET", "counter"])] == expected
     });
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     for number in 0..count {
@@ -112,11 +117,6 @@ fn write(client: &mut Client, numbers: core::ops::Range<usize>) {
     }
 }
 
-pub(crate) fn has_snapshot(node: &Node) -> bool {
-    let mut entries = fs::read_dir(&node.directory).unwrap().flatten();
-    entries.any(|entry| entry.path().extension().is_some_and(|word| word == "map"))
-}
-
 fn specimens_are_written(protocol: &str) {
     let _reserved = reserve(protocol);
     let root = tempfile::tempdir().unwrap();
@@ -128,7 +128,7 @@ fn specimens_are_written(protocol: &str) {
     wait_for("the first node to lead", || {
         let now = leader(&nodes)?;
         if now != 0 {
-            nodes[now].connect().call(&["RAFT.TRANSFER_LEADER", "1"]);
+            nodes[now].call(&["RAFT.TRANSFER_LEADER", "1"]);
         }
         (now == 0).then_some(())
     });
@@ -137,7 +137,7 @@ fn specimens_are_written(protocol: &str) {
     // The log fills until the map is saved.
     let filler = "v".repeat(10_000);
     wait_for("a snapshot of each", || {
-        if nodes.iter().all(has_snapshot) {
+        if nodes.iter().all(Node::has_snapshot) {
             return Some(());
         }
         assert_eq!(client.call(&["SET", "gone", &filler]), "+OK");
@@ -172,21 +172,21 @@ fn a_group_of_the_first_release_has_all_that_it_had_and_goes_on(protocol: &str) 
     let root = tempfile::tempdir().unwrap();
     unpack(protocol, root.path());
     let mut nodes = nodes(protocol, root.path());
-    assert!(nodes.iter().all(has_snapshot));
+    assert!(nodes.iter().all(Node::has_snapshot));
     // Only the first one has the change in its log, and with it the next members need no third.
     nodes[..2].iter_mut().for_each(Node::start);
     wait_for("the change to be completed", || {
-        let status = nodes[leader(&nodes)?].connect().call(&["RAFT.STATUS"]);
+        let status = nodes[leader(&nodes)?].call(&["RAFT.STATUS"]);
         (status.matches(" Voter ").count() == 2 && !status.contains("\n3 ")).then_some(())
     });
     nodes[..2].iter().for_each(|node| check(node, LOGGED));
 
     // They go on, also after another start.
-    let leading = wait_for("a leader", || leader(&nodes));
+    let leading = wait_for_leader(&nodes);
     write(&mut nodes[leading].connect(), LOGGED..LOGGED + 5);
     nodes[..2].iter_mut().for_each(Node::end);
     nodes[..2].iter_mut().for_each(Node::start);
-    wait_for("a leader", || leader(&nodes));
+    wait_for_leader(&nodes);
     nodes[..2].iter().for_each(|node| check(node, LOGGED + 5));
 }
 
@@ -197,11 +197,11 @@ fn what_one_node_alone_had_in_its_log_gives_way(protocol: &str) {
     let mut nodes = nodes(protocol, root.path());
     // Two of three have never heard of a change.
     nodes[1..].iter_mut().for_each(Node::start);
-    let leading = wait_for("a leader", || leader(&nodes));
+    let leading = wait_for_leader(&nodes);
     write(&mut nodes[leading].connect(), LOGGED..LOGGED + 5);
     nodes[0].start();
     nodes.iter().for_each(|node| check(node, LOGGED + 5));
-    let status = nodes[leading].connect().call(&["RAFT.STATUS"]);
+    let status = nodes[leading].call(&["RAFT.STATUS"]);
     assert_eq!(status.matches(" Voter ").count(), 3, "{status}");
 }
 
@@ -219,13 +219,11 @@ fn a_damaged_specimen_is_refused_by_name(protocol: &str) {
     let mut damaged = whole.clone();
     damaged[30] ^= 1;
     fs::write(&map, damaged).unwrap();
-    let said = serve();
-    assert!(said.contains("damaged"), "{said}");
+    assert_says(serve(), "damaged");
     let mut other = whole.clone();
     other[7] = 9;
     fs::write(&map, other).unwrap();
-    let said = serve();
-    assert!(said.contains("saved map of version 9"), "{said}");
+    assert_says(serve(), "saved map of version 9");
 
     fs::write(&map, whole).unwrap();
     let journal = node.directory.join("kv.redb");
@@ -237,8 +235,7 @@ fn a_damaged_specimen_is_refused_by_name(protocol: &str) {
         bytes[place] ^= 1;
     }
     fs::write(&journal, bytes).unwrap();
-    let said = serve();
-    assert!(said.contains("kv.redb is damaged"), "{said}");
+    assert_says(serve(), "kv.redb is damaged");
 }
 
 #[test]
@@ -250,9 +247,7 @@ fn a_released_directory_is_recovered_and_migrated_only_with_consent() {
     let directory = node.directory.clone();
     let read = |name: &str| fs::read(directory.join(name)).ok();
     let recover = |more: &[&str]| {
-        let output = run(&[&["recover", "--dir", directory.to_str().unwrap()], more].concat());
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).unwrap()
+        succeed(&[&["recover", "--dir", directory.to_str().unwrap()], more].concat())
     };
     let database = read("kv.redb");
     assert!(recover(&[]).contains("nothing was changed"));
@@ -265,8 +260,7 @@ fn a_released_directory_is_recovered_and_migrated_only_with_consent() {
         let cluster = format!("cluster {}\n", &group[..16]);
         let identity = String::from_utf8(read("identity").unwrap()).unwrap();
         assert!(identity.contains(&cluster), "{identity} {report}");
-        node.start();
-        wait_for("a leader", || node.leads().then_some(()));
+        node.start_and_lead();
         check(node, count);
         write(&mut node.connect(), count..count + 1);
         node.end();

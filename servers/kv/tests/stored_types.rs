@@ -3,14 +3,16 @@
 //! writing. The same holds for directories in the formats of `node-io`.
 //! `tests/specimens/README.md` says how they were made.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{env, fs};
 
-use crate::stored::{pack, reserve, unpack};
-use crate::support::{Client, Node, ask_leader, for_both, form_group, leader, run, wait_for};
+use crate::stored::{pack, reserve, stored_node, unpack};
+use crate::support::{
+    Client, Node, ask_leader, for_both, form_group, set_at_leader, succeed, wait_for_leader,
+    wait_until,
+};
 
 for_both! {
     released_directories_keep_their_hashes_and_streams;
@@ -130,12 +132,8 @@ fn write(client: &mut Client, prefix: &str) {
 }
 
 fn check(node: &Node, prefixes: &[&str]) {
-    let mut client = node.connect();
-    client.call(&["READONLY"]);
     let size = format!(":{}", prefixes.len() * KEYS_PER_PREFIX);
-    wait_for("all keys", || {
-        (client.call(&["DBSIZE"]) == size).then_some(())
-    });
+    let mut client = node.wait_for_read(&["DBSIZE"], &size);
     for prefix in prefixes {
         for line in READS.trim().lines() {
             let (request, expected) = line.split_once(" -> ").unwrap();
@@ -167,7 +165,7 @@ fn check(node: &Node, prefixes: &[&str]) {
 /// Checks all that is stored, writes to old and new keys, and finds that again after a restart.
 fn check_and_write(nodes: &mut [Node]) {
     nodes.iter_mut().for_each(Node::start);
-    let leading = wait_for("a leader", || leader(nodes));
+    let leading = wait_for_leader(nodes);
     nodes.iter().for_each(|node| check(node, &PREFIXES));
     let mut client = nodes[leading].connect();
     write(&mut client, "new:");
@@ -191,13 +189,7 @@ fn check_and_write(nodes: &mut [Node]) {
 /// The stored nodes know each other's addresses, so these are fixed.
 fn nodes(protocol: &str, root: &Path) -> [Node; 2] {
     let subnet = if protocol == "raft" { 3 } else { 4 };
-    [1, 2].map(|id| {
-        let mut node = Node::new(root, id.into());
-        let address = |port| SocketAddr::from((Ipv4Addr::new(127, 61, subnet, id), port));
-        (node.client, node.peer) = (address(7001), address(8001));
-        node.window = Some("4");
-        node
-    })
+    [1, 2].map(|id| stored_node(root, subnet, id))
 }
 
 /// Whether a saved map of the node contains this text.
@@ -234,9 +226,7 @@ fn restore(name: &str, protocol: &str, root: &Path) -> Node {
     let manifest = env!("CARGO_MANIFEST_DIR");
     let backup = format!("{manifest}/tests/specimens/{name}.backup");
     let node = Node::new(root, 1);
-    let words = node.words("restore", &["--from", &backup, "--protocol", protocol]);
-    let output = run(&Vec::from_iter(words.iter().map(String::as_str)));
-    assert!(output.status.success(), "{output:?}");
+    succeed(&node.words("restore", &["--from", &backup, "--protocol", protocol]));
     node
 }
 
@@ -282,14 +272,14 @@ fn write_directories(protocol: &str, fixture: &str, root: &Path) -> [Node; 2] {
     (nodes[1].client, nodes[1].peer) = (client.parse().unwrap(), peer.parse().unwrap());
     nodes[1].options = vec!["--listen".into(), client, "--peer-listen".into(), peer];
     nodes[1].start();
-    assert_eq!(ask_leader(&nodes, &["SET", "gone", "x"]), "+OK");
-    let mut client = nodes[wait_for("a leader", || leader(&nodes))].connect();
+    set_at_leader(&nodes, "gone", "x");
+    let mut client = nodes[wait_for_leader(&nodes)].connect();
     write(&mut client, PREFIXES[0]);
     let filler = "v".repeat(50_000);
-    wait_for("a saved map on each node", || {
+    wait_until("a saved map on each node", || {
         assert_eq!(client.call(&["SET", "gone", &filler]), "+OK");
         let is_saved = |node| has_saved(node, "saved:scripted");
-        nodes.iter().all(is_saved).then_some(())
+        nodes.iter().all(is_saved)
     });
     client.call(&["DEL", "gone"]);
     write(&mut client, PREFIXES[1]);
@@ -310,9 +300,9 @@ fn fixtures_are_written(protocol: &str) {
     let mut nodes = write_directories(protocol, "types", root.path());
     // The backup comes last, so that it cannot move the logged keys into a saved map.
     nodes.iter_mut().for_each(Node::start);
-    back_up(&nodes[wait_for("a leader", || leader(&nodes))], protocol);
+    back_up(&nodes[wait_for_leader(&nodes)], protocol);
 
-    let node = Node::alone(&root.path().join("strings"), protocol);
+    let node = Node::alone(protocol);
     let mut client = node.connect();
     assert_eq!(call(&mut client, "MSETNX text a other b", ""), ":1");
     assert_eq!(call(&mut client, "PEXPIREAT text 4102444800789", ""), ":1");

@@ -3,6 +3,7 @@
 use crate::metrics::sample;
 use crate::support::{
     Client, Node, Signal, for_both, form_group, free_addresses, leader, signal, trio, wait_for,
+    wait_for_leader, wait_until,
 };
 
 for_both! {
@@ -15,7 +16,7 @@ for_both! {
 /// Lets the leader answer a request that may be repeated.
 fn ask(nodes: &[Node], words: &[&str]) -> String {
     wait_for("a leader that answers", || {
-        let reply = nodes[leader(nodes)?].connect().call(words);
+        let reply = nodes[leader(nodes)?].call(words);
         (!reply.starts_with('-')).then_some(reply)
     })
 }
@@ -40,9 +41,8 @@ pub(crate) fn hear(client: &mut Client) -> (String, String) {
 }
 
 fn a_watcher_goes_on_at_another_node_and_misses_nothing(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
-    let first = wait_for("a leader", || leader(&nodes));
+    let mut nodes = trio(protocol);
+    let first = wait_for_leader(&nodes);
     let [second, third] = [1, 2].map(|step| (first + step) % 3);
     let [mut lost, mut steady] =
         [first, second].map(|node| subscribe(&nodes[node], "psubscribe", "__changes@now__:app:*"));
@@ -105,11 +105,10 @@ fn a_watcher_goes_on_at_another_node_and_misses_nothing(protocol: &str) {
 }
 
 fn a_watcher_is_told_when_the_history_does_not_reach_so_far(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes: Vec<Node> = (1..=3).map(|id| Node::new(root.path(), id)).collect();
+    let mut nodes: Vec<Node> = (1..=3).map(Node::temporary).collect();
     nodes.iter_mut().for_each(|node| node.window = Some("4"));
     form_group(protocol, &mut nodes);
-    let first = wait_for("a leader", || leader(&nodes));
+    let first = wait_for_leader(&nodes);
     let stopped = nodes.remove((first + 1) % 3);
     let mut watcher = subscribe(&stopped, "subscribe", "__changes@now__:key");
     let mut listener = subscribe(&stopped, "subscribe", "news");
@@ -132,19 +131,14 @@ fn a_watcher_is_told_when_the_history_does_not_reach_so_far(protocol: &str) {
 }
 
 fn a_key_that_expires_is_told_of_without_a_write(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut listener = subscribe(&node, "subscribe", "__keyevent@0__:expired");
-    assert_eq!(
-        node.connect().call(&["SET", "lock", "me", "PX", "20"]),
-        "+OK"
-    );
+    assert_eq!(node.call(&["SET", "lock", "me", "PX", "20"]), "+OK");
     assert_eq!(listener.answer(), "message\n__keyevent@0__:expired\nlock");
 }
 
 fn a_node_that_starts_does_not_publish_its_log_again(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     ask(&nodes, &["PUBLISH", "news", "old"]);
     nodes.iter_mut().for_each(Node::kill);
     // Alone it cannot know what is committed.
@@ -163,8 +157,7 @@ fn a_node_that_starts_does_not_publish_its_log_again(protocol: &str) {
 #[slow]
 #[test]
 fn a_subscriber_that_does_not_read_is_cut_off_and_the_others_go_on() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let mut deaf = subscribe(&node, "subscribe", "news");
     // Each message comes to it many times.
     let patterns: Vec<String> = (1..=63).map(|len| "*".repeat(len)).collect();
@@ -173,10 +166,10 @@ fn a_subscriber_that_does_not_read_is_cut_off_and_the_others_go_on() {
     patterns.iter().for_each(|_| drop(deaf.answer()));
     let mut listener = subscribe(&node, "subscribe", "news");
     let (mut client, long) = (node.connect(), "m".repeat(256 * 1024));
-    wait_for("one subscriber", || {
+    wait_until("one subscriber", || {
         let count = client.call(&["PUBLISH", "news", &long]);
         assert!(listener.answer().ends_with(&long));
-        (count == ":1").then_some(())
+        count == ":1"
     });
     assert_eq!(client.call(&["PUBSUB", "NUMPAT"]), ":0");
 }
@@ -184,8 +177,7 @@ fn a_subscriber_that_does_not_read_is_cut_off_and_the_others_go_on() {
 #[slow]
 #[test]
 fn a_node_without_its_group_does_not_keep_subscribers_waiting_for_ever() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio("raft", root.path());
+    let mut nodes = trio("raft");
     nodes.iter_mut().for_each(Node::kill);
     let [metrics] = free_addresses();
     nodes[0].options = vec!["--metrics".into(), metrics.to_string()];
@@ -201,8 +193,7 @@ fn a_node_without_its_group_does_not_keep_subscribers_waiting_for_ever() {
 #[slow]
 #[test]
 fn a_request_that_takes_many_turns_confirms_each_name_once() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let names: Vec<String> = (0..20_000).map(|number| number.to_string()).collect();
     let mut client = node.connect();
     let words = ["SUBSCRIBE"]
@@ -218,10 +209,9 @@ fn a_request_that_takes_many_turns_confirms_each_name_once() {
 #[slow]
 #[test]
 fn a_watcher_without_a_place_is_refused_and_one_of_another_group_has_missed_something() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     for name in ["__changes@", "__changes@17__:key", "__changes@-1-1__:key"] {
-        let reply = node.connect().call(&["SUBSCRIBE", "news", name]);
+        let reply = node.call(&["SUBSCRIBE", "news", name]);
         assert!(reply.starts_with("-ERR a watcher subscribes to"), "{reply}");
     }
     let mut watcher = subscribe(&node, "subscribe", "__changes@99999-1__:key");
@@ -231,8 +221,7 @@ fn a_watcher_without_a_place_is_refused_and_one_of_another_group_has_missed_some
 #[slow]
 #[test]
 fn a_history_longer_than_a_subscribers_buffer_comes_in_parts() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let (place, _) = hear(&mut subscribe(&node, "subscribe", "__changes@now__:k"));
     let mut client = node.connect();
     let words = [&["MSET"][..], &["k", "v"].repeat(3_000)].concat();
@@ -255,8 +244,7 @@ fn a_history_longer_than_a_subscribers_buffer_comes_in_parts() {
 #[slow]
 #[test]
 fn the_subscriptions_of_one_client_take_at_most_32_mib() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let mut client = node.connect();
     for number in 10..42 {
         let name = format!("{number}{}", "n".repeat(1024 * 1024 - 256 - 2));

@@ -4,7 +4,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Signal, ask_leader, for_both, run, set_at_leader, settled_leader, signal, stable_trio,
+    Signal, ask_leader, assert_says, for_both, run, set_at_leader, settled_leader, signal,
+    stable_trio,
 };
 
 for_both! {
@@ -12,8 +13,7 @@ for_both! {
 }
 
 fn a_long_timeout_outlasts_a_pause_and_still_replaces_a_hung_leader(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = stable_trio(protocol, root.path(), &[]);
+    let mut nodes = stable_trio(protocol, &[]);
     let (first, _) = set_at_leader(&nodes, "a", "1");
     nodes.rotate_left(first);
     let term = nodes[0].field("raft_term");
@@ -36,6 +36,6 @@ fn a_timeout_out_of_range_is_refused() {
         let output = run(&["serve", "--dir", "none", "--election-timeout", timeout]);
         let said = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{said}");
-        assert!(said.contains("from 500 to 4000 milliseconds"), "{said}");
+        assert_says(&said, "from 500 to 4000 milliseconds");
     }
 }

@@ -31,7 +31,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::support::{Node, free_addresses, refusal, run, wait_for};
+use crate::support::{Node, assert_says, block_on, free_addresses, refusal, run, wait_for};
 
 const PASSWORD: &str = "open sesame";
 
@@ -57,25 +57,24 @@ fn make(word: &str, node: &Node, more: &[&str]) -> std::process::Output {
     Command::new(&node.program).args(words).output().unwrap()
 }
 
+/// Like `make`, which has to succeed.
+#[track_caller]
+fn prepare(word: &str, node: &Node, more: &[&str]) {
+    let output = make(word, node, more);
+    assert!(output.status.success(), "{output:?}");
+}
+
 #[track_caller]
 fn found(node: &mut Node) {
-    let output = make("init", node, &[]);
-    assert!(output.status.success(), "{output:?}");
+    prepare("init", node, &[]);
     node.skip_wait();
     node.start();
 }
 
 #[track_caller]
 fn join(node: &mut Node, member: &Node) {
-    let output = make("join", node, &["--member", &member.client.to_string()]);
-    assert!(output.status.success(), "{output:?}");
+    prepare("join", node, &["--member", &member.client.to_string()]);
     node.start();
-}
-
-fn block_on<T>(work: impl Future<Output = T>) -> T {
-    let runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = { runtime }.enable_all().build().unwrap();
-    runtime.block_on(work)
 }
 
 /// What a client that trusts this authority is answered.
@@ -154,18 +153,22 @@ fn nodes_of_one_authority_agree_and_clients_see_who_they_are() {
         ])
     };
     let table = String::from_utf8(status(&ours).stdout).unwrap();
-    assert!(table.contains(", led by node 1 in term"), "{table}");
-    assert!(table.contains("node 2 does not answer"), "{table}");
-    let told = String::from_utf8(status(&theirs).stderr).unwrap();
-    assert!(told.contains("UnknownIssuer"), "{told}");
+    assert_says(&table, ", led by node 1 in term");
+    assert_says(&table, "node 2 does not answer");
+    assert_says(
+        String::from_utf8(status(&theirs).stderr).unwrap(),
+        "UnknownIssuer",
+    );
 
     // A client sees that somebody else's server is none of its authority.
-    let told = call(first.client, &theirs, &["PING"]).unwrap_err();
-    assert!(told.contains("UnknownIssuer"), "{told}");
+    assert_says(
+        call(first.client, &theirs, &["PING"]).unwrap_err(),
+        "UnknownIssuer",
+    );
     let told = tell(first.client, b"*1\r\n$4\r\nPING\r\n");
     assert!(told.starts_with("-ERR this port takes only TLS"), "{told}");
     let told = tell(metrics, b"GET /livez HTTP/1.1\r\n\r\n");
-    assert!(told.contains("\r\n\r\nthis port takes only TLS"), "{told}");
+    assert_says(&told, "\r\n\r\nthis port takes only TLS");
     let live = block_on(async {
         let connector = client(&ours.certificate()).unwrap();
         let name = address_name(metrics.ip());
@@ -251,35 +254,32 @@ fn certificates_that_are_of_no_use_are_refused_at_the_start() {
             "no private key in",
         ),
     ] {
-        let told = told(&files);
-        assert!(told.contains(expected), "{told}");
+        assert_says(told(&files), expected);
         assert!(!root.path().join("n1").exists());
     }
 
     // Addresses that others reach want certificates, and a password.
     let mut node = node(root.path(), 1, &right);
     node.client = "192.0.2.1:7000".parse().unwrap();
-    let output = make("init", &node, &[]);
-    assert!(output.status.success(), "{output:?}");
+    prepare("init", &node, &[]);
     let directory = node.directory.to_str().unwrap();
     let told = refusal(&["serve", "--dir", directory]);
-    assert!(told.contains("--listen 192.0.2.1:7000 is not"), "{told}");
-    assert!(told.contains("give --tls-cert"), "{told}");
+    assert_says(&told, "--listen 192.0.2.1:7000 is not");
+    assert_says(&told, "give --tls-cert");
     let here = Node::new(root.path(), 2);
     here.init();
     let mut plain = here;
-    plain.start();
-    wait_for("a leader", || plain.leads().then_some(()));
+    plain.start_and_lead();
     let told = call(plain.client, &ours, &["PING"]).unwrap_err();
-    assert!(told.contains("it does not speak TLS"), "{told}");
+    assert_says(&told, "it does not speak TLS");
     plain.end();
     let here = plain.directory.to_str().unwrap();
     let told = refusal(&["serve", "--dir", here, "--metrics", "192.0.2.1:9"]);
-    assert!(told.contains("--metrics 192.0.2.1:9 is not"), "{told}");
+    assert_says(&told, "--metrics 192.0.2.1:9 is not");
     let words = right.flags();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let told = refusal(&[&["serve", "--dir", directory], &words[..]].concat());
-    assert!(told.contains("give --password-file"), "{told}");
+    assert_says(&told, "give --password-file");
 }
 
 /// A stand-in that has the certificate of node `owner`, and claims to be node `id`.
@@ -341,10 +341,7 @@ fn a_peer_has_to_prove_by_certificate_which_node_it_is() {
         Ok(Welcome::OWN)
     );
     let told = greet(&first, &stand_in(&three, 3, 2, group)).unwrap_err();
-    assert!(
-        told.contains("its certificate is not that of node 2"),
-        "{told}"
-    );
+    assert_says(&told, "its certificate is not that of node 2");
     wait_for_line(
         &first,
         "it says that it is node 2, but its certificate is not that of node 2",
@@ -352,15 +349,13 @@ fn a_peer_has_to_prove_by_certificate_which_node_it_is() {
     // Another authority, and none.
     let foreign = theirs.sign("node-2.kv");
     let config = foreign_dialer(&foreign, &ours);
-    let told = failure(&first, &config);
-    assert!(told.contains("alert"), "{told}");
+    assert_says(failure(&first, &config), "alert");
     wait_for_line(
         &first,
         "check the addresses and the authority: invalid peer certificate: UnknownIssuer",
     );
     let anonymous = client(&ours.certificate()).unwrap();
-    let told = failure(&first, &anonymous);
-    assert!(told.contains("alert"), "{told}");
+    assert_says(failure(&first, &anonymous), "alert");
     wait_for_line(&first, "it shows no certificate");
     // A node without TLS is told so.
     let identity = Greeting::new("kv", group, NodeId::new(3), 1).identity;
@@ -371,7 +366,7 @@ fn a_peer_has_to_prove_by_certificate_which_node_it_is() {
         1,
     );
     let told = greet(&first, &plain.unwrap()).unwrap_err();
-    assert!(told.contains("only one of the two speaks TLS"), "{told}");
+    assert_says(&told, "only one of the two speaks TLS");
     wait_for_line(&first, "it does not speak TLS");
 
     // Where node 2 should be, node 3 answers.

@@ -31,8 +31,7 @@ fn pipeline(client: &mut Client, requests: &[&str]) -> Vec<String> {
 const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.";
 
 fn a_transaction_takes_place_whole_and_is_answered_in_order(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut client = node.connect();
     let answers = pipeline(
         &mut client,
@@ -121,8 +120,7 @@ fn a_transaction_takes_place_whole_and_is_answered_in_order(protocol: &str) {
 
 /// As docs/recipes.md takes it.
 fn a_lock_comes_with_a_number_that_only_grows(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let take = |holder: &str| {
         let set = format!("SET lock {holder} NX PX 30000");
         let requests = ["MULTI", &set, "INCR lock:turn", "EXEC"];
@@ -130,13 +128,12 @@ fn a_lock_comes_with_a_number_that_only_grows(protocol: &str) {
     };
     assert_eq!(take("anna").as_deref(), Some("+OK\n:1"));
     assert_eq!(take("ben").as_deref(), Some("null\n:2"));
-    assert_eq!(node.connect().call(&["DELIFEQ", "lock", "anna"]), ":1");
+    assert_eq!(node.call(&["DELIFEQ", "lock", "anna"]), ":1");
     assert_eq!(take("ben").as_deref(), Some("+OK\n:3"));
 }
 
 fn a_transaction_whose_watched_keys_were_touched_does_not_take_place(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::alone(root.path(), protocol);
+    let mut node = Node::alone(protocol);
     let [mut client, mut other] = [node.connect(), node.connect()];
     // What the other does meanwhile, and whether the transaction takes place then.
     for (meanwhile, is_kept) in [
@@ -163,10 +160,10 @@ fn a_transaction_whose_watched_keys_were_touched_does_not_take_place(protocol: &
         assert_eq!(answers[2], "0");
     }
     // A key that expires is touched by that.
-    wait_for("a watch that begins before the expiry", || {
+    wait_until("a watch that begins before the expiry", || {
         let requests = ["UNWATCH", "SET soon 1 PX 50", "WATCH soon", "EXISTS soon"];
         let answers = requests.map(|request| pipeline(&mut client, &[request]).concat());
-        (answers == ["+OK", "+OK", "+OK", ":1"]).then_some(())
+        answers == ["+OK", "+OK", "+OK", ":1"]
     });
     sleep(Duration::from_millis(80));
     assert_eq!(pipeline(&mut client, &["MULTI", "PING", "EXEC"])[2], "null");
@@ -200,14 +197,12 @@ fn a_transaction_whose_watched_keys_were_touched_does_not_take_place(protocol: &
     // After a restart all of that still stands.
     let keys = client.call(&["MGET", "a", "seen", "done"]);
     node.end();
-    node.start();
-    wait_for("a leader again", || node.leads().then_some(()));
-    assert_eq!(node.connect().call(&["MGET", "a", "seen", "done"]), keys);
+    node.start_and_lead();
+    assert_eq!(node.call(&["MGET", "a", "seen", "done"]), keys);
 }
 
 fn unwatch_outside_a_transaction_forgets_the_keys(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut client = node.connect();
     pipeline(&mut client, &["WATCH a", "SET a 1"]);
     let answers = pipeline(&mut client, &["UNWATCH", "MULTI", "PING", "EXEC"]);
@@ -215,8 +210,7 @@ fn unwatch_outside_a_transaction_forgets_the_keys(protocol: &str) {
 }
 
 fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let nodes = stable_trio(protocol, root.path(), &[]);
+    let nodes = stable_trio(protocol, &[]);
     let (leading, (mut stray, refused, mut client)) = with_one_leader(&nodes, |leading| {
         let [mut client, mut stray] = [0, 1].map(|step| nodes[(leading + step) % 3].connect());
         let refused = pipeline(&mut stray, &["MULTI", "SET a 1", "EXEC", "WATCH a"]);
@@ -236,12 +230,12 @@ fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {
     assert_eq!(refused, ["+OK", &moved, ABORTED, &moved]);
     // A node that reads by itself does so in transactions, too.
     assert_eq!(stray.call(&["READONLY"]), "+OK");
-    wait_for("the follower", || {
+    wait_until("the follower", || {
         let answers = pipeline(
             &mut stray,
             &["WATCH a", "MULTI", "GET a", "EXISTS a", "EXEC"],
         );
-        (answers[4] == "2\n:1").then_some(())
+        answers[4] == "2\n:1"
     });
     assert_eq!(
         pipeline(&mut stray, &["MULTI", "SET a 1", "DISCARD"])[1],
@@ -253,15 +247,13 @@ fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {
     client.call(&["CLUSTER", "INFO"]);
     assert_eq!(client.call(&["WATCH", "a"]), "+OK");
     for _ in 0..2 {
-        let leading = wait_for("a leader", || leader(&nodes));
-        nodes[leading].connect().call(&["RAFT.TRANSFER_LEADER"]);
+        let leading = wait_for_leader(&nodes);
+        nodes[leading].call(&["RAFT.TRANSFER_LEADER"]);
     }
     wait_for("the first leader", || {
         if !nodes[leading].leads() {
             let id = nodes[leading].id.to_string();
-            nodes[leader(&nodes)?]
-                .connect()
-                .call(&["RAFT.TRANSFER_LEADER", &id]);
+            nodes[leader(&nodes)?].call(&["RAFT.TRANSFER_LEADER", &id]);
         }
         nodes[leading].leads().then_some(())
     });
@@ -311,8 +303,7 @@ fn transfer(teller: usize, nodes: &[SocketAddr], is_over: &AtomicBool) -> (usize
 }
 
 fn transfers_between_accounts_keep_their_sum_while_leaders_are_killed(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = trio(protocol);
     let accounts = [
         "MSET", "account0", "0", "account1", "0", "account2", "0", "account3", "0",
     ];
@@ -326,7 +317,7 @@ fn transfers_between_accounts_keep_their_sum_while_leaders_are_killed(protocol: 
         let tellers: Vec<_> = tellers.collect();
         for _ in 0..3 {
             sleep(Duration::from_millis(700));
-            let leading = wait_for("a leader", || leader(&nodes));
+            let leading = wait_for_leader(&nodes);
             nodes[leading].kill();
             wait_for("another leader", || leader(&nodes));
             nodes[leading].start();

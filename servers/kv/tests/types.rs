@@ -63,8 +63,7 @@ fn wait_until(client: &mut Client, request: &str, part: &str) {
 }
 
 fn hashes_and_streams_answer_as_in_redis_alone_and_in_a_transaction(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut client = node.connect();
     for (request, reply) in talk() {
         assert_eq!(say(&mut client, request), reply, "{request}");
@@ -98,8 +97,7 @@ fn hashes_and_streams_answer_as_in_redis_alone_and_in_a_transaction(protocol: &s
 }
 
 fn a_change_to_a_watched_collection_stops_a_transaction(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let (mut client, mut other) = (node.connect(), node.connect());
     for (request, is_a_change) in [
         ("HSET h a 1", true),

@@ -11,7 +11,7 @@ mod writer;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
@@ -23,7 +23,8 @@ use self::peers::{
 };
 use self::writer::Writer;
 use crate::support::{
-    Client, Node, PROGRAM, ask_leader, for_both, form_group, free_addresses, leader, wait_for,
+    Client, Node, PROGRAM, ask_leader, assert_says, for_both, form_group, free_addresses, leader,
+    set_at_leader, wait_for, wait_for_leader, wait_until,
 };
 
 for_both! {
@@ -150,23 +151,19 @@ impl Greeter {
 }
 
 fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let [mut node, member] = [1, 2].map(|id| Node::new(root.path(), id));
+    let [mut node, member] = [1, 2].map(Node::temporary);
     node.found(protocol);
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    node.start_and_lead();
     let greeter = Greeter::listen(member.peer);
     let (peer, client) = (member.peer.to_string(), member.client.to_string());
-    let added = node
-        .connect()
-        .call(&["RAFT.NODE", "ADD", "2", "7", &peer, &client]);
+    let added = node.call(&["RAFT.NODE", "ADD", "2", "7", &peer, &client]);
     assert_eq!(added, "+OK");
     let try_until = |expected: &str| {
-        wait_for(expected, || {
-            let answer = node.connect().call(&["RAFT.TRIAL"]);
+        wait_until(expected, || {
+            let answer = node.call(&["RAFT.TRIAL"]);
             let is_early = answer == "+OK" && expected != answer;
             assert!(!is_early, "{answer}, not {expected}");
-            (answer == expected).then_some(())
+            answer == expected
         });
     };
     try_until("-ERR node 2 is to be upgraded first");
@@ -178,13 +175,13 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
     };
     assert_eq!(exec(), "-ERR node 2 is to be upgraded first");
     assert!(greeter.next(READS_FIRST) > 0, "what is old it is sent");
-    assert_eq!(node.connect().call(&["SET", "old", "entry"]), "+OK");
+    assert_eq!(node.call(&["SET", "old", "entry"]), "+OK");
 
     greeter.say(READS_SECOND);
-    wait_for("a transaction", || (exec() == "+OK").then_some(()));
+    wait_until("a transaction", || exec() == "+OK");
     let script = |text| ["EVAL", text, "0"];
     let increment = script("return redis.call('incr', 'n')");
-    assert_eq!(node.connect().call(&increment), ":1");
+    assert_eq!(node.call(&increment), ":1");
     let publish = script("redis.call('incr', 'n') redis.call('publish', 'news', 'text')");
     for words in [
         &["HSET", "h", "a", "1"][..],
@@ -195,28 +192,23 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
         &publish,
     ] {
         let answer = wait_for("a refusal", || {
-            Some(node.connect().call(words)).filter(|answer| !answer.starts_with("-TRYAGAIN"))
+            Some(node.call(words)).filter(|answer| !answer.starts_with("-TRYAGAIN"))
         });
         assert_eq!(answer, "-ERR node 2 is to be upgraded first");
     }
-    assert_eq!(
-        node.connect()
-            .call(&script("return redis.call('get', 'n')")),
-        "1"
-    );
+    assert_eq!(node.call(&script("return redis.call('get', 'n')")), "1");
 
     // A transaction that would switch budgets on takes place without them.
     let mut client = node.connect();
     client.send(format!("MULTI\r\n{}EXEC\r\n", "APPEND long x\r\n".repeat(20)).as_bytes());
     assert!([(); 22].map(|()| client.answer())[21].ends_with(":20"));
     // Strings keep their old bound.
-    let bound = || {
-        node.connect()
-            .call(&["CONFIG", "GET", "proto-max-bulk-len"])
-    };
-    wait_for("1 MiB", || bound().ends_with("\n1048576").then_some(()));
-    let answer = client.call(&["SET", "long", &"x".repeat(1 << 21)]);
-    assert!(answer.contains(" node 2 is "), "{answer}");
+    let bound = || node.call(&["CONFIG", "GET", "proto-max-bulk-len"]);
+    wait_until("1 MiB", || bound().ends_with("\n1048576"));
+    assert_says(
+        client.call(&["SET", "long", &"x".repeat(1 << 21)]),
+        " node 2 is ",
+    );
     let answer = client.call(&["APPEND", "long", &"x".repeat(1_000_000)]);
     assert_eq!(answer, ":1000020");
     let answer = client.call(&["APPEND", "long", &"x".repeat(50_000)]);
@@ -234,16 +226,12 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
         "{}",
         node.log()
     );
-    assert_eq!(
-        node.connect().call(&["RAFT.TRIAL"]),
-        "+OK",
-        "the log has one"
-    );
+    assert_eq!(node.call(&["RAFT.TRIAL"]), "+OK", "the log has one");
 }
 
 /// Three voters that run the earlier release, made by it.
-fn released_trio(protocol: &str, root: &Path) -> Vec<Node> {
-    let mut nodes = [1, 2, 3].map(|id| Node::new(root, id));
+fn released_trio(protocol: &str) -> Vec<Node> {
+    let mut nodes = [1, 2, 3].map(Node::temporary);
     for node in &mut nodes {
         node.program = Program::Released.path();
         node.window = Some("4");
@@ -266,13 +254,13 @@ fn upgrade_with_snapshot(nodes: &mut [Node], index: usize) {
     // More than the window.
     let padding = "p".repeat(500_000);
     for _ in 0..10 {
-        assert_eq!(ask_leader(nodes, &["SET", "padding", &padding]), "+OK");
+        set_at_leader(nodes, "padding", &padding);
     }
     ask_leader(nodes, &["DEL", "padding"]);
     nodes[index].program = Program::Today.path();
     nodes[index].start();
-    wait_for("a snapshot from the other release", || {
-        (count(&nodes[index]) > before).then_some(())
+    wait_until("a snapshot from the other release", || {
+        count(&nodes[index]) > before
     });
 }
 
@@ -283,7 +271,7 @@ fn roll_back(nodes: &mut [Node], index: usize) {
         check_refusal(&nodes[index]);
     }
     let id = nodes[index].id.to_string();
-    let status = |nodes: &[Node]| Some(nodes[leader(nodes)?].connect().call(&["RAFT.STATUS"]));
+    let status = |nodes: &[Node]| Some(nodes[leader(nodes)?].call(&["RAFT.STATUS"]));
     wait_for("its removal", || {
         let mut leading = nodes[leader(nodes)?].connect();
         let answer = leading.call(&["RAFT.NODE", "REMOVE", &id]);
@@ -291,7 +279,7 @@ fn roll_back(nodes: &mut [Node], index: usize) {
     });
     fs::remove_dir_all(&nodes[index].directory).unwrap();
     nodes[index].program = Program::Released.path();
-    nodes[index].join(&nodes[wait_for("a leader", || leader(nodes))]);
+    nodes[index].join(&nodes[wait_for_leader(nodes)]);
     nodes[index].start();
     wait_for("its vote", || {
         (status(nodes)?.matches(" Voter ").count() == nodes.len()).then_some(())
@@ -324,7 +312,7 @@ fn change_members(nodes: &[Node], index: usize) {
             let id = nodes[index].id.to_string();
             let mut leading = nodes[leader(nodes)?].connect();
             leading.call(&["RAFT.TRANSFER_LEADER", &id]);
-            let answer = nodes[index].connect().call(words);
+            let answer = nodes[index].call(words);
             assert!(!answer.contains("has not answered yet"), "{answer}");
             (answer == "+OK" || answer.ends_with("is no member")).then_some(())
         });
@@ -340,8 +328,7 @@ fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
 }
 
 fn replace_in_order(protocol: &str, order: &[usize]) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = released_trio(protocol, root.path());
+    let mut nodes = released_trio(protocol);
     let version = version_read_by(&nodes[0]).min(Writer::VERSION_MAX);
     let writer = Writer::start(&nodes, version);
     writer.go_on();
@@ -354,8 +341,8 @@ fn replace_in_order(protocol: &str, order: &[usize]) {
     ] {
         for (step, index) in order.iter().copied().enumerate() {
             let node = &nodes[index];
-            wait_for("leave to stop", || {
-                crate::metrics::is_ok_to_stop(node, node.id).then_some(())
+            wait_until("leave to stop", || {
+                crate::metrics::is_ok_to_stop(node, node.id)
             });
             match (program, step) {
                 // Only at the first step is the leader sure to run the other release.
@@ -379,17 +366,16 @@ fn replace_in_order(protocol: &str, order: &[usize]) {
 }
 
 fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = released_trio(protocol, root.path());
+    let mut nodes = released_trio(protocol);
     // Node 3 stays as it is for a while.
     for index in 0..2 {
         Program::Today.replace(&mut nodes[index]);
         wait_until_level(&nodes, index);
     }
-    let try_it = |nodes: &[Node]| Some(nodes[leader(nodes)?].connect().call(&["RAFT.TRIAL"]));
+    let try_it = |nodes: &[Node]| Some(nodes[leader(nodes)?].call(&["RAFT.TRIAL"]));
     wait_for("a refusal", || {
         if leader(&nodes) == Some(2) {
-            nodes[2].connect().call(&["RAFT.TRANSFER_LEADER"]);
+            nodes[2].call(&["RAFT.TRANSFER_LEADER"]);
         }
         let answer = try_it(&nodes)?;
         assert_ne!(answer, "+OK");
@@ -417,25 +403,23 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
             history.contains("\nupgraded\n").then_some(())
         });
     }
-    let mut newcomer = Node::new(root.path(), 4);
+    let mut newcomer = Node::temporary(4);
     newcomer.program = Program::Released.path();
-    newcomer.join(&nodes[wait_for("a leader", || leader(&nodes))]);
+    newcomer.join(&nodes[wait_for_leader(&nodes)]);
     newcomer.start();
     let text = format!(
         "{}: the other end does not answer the handshake; unless it is stopping, check",
         newcomer.peer
     );
-    wait_for("the reason", || {
+    wait_until("the reason", || {
         let logs = nodes.iter().map(Node::log);
-        logs.into_iter()
-            .any(|log| log.contains(&text))
-            .then_some(())
+        logs.into_iter().any(|log| log.contains(&text))
     });
-    assert_eq!(newcomer.connect().call(&["PING"]), "+PONG");
+    assert_eq!(newcomer.call(&["PING"]), "+PONG");
     assert_eq!(field(&newcomer, "applied").as_deref(), Some("0"));
     Program::Today.replace(&mut newcomer);
     wait_for("the newcomer's vote", || {
-        let status = nodes[leader(&nodes)?].connect().call(&["RAFT.STATUS"]);
+        let status = nodes[leader(&nodes)?].call(&["RAFT.STATUS"]);
         (status.matches(" Voter ").count() == 4).then_some(())
     });
 
@@ -443,15 +427,14 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
     nodes.push(newcomer);
     nodes.iter_mut().for_each(Node::end);
     nodes.iter_mut().for_each(Node::start);
-    wait_for("the version of the log", || {
+    wait_until("the version of the log", || {
         let is_known = |node: &Node| field(node, "version").as_deref() == Some("200");
-        nodes.iter().all(is_known).then_some(())
+        nodes.iter().all(is_known)
     });
 }
 
 fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = released_trio(protocol, root.path());
+    let mut nodes = released_trio(protocol);
     for index in 0..2 {
         Program::Today.replace(&mut nodes[index]);
         wait_until_level(&nodes, index);
@@ -461,7 +444,7 @@ fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protoc
     let greeter = Greeter::listen(nodes[2].peer);
     greeter.say(READS_ALL);
     wait_for("the new entry", || {
-        let answer = nodes[leader(&nodes[..2])?].connect().call(&["RAFT.TRIAL"]);
+        let answer = nodes[leader(&nodes[..2])?].call(&["RAFT.TRIAL"]);
         (answer == "+OK").then_some(())
     });
     nodes.iter_mut().for_each(Node::kill);
@@ -474,14 +457,14 @@ fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protoc
     // It is the first that may take over.
     sleep(Duration::from_secs(1));
     nodes[0].start();
-    wait_for("the reason", || {
+    wait_until("the reason", || {
         nodes[2].process.check().unwrap();
-        nodes[0].log().contains(&reason).then_some(())
+        nodes[0].log().contains(&reason)
     });
     nodes[1].start();
-    wait_for("a leader", || leader(&nodes[..2]));
+    wait_for_leader(&nodes[..2]);
     wait_until_level(&nodes, 0);
-    assert_eq!(nodes[2].connect().call(&["PING"]), "+PONG");
+    assert_eq!(nodes[2].call(&["PING"]), "+PONG");
     Program::Today.replace(&mut nodes[2]);
     wait_until_level(&nodes, 2);
 }

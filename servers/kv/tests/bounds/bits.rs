@@ -1,14 +1,14 @@
 //! Bitmaps, HyperLogLogs and the inspection of keys, where `types/random.rs` cannot compare them.
 
-use kv::operation::{Change, Operation, version_of};
+use kv::operation::{Change, version_of};
 use kv::store::{Item, Outcome, Store};
 use kv::timestamp::Timestamp;
 use kv::version::Version;
 
-use super::entries::{apply, encoded, entry, read, saved};
+use super::entries::{apply, encoded, entry, read};
 use super::long::parts;
 use super::{check, number, say};
-use crate::support::Node;
+use crate::support::{Node, decoded, saved};
 
 const SPECIMENS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/specimens");
 
@@ -42,7 +42,7 @@ fn operations_of_the_seventh_version_are_read_and_written_as_in_their_fixture() 
     store.record_events();
     for entry in before {
         assert_eq!(version_of(entry), Version::SEVENTH);
-        store.replay(&Operation::decode(entry).unwrap());
+        store.replay(&decoded(entry));
     }
     let events = [
         (b"a", "setbit"),
@@ -58,12 +58,10 @@ fn operations_of_the_seventh_version_are_read_and_written_as_in_their_fixture() 
     );
     assert_eq!(saved(&store), specimen("seventh.map"));
     let mut store = Store::load(&specimen("seventh.map")).unwrap();
-    store.replay(&Operation::decode(last).unwrap());
+    store.replay(&decoded(last));
     check(&read(&store, "MGET b e"), "C\r\n$10\r\n0123456789");
     check(&read(&store, "PFCOUNT d"), ":3");
-    let steps = log
-        .iter()
-        .map(|entry| store.cost(&Operation::decode(entry).unwrap()).steps);
+    let steps = log.iter().map(|entry| store.cost(&decoded(entry)).steps);
     assert!(steps.eq([0, 256, 512, 1, 8288, 40960, 0, 0, 0]));
 }
 
@@ -72,7 +70,7 @@ fn operations_of_the_seventh_version_are_read_and_written_as_in_their_fixture() 
 fn fixtures_of_the_seventh_version_are_written() {
     let (log, mut store) = (seventh(), Store::default());
     for entry in &log[..log.len() - 1] {
-        store.replay(&Operation::decode(entry).unwrap());
+        store.replay(&decoded(entry));
     }
     std::fs::write(format!("{SPECIMENS}/seventh.operations"), log.concat()).unwrap();
     std::fs::write(format!("{SPECIMENS}/seventh.map"), saved(&store)).unwrap();
@@ -95,7 +93,7 @@ fn hyperloglogs_of_redis_have_its_counts_and_its_registers() {
             key: b"theirs",
             value: &theirs,
         };
-        store.replay(&Operation::decode(&encoded(change)).unwrap());
+        store.replay(&decoded(&encoded(change)));
         check(&read(&store, "PFCOUNT theirs"), count);
         assert!(store.value(b"ours", Timestamp(0)).unwrap()[16..] == theirs[16..]);
         // Redis would trust the count that it has cached.
@@ -125,8 +123,7 @@ fn bits_of_a_long_string_are_cheap_unless_it_grows_again_and_again() {
 
 #[test]
 fn keys_add_up_to_the_used_memory_and_the_slow_log_hides_passwords() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let client = &mut node.connect();
     for text in [
         "CONFIG SET slowlog-log-slower-than 0",
@@ -165,7 +162,7 @@ fn keys_add_up_to_the_used_memory_and_the_slow_log_hides_passwords() {
 #[test]
 fn the_quota_counts_a_hyperloglog_that_one_high_rank_makes_dense() {
     let (mut store, entry) = (Store::default(), entry("PFADD k dUC5Cg7A"));
-    let operation = Operation::decode(&entry).unwrap();
+    let operation = decoded(&entry);
     let growth = store.cost(&operation).growth;
     store.replay(&operation);
     assert!((12_000..=growth).contains(&store.used_memory()), "{growth}");
@@ -173,8 +170,7 @@ fn the_quota_counts_a_hyperloglog_that_one_high_rank_makes_dense() {
 
 #[test]
 fn a_request_that_is_put_off_enters_the_slow_log_once() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let client = &mut node.connect();
     say(client, "CONFIG SET slowlog-log-slower-than 0");
     client.send(b"SET k v\r\nWAIT 0 0\r\n");

@@ -1,16 +1,16 @@
 //! `DUMP` and `RESTORE`, and the work of a search for places.
 
 use kv::command::{self, Command};
-use kv::operation::{Operation, version_of};
+use kv::operation::version_of;
 use kv::store::{Outcome, Store};
 use kv::timestamp::Timestamp;
 use kv::version::Version;
 use resp::Protocol;
 use resp::encode::Encoder;
 
-use super::entries::{apply, encoded, entry, saved};
+use super::entries::{apply, encoded, entry};
 use super::{check, request, say};
-use crate::support::Node;
+use crate::support::{Node, decoded, saved};
 
 const FIXTURE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -78,7 +78,7 @@ fn values_of_every_type_are_restored_as_in_their_fixture() {
     assert_eq!(version_of(&entry(VALUES[5])), Version::SEVENTH);
     for (original, payload) in VALUES.map(dumped) {
         let (mut store, entry) = (Store::default(), restore_entry(&payload));
-        let operation = Operation::decode(&entry).unwrap();
+        let operation = decoded(&entry);
         assert_eq!(version_of(&entry), Version::SEVENTH);
         assert_eq!(store.cost(&operation).growth, original.used_memory());
         assert_eq!(store.apply(&operation), Outcome::Done);
@@ -100,7 +100,7 @@ fn a_forged_payload_is_refused_or_is_a_value_that_commands_can_use() {
             let (mut store, mut forged) = (Store::default(), payload[..len].to_vec());
             forged[at] = byte;
             forged.extend(crc32fast::hash(&forged).to_le_bytes());
-            if store.apply(&Operation::decode(&restore_entry(&forged)).unwrap()) != Outcome::Done {
+            if store.apply(&decoded(&restore_entry(&forged))) != Outcome::Done {
                 assert!(store.is_empty());
                 continue;
             }
@@ -120,8 +120,7 @@ fn a_forged_payload_is_refused_or_is_a_value_that_commands_can_use() {
 
 #[test]
 fn restore_takes_times_replaces_on_request_and_points_to_import() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let (client, (_, ours)) = (&mut node.connect(), dumped(VALUES[1]));
     let theirs = b"\x00\xc0\n\n\x00n\x9fWE\x0e\xaec\xbb";
     for (request, reply, ttl) in [

@@ -15,6 +15,7 @@ use resp::Protocol;
 use resp::encode::Encoder;
 
 use super::{check, request};
+use crate::support::{decoded, saved};
 
 const NOW: Timestamp = Timestamp(1000);
 
@@ -40,7 +41,7 @@ pub(super) fn entry(text: &str) -> Vec<u8> {
 }
 
 pub(super) fn apply(store: &mut Store, text: &str) -> Outcome {
-    store.apply(&Operation::decode(&entry(text)).unwrap())
+    store.apply(&decoded(&entry(text)))
 }
 
 pub(super) fn read(store: &Store, text: &str) -> String {
@@ -54,12 +55,6 @@ pub(super) fn read(store: &Store, text: &str) -> String {
         });
     });
     String::from_utf8(out).unwrap()
-}
-
-pub(super) fn saved(store: &Store) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    store.save(&mut bytes).unwrap();
-    bytes
 }
 
 /// A long string `k`, and a stream `s` with 1,000 entries that are pending for `c`.
@@ -87,7 +82,7 @@ fn a_costly_entry_of_an_older_log_takes_place_without_a_reply() {
 #[test]
 fn a_costly_entry_changes_nothing_once_budgets_are_enforced_even_after_a_snapshot() {
     let mut store = filled();
-    store.replay(&Operation::decode(&encoded(Change::EnforceBudget)).unwrap());
+    store.replay(&decoded(&encoded(Change::EnforceBudget)));
     let mut loaded = Store::load(&saved(&store)).unwrap();
     // Most of them make their own keys costly.
     for (first, then) in [
@@ -137,7 +132,7 @@ fn an_entry_full_of_ordinary_commands_fits_its_budget() {
         "XADD s * f v; ",
     ] {
         let part = entry(&text.repeat(1000));
-        let steps = store.cost(&Operation::decode(&part).unwrap()).steps;
+        let steps = store.cost(&decoded(&part)).steps;
         assert!(steps / part.len() < STEPS_MAX >> 20, "{text}{steps}");
     }
 }
@@ -148,7 +143,7 @@ fn costly_entries_end_the_turn_of_a_follower() {
     store.begin_turn();
     let copy = entry("COPY k l REPLACE");
     let applied = (1..99).find(|_| {
-        store.replay(&Operation::decode(&copy).unwrap());
+        store.replay(&decoded(&copy));
         store.is_turn_over()
     });
     assert_eq!(applied, Some(17));
@@ -176,7 +171,7 @@ fn costs_are_part_of_the_format() {
         "FLUSHALL",
         "XGROUP DELCONSUMER s g c",
     ];
-    let steps = texts.map(|text| store.cost(&Operation::decode(&entry(text)).unwrap()).steps);
+    let steps = texts.map(|text| store.cost(&decoded(&entry(text))).steps);
     assert_eq!(
         steps,
         [
@@ -206,7 +201,7 @@ fn operations_of_the_fourth_version_are_read_and_written_as_in_their_fixture() {
     for entry in written {
         let stored = rest.split_off(..entry.len()).unwrap();
         assert_eq!((stored, version_of(stored)), (&entry[..], Version::FOURTH));
-        store.replay(&Operation::decode(stored).unwrap());
+        store.replay(&decoded(stored));
     }
     assert_eq!(
         read(&store, "MGET a b c"),
@@ -264,7 +259,7 @@ fn replies_have_at_most_so_many_items() {
         store.replay(&Operation { stamp: NOW, change });
     }
     let add = entry("XADD s * f v");
-    let add = Operation::decode(&add).unwrap();
+    let add = decoded(&add);
     names.iter().for_each(|_| store.replay(&add));
     for text in ["KEYS *", "HGETALL h", "XRANGE s - +"] {
         check(&read(&store, text), "more than 250000");
@@ -307,7 +302,7 @@ proptest! {
             for (write, a, b) in round {
                 let text = WRITES.split('|').nth(*write).unwrap().replace(" A", a).replace(" B", b);
                 apply(&mut leader, &text);
-                follower.replay(&Operation::decode(&entry(&text)).unwrap());
+                follower.replay(&decoded(&entry(&text)));
             }
             prop_assert_eq!(&leader, &follower);
             let loaded = Store::load(&saved(&leader)).unwrap();

@@ -5,7 +5,7 @@ use kv::base::budget::{EXCEEDED, NO_ROOM, REPLY_DROPPED};
 
 use super::{capped, check, number, repeat, request, say, transact};
 use crate::metrics::sample;
-use crate::support::{Node, for_both, free_addresses, wait_for};
+use crate::support::{Node, for_both, free_addresses, wait_until};
 
 for_both! {
     #[slow] a_costly_request_is_refused_before_the_log_on_every_path;
@@ -14,8 +14,7 @@ for_both! {
 }
 
 fn a_costly_request_is_refused_before_the_log_on_every_path(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let client = &mut node.connect();
     for text in [
         "SET k x^1000000",
@@ -55,22 +54,19 @@ fn a_costly_request_is_refused_before_the_log_on_every_path(protocol: &str) {
 }
 
 fn a_write_in_flight_does_not_help_a_transaction_past_its_budget(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::alone(root.path(), protocol);
+    let mut node = Node::alone(protocol);
     let mut client = node.connect();
     let appends = "APPEND k x\r\n".repeat(600);
     client.send(format!("SETRANGE k 499999 x\r\nMULTI\r\n{appends}EXEC\r\n").as_bytes());
     (0..602).for_each(|_| drop(client.answer()));
     check(&client.answer(), EXCEEDED);
     node.kill();
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    node.start_and_lead();
     assert_eq!(say(&mut node.connect(), "STRLEN k"), ":500000");
 }
 
 fn a_write_before_watch_in_one_pipeline_is_no_conflict(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut client = node.connect();
     client.send(b"SET k 1\r\nWATCH k\r\nGET k\r\n");
     assert_eq!([(); 3].map(|()| client.answer()), ["+OK", "+OK", "1"]);
@@ -80,8 +76,7 @@ fn a_write_before_watch_in_one_pipeline_is_no_conflict(protocol: &str) {
 #[slow]
 #[test]
 fn the_first_transaction_that_could_be_costly_makes_replicas_check_budgets() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let client = &mut node.connect();
     say(client, "SET k x");
     for (times, entries) in [(16, 1), (17, 2), (17, 1)] {
@@ -94,8 +89,7 @@ fn the_first_transaction_that_could_be_costly_makes_replicas_check_budgets() {
 #[slow]
 #[test]
 fn waiting_reads_of_all_clients_share_one_room_and_none_is_lost() {
-    let root = tempfile::tempdir().unwrap();
-    let node = capped(root.path(), 1400);
+    let node = capped(1400);
     let other = &mut node.connect();
     say(other, "SET k x^1000000");
     let mut clients = [(); 20].map(|()| node.connect());
@@ -103,26 +97,20 @@ fn waiting_reads_of_all_clients_share_one_room_and_none_is_lost() {
         client.send(&request("GET k").repeat(100));
     }
     let kept = || number(&node, "mem_clients_normal");
-    wait_for("the end of the room", || {
-        (kept() >= BACKLOG_BYTES_MAX).then_some(())
-    });
+    wait_until("the end of the room", || kept() >= BACKLOG_BYTES_MAX);
     assert_eq!(say(other, "GET k").len(), 1_000_000);
     check(&say(other, "MGET k#60"), NO_ROOM);
     assert!(kept() <= BACKLOG_BYTES_MAX + clients.len() * (4 << 20));
     (0..100).for_each(|_| assert_eq!(clients[0].answer().len(), 1_000_000));
     drop(clients);
-    wait_for("all the room", || (kept() == 0).then_some(()));
+    wait_until("all the room", || kept() == 0);
 }
 
 #[slow]
 #[test]
 fn a_pipeline_of_costly_requests_lets_the_engine_take_its_turns() {
-    let (root, [metrics]) = (tempfile::tempdir().unwrap(), free_addresses());
-    let mut node = Node::new(root.path(), 1);
-    node.options = vec!["--metrics".into(), metrics.to_string()];
-    node.found("raft");
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    let [metrics] = free_addresses();
+    let node = Node::alone_with("raft", &["--metrics", &metrics.to_string()]);
     let client = &mut node.connect();
     say(client, "SET k x^1000000");
     let turns = || sample(metrics, "kv_turns_total").unwrap();
@@ -134,8 +122,7 @@ fn a_pipeline_of_costly_requests_lets_the_engine_take_its_turns() {
 #[slow]
 #[test]
 fn requests_are_taken_up_to_their_limits_and_no_further() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     say(&mut node.connect(), "XGROUP CREATE s g 0 MKSTREAM");
     say(&mut node.connect(), "HSET h f v");
     for (within, beyond, error) in [
@@ -220,8 +207,7 @@ fn requests_are_taken_up_to_their_limits_and_no_further() {
 #[slow]
 #[test]
 fn a_waiting_reader_is_counted_and_follows_rename_and_copy() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let (writer, reader) = (&mut node.connect(), &mut node.connect());
     say(writer, "XADD a 1 f v");
     say(writer, "XGROUP CREATE a g $");
@@ -235,9 +221,7 @@ fn a_waiting_reader_is_counted_and_follows_rename_and_copy() {
         ),
     ] {
         reader.send(&request(read));
-        wait_for("the reader", || {
-            (number(&node, "blocked_clients") == 1).then_some(())
-        });
+        wait_until("the reader", || number(&node, "blocked_clients") == 1);
         say(writer, write);
         check(&reader.answer(), reply);
         assert_eq!(number(&node, "blocked_clients"), 0);
@@ -247,8 +231,7 @@ fn a_waiting_reader_is_counted_and_follows_rename_and_copy() {
 #[slow]
 #[test]
 fn a_reader_with_a_backlog_beyond_the_budget_gets_a_part_of_it() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let client = &mut node.connect();
     repeat(client, "XADD a * f x^1000000", 16);
     say(client, "XGROUP CREATE a g 0");
@@ -274,8 +257,7 @@ fn a_reader_with_a_backlog_beyond_the_budget_gets_a_part_of_it() {
 #[slow]
 #[test]
 fn a_subscriber_whose_pattern_is_too_costly_is_cut_off_and_the_others_hear() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let [costly, plain, writer] = &mut [(); 3].map(|()| node.connect());
     say(costly, "PSUBSCRIBE *[~b-b^80");
     say(plain, "PSUBSCRIBE *x");

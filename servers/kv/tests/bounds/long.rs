@@ -1,20 +1,22 @@
 //! Strings beyond one log entry, and deletions beyond one budget.
 
-use kv::operation::{Change, Operation, Part};
+use kv::operation::{Change, Part};
 use kv::script::Ahead;
 use kv::store::{Outcome, Store};
 use raft_core::LogIndex;
 
-use super::entries::{apply, encoded, entry, read, saved};
+use super::entries::{apply, encoded, entry, read};
 use super::{check, repeat, request, say, transact};
-use crate::support::{Node, ask_leader, for_both, run, settled_leader, trio_with, wait_for};
+use crate::support::{
+    Node, ask_leader, decoded, for_both, saved, settled_leader, trio_with, wait_for, wait_until,
+};
 
 for_both! {
     #[slow] a_long_string_passes_a_follower_a_small_window_a_restart_and_a_backup;
 }
 
 fn apply_change(store: &mut Store, change: Change<'_>) -> Outcome {
-    store.apply(&Operation::decode(&encoded(change)).unwrap())
+    store.apply(&decoded(&encoded(change)))
 }
 
 /// An operation in three parts.
@@ -65,8 +67,7 @@ fn scripts_of_a_new_leader_wait_for_an_inherited_long_write() {
 #[slow]
 #[test]
 fn a_long_transaction_reads_at_the_time_of_its_writes() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let client = &mut node.connect();
     for line in ["MULTI", "SET k x^6000000 PX 9000000", "PTTL k"] {
         say(client, line);
@@ -77,8 +78,7 @@ fn a_long_transaction_reads_at_the_time_of_its_writes() {
 #[slow]
 #[test]
 fn a_transaction_uses_one_time_for_its_ttls_and_its_reads() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     let client = &mut node.connect();
     for _ in 0..200 {
         for line in ["MULTI", "SET k v PX 9000000", "PTTL k"] {
@@ -137,8 +137,7 @@ fn a_long_range_is_freed_in_steps_also_under_a_new_name() {
 fn the_leader_raises_the_bounds_for_the_first_write_that_needs_them() {
     const SCRIPT: &str = "EVAL return%redis.call(unpack(ARGV)) 0";
     for way in 0..5 {
-        let root = tempfile::tempdir().unwrap();
-        let node = Node::alone(root.path(), "raft");
+        let node = Node::alone("raft");
         let client = &mut node.connect();
         check(&repeat(client, "APPEND small x", 9), ":9");
         check(&say(client, "RAFT.STATUS"), "version\n2\n");
@@ -159,7 +158,7 @@ fn the_leader_raises_the_bounds_for_the_first_write_that_needs_them() {
 
 fn a_long_string_passes_a_follower_a_small_window_a_restart_and_a_backup(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio_with(protocol, root.path(), &["--forward", "--window", "4"]);
+    let mut nodes = trio_with(protocol, &["--forward", "--window", "4"]);
     let leading = settled_leader(&nodes);
     let [near, away] = [1, 2].map(|step| (leading + step) % 3);
     let value = "0123456".repeat(650_000);
@@ -183,20 +182,15 @@ fn a_long_string_passes_a_follower_a_small_window_a_restart_and_a_backup(protoco
     nodes[near].kill();
     nodes[near].start();
     for node in &nodes {
-        wait_for("the string", || {
+        wait_until("the string", || {
             let mut client = node.connect();
             say(&mut client, "READONLY");
-            (say(&mut client, "GET k") == value).then_some(())
+            say(&mut client, "GET k") == value
         });
     }
 
     let file = root.path().join("backup").display().to_string();
-    let member = nodes[away].client.to_string();
-    assert!(
-        run(&["backup", "--member", &member, "--to", &file])
-            .status
-            .success()
-    );
+    nodes[away].back_up(&file);
     let (mut commands, mut longest) = (Vec::new(), Vec::<u8>::new());
     kv::archive::export(file.as_ref(), &mut commands).unwrap();
     kv::answer::for_each_request(&commands, |args| {

@@ -2,20 +2,17 @@
 
 use super::{capped, check, number, request, say, transact};
 use crate::metrics::sample;
-use crate::support::{Node, for_both, free_addresses, wait_for};
+use crate::support::{Node, for_both, free_addresses, wait_until};
 
 for_both! { #[slow] a_full_map_refuses_new_data_before_the_log_and_lets_it_be_removed; }
 
 fn a_full_map_refuses_new_data_before_the_log_and_lets_it_be_removed(protocol: &str) {
     const MAX: usize = 100 * 1024;
-    let (root, [metrics]) = (tempfile::tempdir().unwrap(), free_addresses());
-    let mut node = Node::new(root.path(), 1);
-    node.options = ["--max-memory", "100kb", "--metrics", &metrics.to_string()]
-        .map(str::to_owned)
-        .into();
-    node.found(protocol);
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    let [metrics] = free_addresses();
+    let node = Node::alone_with(
+        protocol,
+        &["--max-memory", "100kb", "--metrics", &metrics.to_string()],
+    );
     let client = &mut node.connect();
     say(client, "RPUSH l a b c");
     say(client, "XGROUP CREATE s g 0 MKSTREAM");
@@ -27,10 +24,8 @@ fn a_full_map_refuses_new_data_before_the_log_and_lets_it_be_removed(protocol: &
     // Writes in flight count, so a pipeline does not get far beyond the limit.
     client.send(&request("XADD s * f x^1000").repeat(500));
     (0..500).for_each(|_| drop(client.answer()));
-    wait_for("a full map", || {
-        say(client, "XADD s * f x^1000")
-            .starts_with("-OOM ")
-            .then_some(())
+    wait_until("a full map", || {
+        say(client, "XADD s * f x^1000").starts_with("-OOM ")
     });
     let (used, last) = (number(&node, "used_memory"), number(&node, "raft_last"));
     assert!((MAX..MAX + 1200).contains(&used), "{used}");
@@ -91,19 +86,13 @@ fn a_full_map_refuses_new_data_before_the_log_and_lets_it_be_removed(protocol: &
 #[slow]
 #[test]
 fn the_default_is_half_of_what_the_system_allows() {
-    let root = tempfile::tempdir().unwrap();
-    assert_eq!(number(&capped(root.path(), 300), "maxmemory"), 150 << 20);
+    assert_eq!(number(&capped(300), "maxmemory"), 150 << 20);
 }
 
 #[slow]
 #[test]
 fn copies_in_flight_long_names_and_new_consumers_do_not_escape_the_limit() {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
-    node.options = vec!["--max-memory".into(), "80kb".into()];
-    node.found("raft");
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    let node = Node::alone_with("raft", &["--max-memory", "80kb"]);
     let client = &mut node.connect();
     for text in [
         "COPY b c_",

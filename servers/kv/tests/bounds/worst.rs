@@ -100,8 +100,7 @@ fn ways(row: &table::Specification, line: &str) -> Vec<Vec<u8>> {
 #[slow]
 #[test]
 fn no_command_exhausts_a_node() {
-    let root = tempfile::tempdir().unwrap();
-    let node = capped(root.path(), MEMORY_MEBIBYTES);
+    let node = capped(MEMORY_MEBIBYTES);
     let mut keeper = node.connect();
     fill(&mut keeper);
     let restore = KEYS

@@ -4,8 +4,8 @@ use std::process::Command;
 
 use loopback::process::output_of;
 
-use super::{add, audit, cluster, group, pair};
-use crate::support::{Node, wait_for};
+use super::{add, audit, cluster, pair};
+use crate::support::{Node, assert_says, group, wait_for};
 
 #[test]
 #[ignore = "cargo xtask clients: needs redis-cli and redis-benchmark"]
@@ -30,7 +30,7 @@ fn the_cluster_modes_of_the_redis_tools_work() {
         "All nodes agree",
         "All 16384 slots covered",
     ] {
-        assert!(said.contains(line), "{said}");
+        assert_says(&said, line);
     }
     let line = format!(
         "--cluster -p {} -q -c 6 -n 300 -r 1000 -t set,get,incr,hset,mset",

@@ -2,8 +2,8 @@
 
 use hashring::interop::redis::slot;
 
-use super::{add, audit, call, cluster, field, folder};
-use crate::support::{Node, ask_leader, form_group, leader, wait_for};
+use super::{add, audit, call, cluster, field};
+use crate::support::{Node, ask_leader, folder, form_group, leader, wait_for, wait_for_leader};
 
 /// Each step, and whether source and target own the slot after it.
 const STEPS: [(&str, [bool; 2]); 6] = [
@@ -32,7 +32,7 @@ fn a_move_survives_failovers_at_each_step() {
 
 fn hold(nodes: &[Node], step: &str) {
     for node in nodes.iter().filter(|node| node.process.is_started()) {
-        assert_eq!(node.connect().call(&["SHARD", "HOLD", step]), "+OK");
+        assert_eq!(node.call(&["SHARD", "HOLD", step]), "+OK");
     }
 }
 
@@ -84,7 +84,7 @@ fn kill_at_each_step(protocol: &str, members: u64) {
         }
 
         for &victim in victims {
-            let leading = wait_for("a leader", || leader(&shards[victim]));
+            let leading = wait_for_leader(&shards[victim]);
             shards[victim][leading].kill();
         }
         hold(&shards[0], "none");

@@ -2,9 +2,12 @@
 
 use std::path::Path;
 
-use super::{add, cluster, group};
+use super::{add, cluster};
 use crate::forward::talk;
-use crate::support::{Node, Signal, ask_leader, for_both, form_group, leader, signal, wait_for};
+use crate::support::{
+    Node, Signal, ask_leader, for_both, form_group, group, leader, signal, wait_for,
+    wait_for_leader, wait_until,
+};
 
 for_both! {
     #[slow] hung_and_dead_nodes_are_not_listed_as_healthy;
@@ -56,7 +59,7 @@ fn hung_and_dead_nodes_are_not_listed_as_healthy(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let [mut a, b] = shards(root.path(), protocol, &["move --slots 0-99 --to 2"]);
     await_verdict(&a, &b[2], ONLINE);
-    let leading = wait_for("a leader", || leader(&a));
+    let leading = wait_for_leader(&a);
     a.rotate_left(leading);
     signal(&a[2], Signal::STOP);
     await_verdict(a[..2].iter().chain(&b), &a[2], FAILED);
@@ -69,7 +72,7 @@ fn hung_and_dead_nodes_are_not_listed_as_healthy(protocol: &str) {
 
     drop(b);
     for node in &a {
-        wait_for("failed slots", || {
+        wait_until("failed slots", || {
             let text = talk(&mut node.connect(), "CLUSTER INFO; CLUSTER NODES");
             let parts = [
                 "slots_ok:16284",
@@ -77,16 +80,15 @@ fn hung_and_dead_nodes_are_not_listed_as_healthy(protocol: &str) {
                 "master,fail",
                 "slave,fail",
             ];
-            parts.iter().all(|it| text.contains(it)).then_some(())
+            parts.iter().all(|it| text.contains(it))
         });
     }
 }
 
 fn an_empty_node_refuses_reads(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let first = [Node::alone(root.path(), protocol)];
+    let first = [Node::alone(protocol)];
     ask_leader(&first, &["SET", "a", "1"]);
-    let mut new = Node::new(root.path(), 2);
+    let mut new = Node::temporary(2);
     new.join(&first[0]);
     let is_listed = wait_for("its address", || verdict(&first[0], &new));
     assert!(is_listed.starts_with("false"), "{is_listed}");

@@ -3,12 +3,10 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use loopback::process::output_of;
-
 use super::{
-    KEYS, add, assert_refused, audit, call, cluster, command, count_keys, field, fill, folder, pair,
+    KEYS, add, assert_refused, audit, call, cluster, command, count_keys, field, fill, pair,
 };
-use crate::support::{Node, PROGRAM, run, wait_for};
+use crate::support::{Node, PROGRAM, assert_says, folder, group, run, succeed, wait_until};
 
 fn restore(node: &Node, from: &str, shard: &str) -> Output {
     let words = node.words(
@@ -69,22 +67,12 @@ fn a_plain_backup_of_a_shard_becomes_an_unsharded_group() {
     for shard in &pair(root.path()) {
         let file = shard.directory.with_extension("kv");
         let file = file.to_str().unwrap();
-        assert!(
-            run(&[
-                "backup",
-                "--member",
-                &shard.client.to_string(),
-                "--to",
-                file
-            ])
-            .status
-            .success()
-        );
+        shard.back_up(file);
         let mut copy = Node::new(shard.directory.parent().unwrap(), 2);
-        output_of(Command::new(PROGRAM).args(copy.words("restore", &["--from", file]))).unwrap();
+        succeed(&copy.words("restore", &["--from", file]));
         copy.start();
         for key in super::keys().take(8) {
-            let is_here = shard.connect().call(&["GET", &key]) == key;
+            let is_here = shard.call(&["GET", &key]) == key;
             assert_eq!(call(&copy, &["GET", &key]) == key, is_here);
         }
         assert_eq!(field(&copy, "cluster"), "");
@@ -117,7 +105,7 @@ fn the_slots_of_a_lost_shard_are_adopted_only_with_consent() {
     let said = String::from_utf8(command(&a, adopt).output().unwrap().stderr).unwrap();
     let fence = format!("wipe or fence {}", b.client);
     for loss in [&fence, "slots 8192-16383 are lost", "no other `adopt`"] {
-        assert!(said.contains(loss), "{said}");
+        assert_says(&said, loss);
     }
     assert_eq!(cluster(&a, adopt), "every slot has an owner\n");
     audit([&a]);
@@ -135,22 +123,22 @@ fn an_adoption_says_that_it_takes_a_copy() {
     ] {
         assert_eq!(call(&b, words), "+OK");
     }
-    wait_for("the copy", || (field(&b, "held") == "ready").then_some(()));
+    wait_until("the copy", || field(&b, "held") == "ready");
     drop(b);
     let output = command(&a, "adopt --to 1 --lost 2").output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        said.contains("its copy of 16380-16383 from shard 2, which may lack"),
-        "{said}"
+    assert_says(
+        &said,
+        "its copy of 16380-16383 from shard 2, which may lack",
     );
-    assert!(said.contains("slots 8192-16379 are lost"), "{said}");
+    assert_says(&said, "slots 8192-16379 are lost");
 }
 
 #[slow]
 #[test]
 fn a_dead_shard_without_slots_is_removed_without_consent() {
     let root = tempfile::tempdir().unwrap();
-    let [a, b] = ["a", "b"].map(|name| super::group(root.path(), name, "raft"));
+    let [a, b] = ["a", "b"].map(|name| group(root.path(), name, "raft"));
     cluster(&a, "create");
     cluster(&a, &add(&b));
     drop(b);
@@ -188,9 +176,7 @@ fn a_recovered_shard_yields_what_it_gave_and_adopts_what_it_forgot() {
     }
     b.directory = stale;
     b.start();
-    wait_for("the recovery", || {
-        (field(&b, "state") == "serving").then_some(())
-    });
+    wait_until("the recovery", || field(&b, "state") == "serving");
     assert!(cluster(&a, "adopt --to 2 --accept-data-loss").contains("owns 0-499,"));
     audit([&a, &b]);
     assert_eq!(field(&b, "slots"), "0-499,8192-15999");

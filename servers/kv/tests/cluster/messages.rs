@@ -1,9 +1,12 @@
 //! Published messages reach the other shard once, or its subscribers are disconnected.
 
 use super::health::shards;
-use super::{add, cluster, group};
+use super::{add, cluster};
 use crate::subscribers::subscribe;
-use crate::support::{Client, Node, Signal, ask_leader, for_both, leader, signal, wait_for};
+use crate::support::{
+    Client, Node, Signal, ask_leader, for_both, group, leader, signal, wait_for, wait_for_leader,
+    wait_until,
+};
 
 for_both! {
     #[slow] messages_survive_the_failure_of_either_shards_leader;
@@ -45,7 +48,7 @@ fn a_burst_waits_for_a_slow_shard_and_arrives_whole() {
     let [a, b] = &["a", "b"].map(|name| [group(root.path(), name, "raft")]);
     unite(&a[0], &b[0]);
     let messages = || (0..150).map(|number| format!("{number}{}", "x".repeat(100_000)));
-    wait_for("a whole burst", || {
+    wait_until("a whole burst", || {
         let (mut listener, mut client) = (listen(&b[0], a), a[0].connect());
         signal(&b[0], Signal::STOP);
         let mut rest = messages();
@@ -57,7 +60,7 @@ fn a_burst_waits_for_a_slow_shard_and_arrives_whole() {
         });
         signal(&b[0], Signal::CONT);
         rest.for_each(|message| client.push(&["PUBLISH", "news", &message]));
-        (hears(&mut listener, messages()) && has_waited).then_some(())
+        hears(&mut listener, messages()) && has_waited
     });
 }
 
@@ -80,8 +83,8 @@ fn messages_survive_the_failure_of_either_shards_leader(protocol: &str) {
         is_acknowledged &= publish(20..40);
         a[0].kill();
         ask_leader(a, &["DBSIZE"]);
-        let last = wait_for("a leader", || leader(a));
-        is_acknowledged &= a[last].connect().call(&["PUBLISH", "news", "40"]) == ":0";
+        let last = wait_for_leader(a);
+        is_acknowledged &= a[last].call(&["PUBLISH", "news", "40"]) == ":0";
         let is_whole = is_acknowledged && hears(&mut listener, (0..=40).map(|it| it.to_string()));
         if !is_whole {
             a[0].start();

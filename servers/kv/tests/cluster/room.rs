@@ -1,11 +1,9 @@
 //! Moves to shards that are short of memory, down, or of an earlier release.
 
-use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use super::{add, assert_refused, call, cluster, field, folder, group};
-use crate::support::{Node, PROGRAM, wait_for};
+use super::{add, assert_refused, call, cluster, field};
+use crate::support::{Node, folder, group, in_shell, wait_until};
 use crate::upgrade::{Program, version_read_by};
 
 /// The slots of the tags `{a}` and `{b}`.
@@ -39,7 +37,7 @@ fn load(node: &Node, tag: &str, count: usize) {
 
 #[track_caller]
 fn await_field(node: &Node, name: &str, part: &str) {
-    wait_for(part, || field(node, name).contains(part).then_some(()));
+    wait_until(part, || field(node, name).contains(part));
 }
 
 fn hold(source: &Node, step: &str, target_and_slot: &str) {
@@ -133,28 +131,15 @@ fn a_move_needs_little_extra_memory_and_the_default_quota_fits_the_address_space
     const MEBIBYTES: usize = 60;
     let root = tempfile::tempdir().unwrap();
     let nodes = ["one", "two"].map(|name| {
-        let (mut node, mut shell) = (Node::new(&folder(root.path(), name), 1), Command::new("sh"));
+        let mut node = Node::new(&folder(root.path(), name), 1);
         node.window = Some("4");
         node.init();
-        shell.args(["-c", "ulimit -v 524288; exec \"$0\" \"$@\"", PROGRAM]);
-        node.start_as(shell, &[]);
-        wait_for("a leader", || node.leads().then_some(()));
+        node.start_as(in_shell("ulimit -v 524288;"), &[]);
+        node.wait_to_lead();
         node
     });
     assert_eq!(nodes[0].field("maxmemory").unwrap(), "268435456");
-    let peaks = || {
-        nodes.each_ref().map(|node| {
-            let path = format!("/proc/{}/status", node.process.pid().unwrap());
-            let status = fs::read_to_string(path).unwrap();
-            let peak = status
-                .split_once("VmHWM:")
-                .unwrap()
-                .1
-                .split_whitespace()
-                .next();
-            peak.unwrap().parse::<usize>().unwrap() / 1024
-        })
-    };
+    let peaks = || nodes.each_ref().map(|node| node.peak_bytes() >> 20);
     unite(&nodes);
     let idle = peaks();
     load(&nodes[0], "a", MEBIBYTES);
@@ -172,8 +157,7 @@ fn slots_move_to_and_from_a_released_shard_and_during_its_upgrade() {
         let mut node = Node::new(&folder(root.path(), name), 1);
         node.program = program.path();
         node.init();
-        node.start();
-        wait_for("a leader", || node.leads().then_some(()));
+        node.start_and_lead();
         node
     });
     unite(&nodes);

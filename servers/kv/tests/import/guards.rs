@@ -4,9 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-use super::Stop;
 use super::servers::{Import, Valkey, play};
-use crate::support::Node;
+use crate::support::{Node, Stop};
 
 #[test]
 #[ignore = "cargo xtask clients"]
@@ -19,14 +18,14 @@ fn keys_on_their_way_to_a_master_without_slots_are_not_missed() {
     play(&mut new, &format!("{slot} IMPORTING {from}"));
     let lines = format!("SET a 1\n{slot} MIGRATING {to}\nMIGRATE 127.0.0.1 {port} a 0 60000");
     play(&mut old, &lines);
-    let target = Node::alone(root.path(), "raft");
+    let target = Node::alone("raft");
     let mut import = Import::start(root.path(), masters[0].address, target.client, "");
     import.wait_for("finish its resharding");
     for client in [&mut new, &mut old] {
         play(client, &format!("{slot} NODE {to}"));
     }
     import.ends(0, &[]);
-    assert_eq!(target.connect().call(&["GET", "a"]), "1");
+    assert_eq!(target.call(&["GET", "a"]), "1");
 }
 
 #[test]
@@ -34,14 +33,14 @@ fn keys_on_their_way_to_a_master_without_slots_are_not_missed() {
 fn a_source_that_restarts_empty_does_not_take_the_only_copy_with_it() {
     let root = tempfile::tempdir().unwrap();
     let mut source = Valkey::start(root.path(), "--appendonly no");
-    let (from, target) = (source.address, Node::alone(root.path(), "raft"));
+    let (from, target) = (source.address, Node::alone("raft"));
     play(&mut source.connect(), "MSET a 1 b 2");
     let mut import = Import::start(root.path(), from, target.client, "--follow");
     import.wait_for("following");
     source.restart();
     import.cut();
     import.ends(1, &["the source has lost 2 keys"]);
-    assert_eq!(target.connect().call(&["MGET", "a", "b"]), "1\n2");
+    assert_eq!(target.call(&["MGET", "a", "b"]), "1\n2");
     Import::start(root.path(), from, target.client, "").ends(0, &["verified 0 keys"]);
 }
 
@@ -50,7 +49,7 @@ fn a_source_that_restarts_empty_does_not_take_the_only_copy_with_it() {
 fn skipped_keys_stay_behind_and_a_field_that_gets_an_expiry_stops_the_import() {
     let root = tempfile::tempdir().unwrap();
     let source = Valkey::start(root.path(), "");
-    let target = Node::alone(root.path(), "raft");
+    let target = Node::alone("raft");
     let start = |options| Import::start(root.path(), source.address, target.client, options);
     let client = &mut source.connect();
     play(
@@ -70,7 +69,7 @@ fn skipped_keys_stay_behind_and_a_field_that_gets_an_expiry_stops_the_import() {
     play(client, "SET old:2 1\nSET old:3 1 EX 3600");
     import.cut();
     import.ends(0, &["verified 1 keys; skipped 4 keys"]);
-    assert_eq!(target.connect().call(&["KEYS", "*"]), "kept");
+    assert_eq!(target.call(&["KEYS", "*"]), "kept");
 }
 
 #[test]
@@ -78,7 +77,7 @@ fn skipped_keys_stay_behind_and_a_field_that_gets_an_expiry_stops_the_import() {
 fn endless_flushes_of_another_database_do_not_keep_the_cut_over_going_forever() {
     let root = tempfile::tempdir().unwrap();
     let source = Valkey::start(root.path(), "");
-    let target = Node::alone(root.path(), "raft");
+    let target = Node::alone("raft");
     let (mut client, is_stopped) = (source.connect(), AtomicBool::new(false));
     thread::scope(|scope| {
         let _stop = Stop(&is_stopped);
@@ -99,7 +98,7 @@ fn the_imports_reads_do_not_count_as_uses_for_the_sources_eviction() {
     let root = tempfile::tempdir().unwrap();
     let options = "--maxmemory-policy allkeys-lfu --lfu-decay-time 0";
     let source = Valkey::start(root.path(), options);
-    let target = Node::alone(root.path(), "raft");
+    let target = Node::alone("raft");
     play(&mut source.connect(), "SET a 1");
     let uses = || source.connect().call(&["OBJECT", "FREQ", "a"]);
     let before = uses();

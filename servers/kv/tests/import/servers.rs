@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use loopback::Node;
 
-use crate::support::{Client, PROGRAM, free_addresses, wait_for};
+use crate::support::{Client, PROGRAM, free_addresses, wait_for, wait_until};
 
 /// The program in `KV_VALKEY`, with a log that survives a kill.
 pub(crate) struct Valkey {
@@ -52,10 +52,10 @@ impl Valkey {
         let (port, bus) = (masters[1].address.port(), buses[1]);
         play(&mut one, &format!("CLUSTER MEET 127.0.0.1 {port} {bus}"));
         for client in [&mut one, &mut two] {
-            wait_for("the cluster", || {
+            wait_until("the cluster", || {
                 let is_up = client.call(&["CLUSTER", "INFO"]).contains("state:ok");
                 let nodes = client.call(&["CLUSTER", "NODES"]);
-                (is_up && nodes.matches("master").count() == 2).then_some(())
+                is_up && nodes.matches("master").count() == 2
             });
         }
         masters
@@ -107,10 +107,10 @@ impl Import {
 
     #[track_caller]
     pub(crate) fn wait_for(&mut self, part: &str) {
-        wait_for(part, || {
+        wait_until(part, || {
             let (status, said) = (self.0.exit_status(), self.0.whole_log());
             assert!(said.contains(part) || status.is_none(), "{part}: {said}");
-            said.contains(part).then_some(())
+            said.contains(part)
         });
     }
 

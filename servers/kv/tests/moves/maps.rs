@@ -11,6 +11,8 @@ use kv::timestamp::Timestamp;
 use resp::Protocol;
 use resp::encode::Encoder;
 
+use crate::support::decoded;
+
 pub(super) const CLUSTER: u64 = 77;
 pub(super) const IDS: [u16; 3] = [1, 2, 3];
 const DAY: u64 = 86_400_000;
@@ -22,12 +24,6 @@ pub(super) struct Maps {
     pub(super) logs: [Vec<Vec<u8>>; 3],
     /// The true time.
     pub(super) millis: u64,
-}
-
-pub(super) fn saved(store: &Store) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    store.save(&mut bytes).unwrap();
-    bytes
 }
 
 pub(super) fn slot(key: &str) -> Slots {
@@ -108,7 +104,7 @@ impl Maps {
             Vec::new(),
         );
         operation.encode(&mut entry);
-        let outcome = self.stores[usize::from(id - 1)].apply(&Operation::decode(&entry).unwrap());
+        let outcome = self.stores[usize::from(id - 1)].apply(&decoded(&entry));
         self.logs[usize::from(id - 1)].push(entry);
         outcome
     }

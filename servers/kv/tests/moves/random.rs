@@ -3,11 +3,12 @@
 use std::process::Command;
 
 use hashring::handoff::Phase;
-use kv::state::operation::{Change, Operation, ShardChange};
+use kv::state::operation::{Change, ShardChange};
 use kv::state::store::{Arrival, Step, Store};
 use proof_kit::random::{Random, Stream};
 
-use super::maps::{IDS, Maps, saved, slot};
+use super::maps::{IDS, Maps, slot};
+use crate::support::{decoded, saved};
 
 const TAGS: [&str; 3] = ["a", "b", "c"];
 
@@ -203,7 +204,7 @@ fn the_invariants_hold() {
             assert_eq!(claims(store), claims(world.maps.store(1)));
             let mut follower = Store::default();
             log.iter()
-                .for_each(|entry| follower.replay(&Operation::decode(entry).unwrap()));
+                .for_each(|entry| follower.replay(&decoded(entry)));
             assert!(
                 saved(&follower) == saved(store),
                 "a restart has changed a replica"

@@ -1,9 +1,10 @@
 //! Shards that have lost the end of their log, or are lost for good.
 
-use kv::state::operation::{Operation, ShardChange};
+use kv::state::operation::ShardChange;
 use kv::state::store::{Step, Store};
 
-use super::maps::{IDS, Maps, saved, slot};
+use super::maps::{IDS, Maps, slot};
+use crate::support::{decoded, saved};
 
 fn filled() -> Maps {
     let mut maps = Maps::new();
@@ -151,7 +152,7 @@ fn the_complete_pieces_of_a_lost_source_are_taken() {
 fn a_recovery_waits_for_a_shard_that_was_only_admitted() {
     let (mut maps, mut survivor) = (filled(), Store::default());
     for entry in &maps.logs[0][..3] {
-        survivor.replay(&Operation::decode(entry).unwrap());
+        survivor.replay(&decoded(entry));
     }
     assert_eq!(survivor.shard().unwrap().peer(2).unwrap().revision, 0);
     maps.recover(1, &saved(&survivor));

@@ -3,7 +3,8 @@
 use kv::state::operation::{Change, ShardChange};
 use kv::state::store::{PIECE_BYTES_MAX, Store};
 
-use super::maps::{Maps, saved, slot};
+use super::maps::{Maps, slot};
+use crate::support::saved;
 
 #[slow]
 #[test]

@@ -4,7 +4,7 @@ use super::{
     SLOT, await_status, check, finish, group_with_learner, hold, moved_to, say, shift, talk, unite,
     words,
 };
-use crate::support::{Client, Node, wait_for};
+use crate::support::{Client, Node, wait_for, wait_until};
 
 type Shard = [Node; 2];
 
@@ -78,8 +78,8 @@ fn arriving_keys_are_neither_seen_nor_counted(source: &Shard, target: &Shard) {
         );
     }
     // The target sends no client back, because the source may have given the slot by now.
-    wait_for("the follower", || {
-        (say(&mut reader(&target[1]), "GET a") == moved_to(&target[0])).then_some(())
+    wait_until("the follower", || {
+        say(&mut reader(&target[1]), "GET a") == moved_to(&target[0])
     });
     check(&source[0], "GET a", "1");
     let waiting = [
@@ -92,10 +92,10 @@ fn arriving_keys_are_neither_seen_nor_counted(source: &Shard, target: &Shard) {
     }
     // The wait is not repeated for each request, or these would outlast `wait_for`.
     let (mut client, mut refused) = (target[0].connect(), 0);
-    wait_for("prompt refusals", || {
+    wait_until("prompt refusals", || {
         talk(&mut client, &[("GET a", "-TRYAGAIN"); 20]);
         refused += 20;
-        (refused == 200).then_some(())
+        refused == 200
     });
     finish(&source[0]);
     check(&source[0], "DBSIZE", ":0");

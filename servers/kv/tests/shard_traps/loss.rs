@@ -3,9 +3,9 @@
 use std::fs;
 
 use super::{
-    SLOT, await_status, check, finish, group, hold, join_command, moved_to, say, shift, talk, unite,
+    SLOT, await_status, check, finish, hold, join_command, moved_to, say, shift, talk, unite,
 };
-use crate::support::{Node, run, wait_for};
+use crate::support::{Node, group, wait_for, wait_until};
 
 /// redis#6339 and valkey#2724.
 #[slow]
@@ -62,13 +62,7 @@ fn recover(node: &mut Node) {
     node.kill();
     fs::remove_dir_all(&node.directory).unwrap();
     fs::rename(node.directory.with_extension("old"), &node.directory).unwrap();
-    let output = run(&[
-        "recover",
-        "--accept-data-loss",
-        "--dir",
-        node.directory.to_str().unwrap(),
-    ]);
-    assert!(output.status.success(), "{output:?}");
+    node.recover(&[]);
     node.start();
 }
 
@@ -100,8 +94,8 @@ fn a_recovered_shard_gives_up_what_it_had_moved_and_lost_slots_need_adoption() {
     talk(&mut one.connect(), &[("GET a", "-CLUSTERDOWN")]);
     two.start();
     check(&one, "GET a", &moved_to(&two));
-    wait_for("the keys of the slot to be dropped", || {
-        (say(&mut one.connect(), "DBSIZE") == ":0").then_some(())
+    wait_until("the keys of the slot to be dropped", || {
+        say(&mut one.connect(), "DBSIZE") == ":0"
     });
     let adopt = &format!("SHARD ADOPT {SLOT}");
     check(

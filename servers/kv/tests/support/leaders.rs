@@ -1,10 +1,16 @@
 //! Finds and asks a group's leader. On a busy machine an election can happen at any moment.
 
-use super::{Client, Node, stable_trio, wait_for};
+use super::{Client, Node, stable_trio, wait_for, wait_until};
 
 /// Which of the nodes leads.
 pub fn leader(nodes: &[Node]) -> Option<usize> {
     nodes.iter().position(Node::leads)
+}
+
+/// Waits until one of the nodes leads, and says which.
+#[track_caller]
+pub fn wait_for_leader(nodes: &[Node]) -> usize {
+    wait_for("a leader", || leader(nodes))
 }
 
 fn view(node: &Node) -> Option<(String, String)> {
@@ -50,13 +56,12 @@ pub fn with_new_trio(
     attempt: impl Fn(&mut [Node], &mut usize) -> Option<()>,
 ) {
     wait_for("an attempt without a stray election", || {
-        let root = tempfile::tempdir().unwrap();
-        let mut nodes = stable_trio(protocol, root.path(), options);
+        let mut nodes = stable_trio(protocol, options);
         let (leading, mut planned) = with_one_leader(&nodes, |_| Some(elections(&nodes)));
         nodes.rotate_left(leading);
         let outcome = attempt(&mut nodes, &mut planned);
-        wait_for("an election that explains the refusal", || {
-            (outcome.is_some() || elections(&nodes) > planned).then_some(())
+        wait_until("an election that explains the refusal", || {
+            outcome.is_some() || elections(&nodes) > planned
         });
         outcome
     });

@@ -2,29 +2,70 @@
 
 #![allow(unreachable_pub)]
 
+use std::ffi::OsStr;
+use std::fmt::Debug;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use kv::operation::Operation;
+use kv::store::Store;
 use loopback::Wait;
 pub use loopback::process::Signal;
 use loopback::process::output_of;
-use resp::encode;
-use resp::reply;
+use tempfile::TempDir;
 
+mod client;
 mod leaders;
+pub use client::Client;
 pub use leaders::*;
-
-/// After this a test fails instead of hanging: far longer than anything takes on the slowest machine.
-const HANG: Duration = Duration::from_secs(120);
 
 /// Waits until something is there.
 #[track_caller]
 pub fn wait_for<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
     Wait::TEST.expect(what, look)
+}
+
+/// Waits until a condition holds.
+#[track_caller]
+pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    wait_for(what, || holds().then_some(()));
+}
+
+/// Asserts that a text contains `part`.
+#[track_caller]
+pub fn assert_says(text: impl AsRef<str>, part: &str) {
+    let text = text.as_ref();
+    assert!(text.contains(part), "{part:?} is not in: {text}");
+}
+
+pub fn block_on<T>(work: impl Future<Output = T>) -> T {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all().build().unwrap().block_on(work)
+}
+
+/// Sets a flag when it is dropped, so that other threads end even if the test panics.
+pub struct Stop<'a>(pub &'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::SeqCst);
+    }
+}
+
+/// The snapshot of a map.
+pub fn saved(store: &Store) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    store.save(&mut bytes).unwrap();
+    bytes
+}
+
+/// The operation in a log entry.
+#[track_caller]
+pub fn decoded(entry: &[u8]) -> Operation<'_> {
+    Operation::decode(entry).unwrap()
 }
 
 /// Addresses on loopback that were free just now, each given out once.
@@ -36,14 +77,29 @@ pub fn free_addresses<const COUNT: usize>() -> [SocketAddr; COUNT] {
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_kv");
 
 /// Runs the program to its end.
-pub fn run(args: &[&str]) -> Output {
+pub fn run(args: &[impl AsRef<OsStr>]) -> Output {
     let mut command = Command::new(PROGRAM);
     command.args(args).stdin(Stdio::null()).output().unwrap()
 }
 
+/// Runs the program, which has to succeed, and returns its output.
+#[track_caller]
+pub fn succeed(args: &[impl AsRef<OsStr> + Debug]) -> String {
+    let output = run(args);
+    assert!(output.status.success(), "{args:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// A command that runs the program in a shell, after `prelude` has set limits.
+pub fn in_shell(prelude: &str) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("{prelude} exec \"$0\" \"$@\""), PROGRAM]);
+    shell
+}
+
 /// Runs the program, which has to fail, and returns the one line that it says.
 #[track_caller]
-pub fn refusal(args: &[&str]) -> String {
+pub fn refusal(args: &[impl AsRef<OsStr> + Debug]) -> String {
     let output = run(args);
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{args:?}: {said}");
@@ -83,6 +139,8 @@ pub struct Node {
     /// More options of `kv serve`.
     pub options: Vec<String>,
     pub process: loopback::Node,
+    /// The folder of a temporary node. It is declared last, so that it outlives the process.
+    scratch: Option<TempDir>,
 }
 
 impl Node {
@@ -99,7 +157,29 @@ impl Node {
             program: PROGRAM.into(),
             window: None,
             options: Vec::new(),
+            scratch: None,
         }
+    }
+
+    /// A node in a folder of its own, which is removed with it.
+    pub fn temporary(id: u64) -> Self {
+        let scratch = tempfile::tempdir().unwrap();
+        let mut node = Self::new(scratch.path(), id);
+        node.scratch = Some(scratch);
+        node
+    }
+
+    fn with_options(mut self, options: &[&str]) -> Self {
+        self.options = options.iter().map(|word| (*word).to_owned()).collect();
+        self
+    }
+
+    /// Makes `kv serve` listen at its present addresses, whichever its directory has stored.
+    pub fn insist_on_addresses(&mut self) {
+        self.options = vec![
+            format!("--listen={}", self.client),
+            format!("--peer-listen={}", self.peer),
+        ];
     }
 
     fn place(&self) -> Vec<String> {
@@ -139,12 +219,21 @@ impl Node {
 
     /// A node that leads a group of its own.
     #[track_caller]
-    pub fn alone(root: &Path, protocol: &str) -> Self {
-        let mut node = Self::new(root, 1);
-        node.found(protocol);
-        node.start();
-        wait_for("a leader", || node.leads().then_some(()));
-        node
+    pub fn alone(protocol: &str) -> Self {
+        Self::alone_with(protocol, &[])
+    }
+
+    /// The same, served with these options.
+    #[track_caller]
+    pub fn alone_with(protocol: &str, options: &[&str]) -> Self {
+        Self::temporary(1).with_options(options).leading(protocol)
+    }
+
+    #[track_caller]
+    fn leading(mut self, protocol: &str) -> Self {
+        self.found(protocol);
+        self.start_and_lead();
+        self
     }
 
     #[track_caller]
@@ -169,6 +258,31 @@ impl Node {
 
     pub fn start(&mut self) {
         self.start_as(Command::new(&self.program), &[]);
+    }
+
+    /// Starts it, and waits until it leads.
+    #[track_caller]
+    pub fn start_and_lead(&mut self) {
+        self.start();
+        self.wait_to_lead();
+    }
+
+    #[track_caller]
+    pub fn wait_to_lead(&self) {
+        wait_until("a leader", || self.leads());
+    }
+
+    /// Saves a backup of its group.
+    #[track_caller]
+    pub fn back_up(&self, file: &str) {
+        succeed(&["backup", "--member", &self.client.to_string(), "--to", file]);
+    }
+
+    /// Makes its directory that of a new group of one, with `kv recover`.
+    #[track_caller]
+    pub fn recover(&self, more: &[&str]) {
+        let directory = self.directory.to_str().unwrap();
+        succeed(&[&["recover", "--accept-data-loss", "--dir", directory], more].concat());
     }
 
     /// Starts it by another command, to which the arguments are added.
@@ -212,6 +326,35 @@ impl Node {
         })
     }
 
+    /// Sends one request on a new connection, and returns the answer.
+    pub fn call(&self, words: &[&str]) -> String {
+        self.connect().call(words)
+    }
+
+    /// Waits until its own map gives this answer, and returns the `READONLY` connection.
+    #[track_caller]
+    pub fn wait_for_read(&self, words: &[&str], answer: &str) -> Client {
+        let mut client = self.connect();
+        assert_eq!(client.call(&["READONLY"]), "+OK");
+        let what = format!("{words:?} at node {}", self.id);
+        wait_until(&what, || client.call(words) == answer);
+        client
+    }
+
+    pub fn has_snapshot(&self) -> bool {
+        let mut entries = fs::read_dir(&self.directory).unwrap().flatten();
+        entries.any(|entry| entry.path().extension().is_some_and(|word| word == "map"))
+    }
+
+    /// The most memory that its process has held.
+    #[cfg(target_os = "linux")]
+    pub fn peak_bytes(&self) -> usize {
+        let status = format!("/proc/{}/status", self.process.pid().unwrap());
+        let status = fs::read_to_string(status).unwrap();
+        let mut words = status.split_once("VmHWM:").unwrap().1.split_whitespace();
+        1024 * words.next().unwrap().parse::<usize>().unwrap()
+    }
+
     /// A connection that a former leader keeps open, because its client understands `MOVED`.
     pub fn connect_as_cluster_client(&self) -> Client {
         let mut client = self.connect();
@@ -242,26 +385,34 @@ pub fn signal(node: &Node, signal: Signal) {
     }
 }
 
+/// Creates the folder `name` in `root`.
+pub fn folder(root: &Path, name: &str) -> PathBuf {
+    let path = root.join(name);
+    fs::create_dir(&path).unwrap();
+    path
+}
+
+/// A node that leads a group of its own, in a new folder of `root`.
+pub fn group(root: &Path, name: &str, protocol: &str) -> Node {
+    Node::new(&folder(root, name), 1).leading(protocol)
+}
+
 /// Three nodes that agree.
-pub fn trio(protocol: &str, root: &Path) -> Vec<Node> {
-    trio_with(protocol, root, &[])
+pub fn trio(protocol: &str) -> Vec<Node> {
+    trio_with(protocol, &[])
 }
 
 /// Three nodes with the longest election timeout, for a test that a stray election would break.
-pub fn stable_trio(protocol: &str, root: &Path, options: &[&str]) -> Vec<Node> {
+pub fn stable_trio(protocol: &str, options: &[&str]) -> Vec<Node> {
     trio_with(
         protocol,
-        root,
         &[options, &["--election-timeout", "4000"]].concat(),
     )
 }
 
 /// Three nodes that are served with these options.
-pub fn trio_with(protocol: &str, root: &Path, options: &[&str]) -> Vec<Node> {
-    let mut nodes: Vec<Node> = (1..=3).map(|id| Node::new(root, id)).collect();
-    for node in &mut nodes {
-        node.options = options.iter().map(|word| (*word).to_owned()).collect();
-    }
+pub fn trio_with(protocol: &str, options: &[&str]) -> Vec<Node> {
+    let mut nodes = Vec::from_iter((1..=3).map(|id| Node::temporary(id).with_options(options)));
     form_group(protocol, &mut nodes);
     nodes
 }
@@ -275,99 +426,12 @@ pub fn form_group(protocol: &str, nodes: &mut [Node]) {
             _ => nodes[index].join(&nodes[0]),
         }
         nodes[index].start();
-        wait_for("a leader", || leader(nodes));
+        wait_for_leader(nodes);
     }
     wait_for("all votes", || {
-        let status = nodes[leader(nodes)?].connect().call(&["RAFT.STATUS"]);
+        let status = nodes[leader(nodes)?].call(&["RAFT.STATUS"]);
         (status.matches(" Voter ").count() == nodes.len()).then_some(())
     });
     // With Paxos a change of members is followed by an election, and a member may need a snapshot.
     settled_leader(nodes);
-}
-
-/// A connection that says what came back in words.
-pub struct Client {
-    stream: TcpStream,
-    arrived: Vec<u8>,
-}
-
-impl Client {
-    pub fn connect(address: SocketAddr) -> Option<Self> {
-        let stream = TcpStream::connect(address).ok()?;
-        // What is pushed is sent at once.
-        stream.set_nodelay(true).unwrap();
-        stream.set_read_timeout(Some(HANG)).unwrap();
-        let arrived = Vec::new();
-        Some(Self { stream, arrived })
-    }
-
-    pub fn send(&mut self, bytes: &[u8]) {
-        // A server that has closed the connection says why before.
-        let _ = self.stream.write_all(bytes);
-    }
-
-    pub fn push(&mut self, words: &[&str]) {
-        let mut out = Vec::new();
-        encode::request(&mut out, words.iter().map(|word| word.as_bytes()));
-        self.send(&out);
-    }
-
-    /// The next answer; an empty text if the connection is closed.
-    pub fn answer(&mut self) -> String {
-        self.answer_as(|reply| reply.to_string())
-    }
-
-    /// The same, in the words that `show` has for it.
-    pub fn answer_as(&mut self, show: fn(&reply::Reply<'_>) -> String) -> String {
-        self.take_answer(&|reply, _| show(reply))
-    }
-
-    /// The same as it came, with a blank for each line end.
-    pub fn raw_answer(&mut self) -> String {
-        let text = self.take_answer(&|_, bytes| String::from_utf8_lossy(bytes).into_owned());
-        text.trim_end_matches("\r\n").replace("\r\n", " ")
-    }
-
-    fn take_answer(&mut self, show: &dyn Fn(&reply::Reply<'_>, &[u8]) -> String) -> String {
-        loop {
-            if let Some((reply, len)) = reply::parse(&self.arrived).unwrap() {
-                let text = show(&reply, &self.arrived[..len]);
-                self.arrived.drain(..len);
-                return text;
-            }
-            let mut bytes = [0; 4096];
-            match undisturbed(|| self.stream.read(&mut bytes)) {
-                Ok(0) => return String::new(),
-                Ok(len) => self.arrived.extend_from_slice(&bytes[..len]),
-                Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => {
-                    return String::new();
-                }
-                Err(error) => panic!("no answer: {error}"),
-            }
-        }
-    }
-
-    /// Whether anything of the next answer is here, or comes in time.
-    pub fn is_answered_within(&mut self, time: Duration) -> bool {
-        self.stream.set_read_timeout(Some(time)).unwrap();
-        let is_here =
-            !self.arrived.is_empty() || undisturbed(|| self.stream.peek(&mut [0])).is_ok();
-        self.stream.set_read_timeout(Some(HANG)).unwrap();
-        is_here
-    }
-
-    pub fn call(&mut self, words: &[&str]) -> String {
-        self.push(words);
-        self.answer()
-    }
-}
-
-/// Waits on when a signal comes between: that the server of another test has ended.
-fn undisturbed<T>(mut wait: impl FnMut() -> std::io::Result<T>) -> std::io::Result<T> {
-    loop {
-        match wait() {
-            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
-            done => return done,
-        }
-    }
 }

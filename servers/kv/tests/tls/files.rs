@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::{Authority, found, join, make, node};
-use crate::support::{refusal, run};
+use crate::support::{assert_says, refusal, run};
 
 fn rewrite(path: &Path, change: impl Fn(&str) -> Vec<u8>) {
     fs::write(path, change(&fs::read_to_string(path).unwrap())).unwrap();
@@ -48,7 +48,7 @@ fn a_key_that_is_given_in_place_of_its_file_is_not_quoted() {
     files.key = key.clone().into();
     let said = make("init", &node(root.path(), 1, &files), &[]).stderr;
     let said = String::from_utf8(said).unwrap();
-    assert!(said.contains("in place of a file's name"), "{said}");
+    assert_says(&said, "in place of a file's name");
     harness::secrets::assert_hidden(&said, key.lines().nth(2).unwrap().as_bytes());
 }
 

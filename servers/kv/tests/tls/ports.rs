@@ -17,8 +17,7 @@ fn a_follower_forwards_with_tls_and_its_password() {
         })
     };
     set(&first, "a");
-    let joined = make("join", &second, &["--member", &first.client.to_string()]);
-    assert!(joined.status.success(), "{joined:?}");
+    prepare("join", &second, &["--member", &first.client.to_string()]);
     second.options.push("--forward".into());
     second.start();
     set(&second, "b");

@@ -25,7 +25,7 @@ fn a_bad_renewal_keeps_the_old_certificate_and_no_secret_reaches_the_log() {
     let used = old.issue("node-1.kv", &["node-1.kv", "127.0.0.1"], soon);
     let renewed = new.sign("node-1.kv");
     let (mut node, [metrics]) = (node(root.path(), 1, &used), free_addresses());
-    assert!(make("init", &node, &[]).status.success());
+    prepare("init", &node, &[]);
     node.skip_wait();
     let mut verbose = Command::new(&node.program);
     verbose.env("RUST_LOG", "trace");
@@ -71,8 +71,7 @@ fn a_new_authority_is_taken_up_by_peers_and_by_forwarding() {
     let used = names.map(|name| old.sign(name));
     let [mut first, mut second] = [1, 2].map(|id| node(root.path(), id, &used[id as usize - 1]));
     found(&mut first);
-    let joined = make("join", &second, &["--member", &first.client.to_string()]);
-    assert!(joined.status.success(), "{joined:?}");
+    prepare("join", &second, &["--member", &first.client.to_string()]);
     second.options.push("--forward".into());
     second.start();
     wait_for_line(&second, "node 1 leads");

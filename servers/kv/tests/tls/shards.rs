@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{Authority, call, found, node, wait_for_line};
-use crate::support::{Node, wait_for};
+use crate::support::{Node, wait_for, wait_until};
 
 #[slow]
 #[test]
@@ -40,13 +40,11 @@ fn only_a_group_with_certificates_of_the_authority_becomes_a_shard() {
         .unwrap();
     let join = ["SHARD", "JOIN", cluster, &format!("4@{}", one.peer)];
 
-    let plain = Node::alone(root.path(), "raft");
-    wait_for("a refusal", || {
+    let plain = Node::alone("raft");
+    wait_until("a refusal", || {
         plain
-            .connect()
             .call(&join)
             .contains("only one of the two nodes uses TLS")
-            .then_some(())
     });
     wait_for("a refusal", || {
         call(stranger.client, &theirs, &join)

@@ -1,6 +1,6 @@
 //! A group with certificates in which some nodes run an earlier release.
 
-use super::{Authority, call, join, make, node};
+use super::{Authority, call, join, node, prepare};
 use crate::support::{Node, for_both, is_excuse, wait_for};
 use crate::upgrade::Program;
 
@@ -16,8 +16,7 @@ fn a_group_with_certificates_is_upgraded_node_by_node(protocol: &str) {
         node.program = Program::Released.path();
         node
     });
-    let output = make("init", &first, &["--protocol", protocol]);
-    assert!(output.status.success(), "{output:?}");
+    prepare("init", &first, &["--protocol", protocol]);
     first.start();
     let ask = |nodes: &[&Node], words: &[&str]| {
         wait_for("an answer of the leader", || {

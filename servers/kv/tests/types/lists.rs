@@ -8,9 +8,9 @@ use kv::operation::{Change, Draft, Operation, version_of};
 use kv::store::Store;
 use kv::version::Version;
 
-use super::map::{Map, saved, with_words};
+use super::map::{Map, with_words};
 use super::{pairs, push, say, show};
-use crate::support::{Node, for_both};
+use crate::support::{Node, decoded, for_both, saved};
 
 for_both! { #[slow] lists_and_sets_answer_the_same_in_a_transaction_and_in_a_script; }
 
@@ -93,8 +93,7 @@ fn lrem_pays_up_to_its_match_unless_that_may_be_gone() {
 }
 
 fn lists_and_sets_answer_the_same_in_a_transaction_and_in_a_script(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut client = node.connect();
     say(&mut client, "MULTI");
     for (request, _) in talk() {
@@ -160,7 +159,7 @@ fn spop_is_random_and_agrees_on_a_replica_that_loads_snapshots() {
     }
     assert_eq!(drawn.len(), 8);
     for entry in &leader.log {
-        replica.store.replay(&Operation::decode(entry).unwrap());
+        replica.store.replay(&decoded(entry));
         replica.reload();
     }
     assert_eq!(replica.store, leader.store);
@@ -238,7 +237,7 @@ fn the_log_and_the_map_of_version_5_stay_readable() {
     while let Some(len) = rest.split_off_first() {
         let entry = rest.split_off(..usize::from(*len)).unwrap();
         assert_eq!(version_of(entry) == Version::FIFTH, entry[0] >= 24);
-        store.replay(&Operation::decode(entry).unwrap());
+        store.replay(&decoded(entry));
     }
     assert_eq!(
         (&snapshot[7..9], &saved(&store)[..]),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kv::archive::{self, MAGIC};
 use kv::command::{self, Command};
-use kv::operation::{Operation, version_of};
+use kv::operation::version_of;
 use kv::state::types::stream::BATCH_LEN_MAX;
 use kv::store::{Item, Store};
 use kv::timestamp::Timestamp;
@@ -14,6 +14,7 @@ use resp::decode::{Args, Decoder, Limits};
 use resp::encode::{self, Encoder};
 
 use super::{show, talk};
+use crate::support::{decoded, saved};
 
 #[derive(Default)]
 pub(super) struct Map {
@@ -32,12 +33,6 @@ pub(super) fn with_words<T>(request: &str, take: impl FnOnce(Args<'_>) -> T) -> 
 
 pub(super) fn is_understood(request: &str) -> bool {
     with_words(request, |args| command::parse(args).is_ok())
-}
-
-pub(super) fn saved(store: &Store) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    store.save(&mut bytes).unwrap();
-    bytes
 }
 
 impl Map {
@@ -64,7 +59,7 @@ impl Map {
             Ok(Command::Write(write)) => {
                 let mut entry = Vec::new();
                 write.operation(now).encode(&mut entry);
-                let operation = Operation::decode(&entry).unwrap();
+                let operation = decoded(&entry);
                 assert_eq!(operation, write.operation(now));
                 kv::answer::write(&self.store.apply(&operation), &mut encoder);
                 self.log.push(entry);

@@ -27,8 +27,7 @@ fn wait_for_blocked(client: &mut Client, count: usize) {
 
 fn pops_are_served_by_arrival_and_waiting_costs_no_entry(protocol: &str) {
     const WORKERS: usize = 20;
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut writer = node.connect();
     say(&mut writer, "SET ready 1");
     let entries = || node.field("raft_last").unwrap().parse::<usize>().unwrap();
@@ -59,8 +58,7 @@ fn pops_are_served_by_arrival_and_waiting_costs_no_entry(protocol: &str) {
 }
 
 fn a_key_that_gets_another_type_does_not_fail_a_waiting_pop(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut writer = node.connect();
     let mut plain = waiter(&node, "BLPOP a l 0");
     let mut scored = waiter(&node, "BZPOPMIN a z 0");
@@ -74,8 +72,7 @@ fn a_key_that_gets_another_type_does_not_fail_a_waiting_pop(protocol: &str) {
 }
 
 fn a_pop_waits_for_its_own_type_however_the_key_comes_to_be(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut writer = node.connect();
     let mut scored = waiter(&node, "BZPOPMIN a 0");
     let mut mover = waiter(&node, "BLMOVE a b LEFT RIGHT 0");
@@ -104,8 +101,7 @@ fn raw_waiter(node: &Node) -> TcpStream {
 #[slow]
 #[test]
 fn a_node_that_shuts_down_answers_no_pop_with_null() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = stable_trio("raft", root.path(), &["--forward"]);
+    let mut nodes = stable_trio("raft", &["--forward"]);
     let streams: Vec<_> = nodes.iter().map(raw_waiter).collect();
     transfer(&nodes, 1);
     for (node, stream) in nodes.iter_mut().zip(streams).take(2) {
@@ -117,8 +113,7 @@ fn a_node_that_shuts_down_answers_no_pop_with_null() {
 
 #[test]
 fn a_pop_is_not_kept_for_the_next_leader_once_its_client_has_gone() {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio_with("raft", root.path(), &["--forward"]);
+    let mut nodes = trio_with("raft", &["--forward"]);
     nodes.iter_mut().for_each(Node::kill);
     nodes[0].start();
     wait_for(
@@ -133,8 +128,7 @@ fn a_pop_is_not_kept_for_the_next_leader_once_its_client_has_gone() {
 
 fn a_forwarded_move_outlives_its_leader(protocol: &str) {
     const MOVE: &str = "BLMOVE jobs active LEFT RIGHT 0";
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio_with(protocol, root.path(), &["--forward"]);
+    let mut nodes = trio_with(protocol, &["--forward"]);
     transfer(&nodes, 0);
     let mut workers = [waiter(&nodes[0], MOVE), waiter(&nodes[2], MOVE)];
     transfer(&nodes, 1);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::waiting::waiter;
 use super::{push, say, wait_until};
-use crate::support::{Client, Node, for_both, is_excuse, leader, trio_with, wait_for};
+use crate::support::{Client, Node, assert_says, for_both, is_excuse, leader, trio_with, wait_for};
 
 for_both! {
     #[slow] a_queue_loses_nothing_when_its_leader_and_a_consumer_die;
@@ -37,8 +37,7 @@ fn ids(reply: &str) -> BTreeSet<&str> {
 }
 
 fn a_queue_loses_nothing_when_its_leader_and_a_consumer_die(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio_with(protocol, root.path(), &["--window", "4"]);
+    let mut nodes = trio_with(protocol, &["--window", "4"]);
     ask(&nodes, "XGROUP CREATE jobs workers 0 MKSTREAM");
     // One node misses so much that it is sent a snapshot.
     let behind = (at_leader(&nodes).0 + 1) % 3;
@@ -63,8 +62,7 @@ fn a_queue_loses_nothing_when_its_leader_and_a_consumer_die(protocol: &str) {
     say(&mut follower, "READONLY");
     ask(&nodes, "HSET results last done");
     wait_until(&mut follower, "HGET results last", "done");
-    let log = nodes[behind].log();
-    assert!(log.contains("receiving a snapshot"), "{log}");
+    assert_says(nodes[behind].log(), "receiving a snapshot");
     push(&mut follower, "XREAD BLOCK 0 STREAMS jobs 60");
 
     let old = at_leader(&nodes).0;

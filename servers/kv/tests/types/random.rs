@@ -136,8 +136,7 @@ fn every_command_of_these_types_is_drawn() {
 #[slow]
 #[test]
 fn random_commands_get_the_replies_that_redis_gave() {
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), "raft");
+    let node = Node::alone("raft");
     assert_eq!(
         checksums(&mut node.connect()),
         CHECKSUMS,
@@ -149,7 +148,7 @@ fn random_commands_get_the_replies_that_redis_gave() {
 #[ignore = "needs redis-server 7.0"]
 fn random_commands_get_the_replies_of_a_running_redis() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = [Node::alone(root.path(), "raft"), redis_server(root.path())];
+    let nodes = [Node::alone("raft"), redis_server(root.path())];
     let mut clients = nodes.each_ref().map(Node::connect);
     let seeds = std::env::var("SEEDS").map_or(20, |seeds| seeds.parse().unwrap());
     let mut differences = String::new();

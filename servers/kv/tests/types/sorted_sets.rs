@@ -1,10 +1,10 @@
 //! Sorted sets in one map: the log, snapshots, exports and events. `random.rs` checks their replies.
 
-use kv::operation::Operation;
 use kv::store::Store;
 
-use super::map::{Map, saved};
+use super::map::Map;
 use super::random::{TEMPLATES, requests};
+use crate::support::{decoded, saved};
 
 #[slow]
 #[test]
@@ -21,7 +21,7 @@ fn after_random_commands_a_replica_a_snapshot_and_an_export_hold_the_same() {
         }
         assert_eq!(saved(&copy), bytes, "a copy has changed");
         for entry in map.log.drain(..) {
-            replica.replay(&Operation::decode(&entry).unwrap());
+            replica.replay(&decoded(&entry));
         }
         replica = Store::load(&saved(&replica)).unwrap();
         assert_eq!(replica, map.store);

@@ -19,8 +19,7 @@ pub(super) fn waiter(node: &Node, requests: &str) -> Client {
 }
 
 fn a_reader_waits_for_what_comes_after_its_request(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::alone(root.path(), protocol);
+    let mut node = Node::alone(protocol);
     let mut writer = node.connect();
     say(&mut writer, "XADD s 1 old 1");
     assert_eq!(
@@ -55,8 +54,7 @@ fn a_reader_waits_for_what_comes_after_its_request(protocol: &str) {
 
 fn one_entry_goes_to_one_of_many_consumers_and_none_to_one_that_has_gone(protocol: &str) {
     const CONSUMERS: usize = 20;
-    let root = tempfile::tempdir().unwrap();
-    let node = Node::alone(root.path(), protocol);
+    let node = Node::alone(protocol);
     let mut writer = node.connect();
     say(&mut writer, "XGROUP CREATE s g $ MKSTREAM");
     let read = |name: &str| format!("XREADGROUP GROUP g {name} COUNT 1 BLOCK 0 STREAMS s >");

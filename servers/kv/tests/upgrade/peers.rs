@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{Program, is_migrated, released_trio, wait_until_level};
 use crate::identity::wipe_founder;
-use crate::support::{Node, ask_leader, wait_for};
+use crate::support::{Node, assert_says, set_at_leader, wait_for};
 
 /// The latest start number of a node, and all that it remembers. Both releases write the same lines.
 fn history(node: &Node) -> (Option<String>, String) {
@@ -16,7 +16,7 @@ fn history(node: &Node) -> (Option<String>, String) {
 
 pub(super) fn an_older_copy_is_noticed_by_a_node_of_the_other_release(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = released_trio(protocol, root.path());
+    let mut nodes = released_trio(protocol);
     if history(&nodes[0]).0.is_none() {
         return println!("the first release has no rollback detection");
     }
@@ -44,19 +44,17 @@ pub(super) fn an_older_copy_is_noticed_by_a_node_of_the_other_release(protocol: 
         fs::rename(&nodes[index].directory, &latest).unwrap();
         fs::rename(&older, &nodes[index].directory).unwrap();
         nodes[index].start();
-        let said = nodes[index].last_words();
-        assert!(said.contains(cause), "{said}");
+        assert_says(nodes[index].last_words(), cause);
 
         fs::remove_dir_all(&nodes[index].directory).unwrap();
         fs::rename(&latest, &nodes[index].directory).unwrap();
         nodes[index].start();
-        assert_eq!(ask_leader(&nodes, &["SET", "a", "1"]), "+OK");
+        set_at_leader(&nodes, "a", "1");
     }
 }
 
 pub(super) fn a_wiped_founder_is_stopped_by_released_members(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = released_trio(protocol, root.path());
+    let mut nodes = released_trio(protocol);
     nodes[0].program = Program::Today.path();
     wipe_founder(protocol, &mut nodes);
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{JoinHandle, sleep, spawn};
 use std::time::Duration;
 
-use crate::support::{Client, Node, wait_for};
+use crate::support::{Client, Node, wait_until};
 
 /// How a key is written. Each way is idempotent, so a write with an unknown outcome is repeated.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -116,7 +116,7 @@ impl Writer {
     pub(super) fn go_on(&self) {
         let before = self.acknowledged.load(Ordering::Relaxed);
         let is_further = || self.acknowledged.load(Ordering::Relaxed) >= before + 10;
-        wait_for("writes", || is_further().then_some(()));
+        wait_until("writes", is_further);
     }
 
     /// Stops, checks every node for every acknowledged key, and returns the number of keys.
@@ -163,11 +163,7 @@ fn value(number: usize) -> String {
 
 /// Checks that the node's own copy has all of these keys, and no other.
 fn check(node: &Node, written: &[Kind]) {
-    let mut client = node.connect();
-    assert_eq!(client.call(&["READONLY"]), "+OK");
-    wait_for(&format!("all keys on node {}", node.id), || {
-        (client.call(&["DBSIZE"]) == format!(":{}", written.len())).then_some(())
-    });
+    let mut client = node.wait_for_read(&["DBSIZE"], &format!(":{}", written.len()));
     for (number, kind) in written.iter().enumerate() {
         let key = key(number);
         let (request, expected) = kind.read(&key, &value(number));
