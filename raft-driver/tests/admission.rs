@@ -1,11 +1,14 @@
 //! Bootstrap, and the automatic admission of members.
 
-use raft_core::Change;
 #[allow(unused_imports, reason = "Raft has these methods itself")]
 use raft_driver::protocol::Protocol as _;
 use raft_driver::{Node, Outcome, Why};
 
 use crate::world::{World, name};
+
+/// The kinds of a request for admission, and of the answer of an empty seed.
+const NEWCOMER: u8 = 2;
+const BLANK_TOO: u8 = 5;
 
 fn members_of(world: &World, place: usize) -> Vec<raft_core::Seat> {
     let raft = world.node(place).raft().expect("it has a group");
@@ -20,8 +23,7 @@ fn is_joint(world: &World, place: usize) -> bool {
 #[slow]
 #[test]
 fn bootstrap_node_that_lost_its_disk_creates_no_second_group() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     world.execute(0);
     world.run(100);
     world.cut = vec![0];
@@ -82,7 +84,7 @@ fn assert_waits_for_the_others(mut world: World) {
     world.run(100);
     let id = world.execute(0);
     world.run(100);
-    assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+    assert!(world.is_done(id));
 }
 
 #[test]
@@ -106,16 +108,12 @@ fn founder_keeps_the_initial_members_when_restarted_with_other_seeds() {
 
 #[test]
 fn founder_of_a_group_that_has_shrunk_takes_commands_alone() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     world.run(100);
     world.execute(0);
     for leaver in [1, 2] {
         world.run(1000);
-        world.with(0, |node, now, _| {
-            let raft = node.raft_mut().expect("it leads");
-            raft.change(now, &[Change::Remove(name(leaver))]).unwrap();
-        });
+        world.remove(0, leaver);
     }
     world.run(1000);
     world.cut = vec![0];
@@ -128,8 +126,7 @@ fn founder_of_a_group_that_has_shrunk_takes_commands_alone() {
 
 #[test]
 fn member_of_a_formed_group_without_commands_is_not_alone() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     world.run(500);
     world.cut = vec![0, 1, 2];
     for place in 0..3 {
@@ -167,8 +164,7 @@ raft_only! {
         let (world, mut records) = (half_founded(), Vec::new());
         let each = &mut |record: &[u8]| records.push(record.to_vec());
         Disk::<List>::open(&mut disk(&world.flashes[0]), each).unwrap();
-        let all = std::env::var_os("SPECIMENS").expect("where to write them");
-        std::fs::write(std::path::Path::new(&all).join(FOUNDER), &records[0]).unwrap();
+        std::fs::write(crate::common::new_fixtures().join(FOUNDER), &records[0]).unwrap();
     }
 }
 
@@ -205,11 +201,8 @@ raft_only! {
 /// Two old reports of empty storage arrived again after the bootstrap node had lost its disk.
 #[test]
 fn old_answers_of_empty_seeds_bootstrap_no_second_group() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
-    let is_answer = |bytes: &[u8]| bytes.first() == Some(&5);
-    let old = world.sent.iter().filter(|frame| is_answer(&frame.bytes));
-    let old: Vec<_> = old.cloned().collect();
+    let mut world = World::formed();
+    let old = world.sent_of_kind(BLANK_TOO);
     assert!(old.len() >= 2, "both have answered");
     world.run(2000);
     world.cut = vec![0];
@@ -269,12 +262,9 @@ raft_only! {
 
 #[test]
 fn old_admission_request_removes_no_member() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
-    let is_newcomer = |bytes: &[u8]| bytes.first() == Some(&2);
-    let old = world.sent.iter();
-    let old = old.filter(|frame| frame.from == 1 && is_newcomer(&frame.bytes));
-    let old: Vec<_> = old.cloned().collect();
+    let mut world = World::formed();
+    let mut old = world.sent_of_kind(NEWCOMER);
+    old.retain(|frame| frame.from == 1);
     assert!(!old.is_empty(), "it has introduced itself");
     world.wipe(1);
     world.run(5000);
@@ -295,11 +285,7 @@ fn non_seed_is_admitted_and_a_removed_node_stays_out() {
     assert!(world.is_voter(3));
     let leader = world.leader().expect("settled");
     let leaver = (leader + 1) % 4;
-    world.with(leader, |node, now, _| {
-        let raft = node.raft_mut().expect("it leads");
-        let changed = raft.change(now, &[Change::Remove(name(leaver))]);
-        changed.expect("three are left");
-    });
+    world.remove(leader, leaver);
     world.run(5000);
     assert_eq!(members_of(&world, leader).len(), 3);
     assert!(!world.is_voter(leaver));
@@ -311,8 +297,7 @@ fn non_seed_is_admitted_and_a_removed_node_stays_out() {
 /// Nodes that draw the same incarnation cannot be told apart.
 #[test]
 fn nodes_without_entropy_get_different_incarnations() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     let first = members_of(&world, 0);
     world.wipe(2);
     world.run(5000);

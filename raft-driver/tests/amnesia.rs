@@ -94,8 +94,7 @@ fn late_refusals_and_late_statements_stop_no_healthy_follower() {
         world.replay(world.sent.clone());
         world.run(100);
     }
-    let statements = world.sent.iter().filter(|it| it.bytes[0] == ACKNOWLEDGED);
-    let statements: Vec<_> = statements.cloned().collect();
+    let statements = world.sent_of_kind(ACKNOWLEDGED);
     // With Paxos, every status is such a statement.
     assert!(!statements.is_empty());
 

@@ -9,7 +9,7 @@ use node_io::{ClusterId, Folder, Identity};
 use raft_driver::{Disk, Files, Member, NodeId, Outcome, tcp};
 use tempfile::{TempDir, tempdir};
 
-use crate::common::{addresses, wait_for};
+use crate::common::{addresses, assert_says, wait_for};
 use crate::stored::fixtures;
 use crate::world::List;
 
@@ -44,7 +44,7 @@ fn a_directory_of_another_node_program_or_cluster_is_refused_with_both_names() {
     assert_ne!(clusters[0], clusters[1], "each bootstrap draws its own");
     let error = refusal(2, path);
     let expected = format!("belongs to {own}, not to raft-driver node 2");
-    assert!(error.contains(&expected), "{error}");
+    assert_says(&error, &expected);
 
     let (mut of_kv, mut of_other) = (own.clone(), own.clone());
     (of_kv.program, of_other.cluster) = ("kv".into(), Some(clusters[1]));
@@ -65,8 +65,7 @@ fn a_directory_of_another_node_program_or_cluster_is_refused_with_both_names() {
 fn a_released_directory_of_another_node_does_not_get_the_wrong_identity() {
     let directory = tempdir().unwrap();
     loopback::copy_directory(&fixtures().join("files/1"), directory.path()).unwrap();
-    let error = refusal(2, directory.path());
-    assert!(error.contains("belongs to another node"), "{error}");
+    assert_says(refusal(2, directory.path()), "belongs to another node");
     drop(start(1, directory.path()).unwrap());
     assert_eq!(identity(directory.path()).node, NodeId::new(1));
 }
@@ -80,13 +79,11 @@ fn a_lost_journal_is_not_a_fresh_start() {
         }
     }
     for _ in 0..2 {
-        let error = refusal(1, directory.path());
-        assert!(error.contains("journal is damaged"), "{error}");
+        assert_says(refusal(1, directory.path()), "journal is damaged");
     }
     // An empty journal is refused like a missing one.
     Disk::<List>::open(&mut Files::open(directory.path()).unwrap(), &mut |_| {}).unwrap();
-    let error = refusal(1, directory.path());
-    assert!(error.contains("its records are gone"), "{error}");
+    assert_says(refusal(1, directory.path()), "its records are gone");
 }
 
 #[test]
@@ -115,7 +112,7 @@ fn a_panic_in_apply_is_a_failure() {
     let member = start(1, directory.path()).unwrap();
     assert_eq!(member.execute(b"not a number"), Outcome::Unknown);
     let failure = member.failure().expect("it is there at once").to_string();
-    assert!(failure.contains("clients send numbers"), "{failure}");
+    assert_says(&failure, "clients send numbers");
 }
 
 #[test]
@@ -146,8 +143,8 @@ fn a_member_that_has_lost_entries_stops_until_its_directory_is_emptied() {
             Some(failure) => Some(Some(failure.to_string())),
             None => third.read(|_| None),
         })?;
-        assert!(failure.contains("has lost entries"), "{failure}");
-        assert!(failure.contains("empty directory"), "{failure}");
+        assert_says(&failure, "has lost entries");
+        assert_says(&failure, "empty directory");
         drop(third);
         let again = start(3, image.path()).err().expect("it is refused");
         assert_eq!(again.kind(), ErrorKind::InvalidData, "{again}");

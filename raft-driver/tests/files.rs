@@ -13,6 +13,7 @@ use raft_driver::{
 };
 
 use crate::cluster::{Driver, start};
+use crate::common::assert_says;
 use crate::stored::fixtures;
 use crate::world::List;
 
@@ -44,6 +45,14 @@ fn save(disk: &mut impl Disk<List>, state: &List) -> Snapshot {
         Ok(Stored::Done(name)) => name,
         other => panic!("{other:?}"),
     }
+}
+
+/// An empty directory, and an open disk on it.
+fn opened() -> (SimulatedDirectory, Files<SimulatedDirectory>) {
+    let directory = SimulatedDirectory::new();
+    let mut disk = small(directory.clone());
+    records(&mut disk).unwrap();
+    (directory, disk)
 }
 
 fn holding(files: &BTreeMap<String, Vec<u8>>) -> SimulatedDirectory {
@@ -132,7 +141,7 @@ fn a_zeroed_block_in_a_released_journal_is_damage() {
             let error = records(&mut small(directory.clone())).unwrap_err();
             let offset = block * BLOCK / (len + 17) * (len + 17);
             let expected = format!("journal is damaged at byte {offset}:");
-            assert!(error.contains(&expected), "{error}");
+            assert_says(&error, &expected);
             assert_eq!((directory.operations(), directory.files()), (0, files));
         }
     }
@@ -176,33 +185,33 @@ fn a_dropped_threaded_disk_is_closed_so_damage_to_its_last_record_is_refused() {
     let name = "segment-0000000001";
     directory.put(name, &vec![0; directory.files()[name].len()]);
     let error = records(&mut small(directory)).unwrap_err();
-    assert!(error.contains(&format!("{name} is damaged")), "{error}");
+    assert_says(&error, &format!("{name} is damaged"));
 }
 
 #[test]
 fn a_damaged_snapshot_block_is_an_error_that_names_the_file() {
-    let directory = SimulatedDirectory::new();
-    let mut disk = small(directory.clone());
-    records(&mut disk).unwrap();
+    let (directory, mut disk) = opened();
     let name = save(&mut disk, &List((0..40_000).collect()));
     let mut files = directory.files().into_iter();
     let (file, mut bytes) = files.find(|it| it.0.starts_with("snapshot")).unwrap();
     bytes[70_000] ^= 1;
     directory.put(&file, &bytes);
-    let error = read(&mut disk, &name).unwrap_err();
-    assert!(error.contains(&format!("{file} is damaged")), "{error}");
+    assert_says(
+        read(&mut disk, &name).unwrap_err(),
+        &format!("{file} is damaged"),
+    );
 }
 
 #[test]
 fn snapshots_without_a_journal_are_not_a_fresh_start() {
-    let directory = SimulatedDirectory::new();
-    let mut disk = small(directory.clone());
-    records(&mut disk).unwrap();
+    let (directory, mut disk) = opened();
     save(&mut disk, &List(vec![1]));
     let mut files = directory.files();
     files.retain(|name, _| name.starts_with("snapshot"));
-    let error = records(&mut small(holding(&files))).unwrap_err();
-    assert!(error.contains("journal is damaged"), "{error}");
+    assert_says(
+        records(&mut small(holding(&files))).unwrap_err(),
+        "journal is damaged",
+    );
 }
 
 #[test]
@@ -283,9 +292,7 @@ fn on_a_full_disk_the_node_compacts_into_its_reserve() {
 
 #[test]
 fn without_any_space_the_error_says_what_to_do_and_the_disk_opens_again() {
-    let directory = SimulatedDirectory::new();
-    let mut disk = small(directory.clone());
-    records(&mut disk).unwrap();
+    let (directory, mut disk) = opened();
     directory.set_capacity(Some(0));
     let append = |stored| {
         Some((
@@ -295,7 +302,7 @@ fn without_any_space_the_error_says_what_to_do_and_the_disk_opens_again() {
     };
     let (stored, error) = (0..100).find_map(append).unwrap();
     assert_eq!(error.kind(), ErrorKind::StorageFull);
-    assert!(error.to_string().contains("free some space"), "{error}");
+    assert_says(&error, "free some space");
     assert_eq!(records(&mut small(directory)).unwrap(), vec![b"x"; stored]);
 }
 
@@ -323,9 +330,7 @@ fn a_repeated_migration_needs_room_for_only_one_copy_of_the_snapshot() {
 
 #[test]
 fn the_clone_that_saves_frees_the_segments_that_the_writer_has_dropped() {
-    let directory = SimulatedDirectory::new();
-    let mut writer = small(directory.clone());
-    records(&mut writer).unwrap();
+    let (directory, mut writer) = opened();
     let mut keeper = writer.clone();
     let name = save(&mut keeper, &List(Vec::new()));
     for rewrite in (0..=30).map(|at| (at == 30).then_some(&name)) {
@@ -337,9 +342,7 @@ fn the_clone_that_saves_frees_the_segments_that_the_writer_has_dropped() {
 
 #[test]
 fn the_journal_stays_compact_without_snapshots() {
-    let directory = SimulatedDirectory::new();
-    let mut disk = small(directory.clone());
-    records(&mut disk).unwrap();
+    let (directory, mut disk) = opened();
     let written: Vec<Vec<u8>> = (0..1000_u32).map(|it| it.to_le_bytes().into()).collect();
     for record in &written {
         let _ = Disk::<List>::append(&mut disk, &[record], None).unwrap();
@@ -351,9 +354,7 @@ fn the_journal_stays_compact_without_snapshots() {
 
 #[test]
 fn an_append_that_fits_succeeds_without_room_for_a_rewrite() {
-    let directory = SimulatedDirectory::new();
-    let mut disk = small(directory.clone());
-    records(&mut disk).unwrap();
+    let (directory, mut disk) = opened();
     // The next record is the first for which the journal is rewritten, and its segment has room.
     let written = vec![vec![7; 900]; 26];
     for (at, record) in written.iter().enumerate() {

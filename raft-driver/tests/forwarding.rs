@@ -1,8 +1,8 @@
 //! Forwarded commands that name their group.
 
+use raft_driver::Forwarding;
 #[allow(unused_imports, reason = "Raft has these methods itself")]
 use raft_driver::protocol::Protocol as _;
-use raft_driver::{Forwarding, Outcome};
 
 use crate::world::World;
 
@@ -47,7 +47,7 @@ fn commands_are_forwarded_at_every_step_towards_requiring_the_group() {
             for place in 0..3 {
                 let client = world.execute(place);
                 world.run_until(|it| it.outcomes[&client].is_some());
-                assert!(matches!(world.outcomes[&client], Some(Outcome::Done(_))));
+                assert!(world.is_done(client));
             }
         }
     }

@@ -99,17 +99,9 @@ fn members_over_tcp_come_and_go() {
 
 #[test]
 fn members_over_udp_come_and_go() {
-    let known = |members: &[(u64, String)]| {
-        let members = members.iter();
-        members
-            .map(|(id, address)| (*id, address.clone()))
-            .collect::<Vec<_>>()
-    };
     live(
-        |id, members, path| udp::start(id, &known(members), path).expect("a free port"),
-        |id, address, members, path| {
-            udp::join(id, address, &known(members), path).expect("a free port")
-        },
+        |id, members, path| udp::start(id, members, path).expect("a free port"),
+        |id, address, members, path| udp::join(id, address, members, path).expect("a free port"),
     );
 }
 

@@ -3,6 +3,7 @@
 
 use harness::driver_messages::driver_messages;
 
+use crate::common::variable;
 use crate::world::World;
 
 /// A deterministic pseudo-random input.
@@ -20,7 +21,7 @@ fn input(seed: u64) -> Vec<u8> {
 #[slow]
 #[test]
 fn no_message_stops_a_node_and_each_client_has_one_outcome() {
-    let seeds = std::env::var("SEEDS").map_or(150, |seeds| seeds.parse().expect("a number"));
+    let seeds = variable("SEEDS").unwrap_or(150);
     for seed in harness::soak::seeds(1..seeds + 1) {
         println!("seed {seed}");
         driver_messages(&input(seed));

@@ -9,7 +9,7 @@ use raft_driver::tcp::{self, Options};
 use raft_driver::{Member, udp};
 use tempfile::tempdir;
 
-use crate::common::addresses;
+use crate::common::{addresses, assert_says};
 use crate::log::{capture, wait_for_line};
 use crate::peers::{numbers, write};
 use crate::world::List;
@@ -24,7 +24,7 @@ fn the_listen_address_can_differ_from_the_announced_one() {
     };
     let error = join(&Options::new()).err().expect("the port is taken");
     assert_eq!(error.kind(), ErrorKind::AddrInUse);
-    assert!(error.to_string().contains(&announce), "{error}");
+    assert_says(&error, &announce);
 
     let (_, listen) = addresses(1).remove(0);
     let _member = join(&Options::new().listen(&listen)).unwrap();
@@ -41,8 +41,10 @@ fn outside_loopback_the_new_calls_need_an_opt_out_and_the_released_ones_warn() {
     let all = addresses(1);
     let wildcard = all[0].1.replace("127.0.0.1", "0.0.0.0");
     let start = |options: Options| tcp::start_with::<List>(1, &all, &directory, &options);
-    let error = start(Options::new().listen(&wildcard)).err().unwrap();
-    assert!(error.to_string().contains("configure TLS"), "{error}");
+    assert_says(
+        start(Options::new().listen(&wildcard)).err().unwrap(),
+        "configure TLS",
+    );
     drop(tcp::start::<List>(1, &[(1, &wildcard)], &directory).unwrap());
     wait_for_line(&[&wildcard, "without TLS"]);
     drop(start(Options::new().listen(&wildcard).insecure()).unwrap());
@@ -93,8 +95,10 @@ fn with_tls_only_nodes_with_a_certificate_of_the_cluster_join() {
     let join = |options: &Options, path: &Path| {
         tcp::join_with::<List>(3, &all[2].1, &all[..2], path, options)
     };
-    let error = join(&secured(&ours, 2), &path(3)).err().unwrap();
-    assert!(error.to_string().contains("node 3 cannot use"), "{error}");
+    assert_says(
+        join(&secured(&ours, 2), &path(3)).err().unwrap(),
+        "node 3 cannot use",
+    );
     for (options, seed) in [(Options::new(), 0), (secured(&theirs, 3), 1)] {
         let seeds = &all[seed..=seed];
         let stranger = tcp::join_with::<List>(3, &all[2].1, seeds, path(3), &options).unwrap();

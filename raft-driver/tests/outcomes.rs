@@ -3,17 +3,14 @@
 
 #[allow(unused_imports, reason = "Raft has these methods itself")]
 use raft_driver::protocol::Protocol as _;
-use raft_driver::{
-    Change, Config, Duration, Flash, Instant, Node, Origin, Outcome, Output, Place, Why,
-};
+use raft_driver::{Config, Duration, Flash, Instant, Node, Origin, Outcome, Output, Place, Why};
 
 use crate::world::{List, Medium, NO_FAULTS, World, name};
 
 /// When the leader died, a follower's client got no outcome for five seconds.
 #[test]
 fn command_for_a_leader_that_died_ends_with_its_term() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     let leader = world.leader().expect("settled");
     let follower = (leader + 1) % 3;
     world.nodes[leader] = None;
@@ -22,34 +19,30 @@ fn command_for_a_leader_that_died_ends_with_its_term() {
     assert_eq!(world.outcomes[&id], Some(Outcome::Unknown));
     let next = world.execute(follower);
     world.run(100);
-    assert!(matches!(world.outcomes[&next], Some(Outcome::Done(_))));
+    assert!(world.is_done(next));
 }
 
 /// One lost datagram made a follower's client wait for the whole client timeout.
 #[test]
 fn command_that_was_lost_is_sent_again() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     let follower = (world.leader().expect("settled") + 1) % 3;
     world.network_faults.lost = 1;
     let id = world.execute(follower);
     world.network_faults = NO_FAULTS;
     world.run(100);
-    assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+    assert!(world.is_done(id));
 }
 
 #[test]
 fn late_copy_of_a_command_takes_no_effect() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     let follower = (world.leader().expect("settled") + 1) % 3;
     for _ in 0..40 {
         world.execute(follower);
         world.run(10);
     }
-    let is_command = |bytes: &[u8]| bytes.first() == Some(&3);
-    let sent = world.sent.iter().filter(|frame| is_command(&frame.bytes));
-    let copies: Vec<_> = sent.cloned().collect();
+    let copies = world.sent_of_kind(COMMAND);
     assert!(copies.len() >= 40);
     let before = world.node(follower).state().clone();
     assert_eq!(before.0.len(), 40);
@@ -68,8 +61,7 @@ fn late_copy_of_a_command_takes_no_effect() {
 /// one as new.
 #[test]
 fn late_copy_of_a_command_takes_no_effect_after_two_restarts() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     let follower = (world.leader().expect("settled") + 1) % 3;
     for _ in 0..2 {
         world.execute(follower);
@@ -79,9 +71,7 @@ fn late_copy_of_a_command_takes_no_effect_after_two_restarts() {
     }
     world.execute(follower);
     world.run(100);
-    let is_command = |bytes: &[u8]| bytes.first() == Some(&3);
-    let sent = world.sent.iter().filter(|frame| is_command(&frame.bytes));
-    let copies: Vec<_> = sent.cloned().collect();
+    let copies = world.sent_of_kind(COMMAND);
     world.replay(copies);
     world.run(500);
     let mut commands = world.node(follower).state().0.clone();
@@ -97,8 +87,7 @@ fn late_copy_of_a_command_takes_no_effect_after_two_restarts() {
 /// a command of the new incarnation twice.
 #[test]
 fn command_of_a_new_incarnation_takes_effect_once_across_its_admission() {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
+    let mut world = World::formed();
     let leader = world.leader().expect("settled");
     let follower = (leader + 1) % 3;
     world.wipe(follower);
@@ -107,9 +96,7 @@ fn command_of_a_new_incarnation_takes_effect_once_across_its_admission() {
         world.execute(follower);
         world.run(10);
     }
-    let is_command = |bytes: &[u8]| bytes.first() == Some(&3);
-    let sent = world.sent.iter().filter(|frame| is_command(&frame.bytes));
-    let copies: Vec<_> = sent.cloned().collect();
+    let copies = world.sent_of_kind(COMMAND);
     world.run(500);
     let before = world.node(leader).state().clone();
     assert!(!before.0.is_empty() && !copies.is_empty());
@@ -195,6 +182,8 @@ fn applied_command_is_done_despite_a_lost_answer_of_the_leader() {
 
 /// The kind of message in which a leader tells the index of a forwarded command.
 const TAKEN: u8 = 4;
+/// The kind of a forwarded command.
+const COMMAND: u8 = 3;
 
 #[test]
 fn follower_that_never_learns_an_index_applies_the_command_after_the_timeout() {
@@ -222,10 +211,7 @@ fn leader_has_a_slot_for_a_new_member_after_many_replacements() {
         let id = world.execute(place);
         world.run(100);
         assert_eq!(world.outcomes[&id], Some(Outcome::Done(place - 1)));
-        world.with(leader, |node, now, _| {
-            let raft = node.raft_mut().unwrap();
-            raft.change(now, &[Change::Remove(name(place))]).unwrap();
-        });
+        world.remove(leader, place);
         world.run(100);
         world.nodes[place] = None;
     }

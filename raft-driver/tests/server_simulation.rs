@@ -30,6 +30,8 @@ use operator::Action;
 use proof_kit::Random;
 use proof_kit::random::Stream;
 
+use crate::common::variable;
+
 const SEEDS: u64 = 200;
 
 #[derive(Clone, Copy, Debug)]
@@ -271,14 +273,6 @@ const REQUIRED: &[&str] = &[
     "not ok to stop",
     "emptied when allowed",
 ];
-
-fn variable(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(
-        text.parse()
-            .unwrap_or_else(|_| panic!("{name} is no number")),
-    )
-}
 
 #[slow]
 #[test]

@@ -12,7 +12,7 @@ use raft_driver::files::Folder;
 use raft_driver::{Disk, Files, Flash, Instant, Member, NodeId, Origin, Outcome, tcp, udp};
 
 use crate::cluster::{Cluster, start};
-use crate::common::addresses;
+use crate::common::{addresses, new_fixtures};
 use crate::world::{LOADS, List, REFUSES_SNAPSHOTS};
 
 /// The members at the end. Node 3 was a seed and has been removed; node 4 joined later.
@@ -154,8 +154,7 @@ fn directories_in_the_format_of_node_io_are_read_and_written_to() {
 #[test]
 #[ignore = "writes the fixtures, which never change"]
 fn migrated_fixtures_are_written() {
-    let to = PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them"));
-    let to = to.join("node-io");
+    let to = new_fixtures().join("node-io");
     fs::create_dir(&to).unwrap();
     copy_directories("files", &to);
     for id in MEMBERS {
@@ -228,7 +227,7 @@ fn write_history<D: Disk<List>>(disk: impl Fn(u64) -> D) -> String {
 #[test]
 #[ignore = "writes the fixtures, which only commit a278bbd8 may do"]
 fn fixtures_are_written() {
-    let to = PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them"));
+    let to = new_fixtures();
     let known = write_history(|id| Files::open(to.join(format!("files/{id}"))).unwrap());
     fs::remove_dir_all(to.join("files/3")).unwrap();
     let chips = [(); 4].map(|()| Chip::new(PAGES));

@@ -15,7 +15,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(crate = "raft_driver::serde")]
-struct Sum(u64);
+pub(crate) struct Sum(u64);
 
 impl InMemory for Sum {
     type Command = u64;

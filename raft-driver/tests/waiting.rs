@@ -59,8 +59,7 @@ fn command_without_a_slot_is_refused_at_once() {
         let refused = world.execute(place);
         assert_eq!(world.outcomes[&refused], BUSY);
         world.run(100);
-        let is_done = |id| matches!(world.outcomes[id], Some(Outcome::Done(_)));
-        assert!(taken.iter().all(is_done));
+        assert!(taken.iter().all(|id| world.is_done(*id)));
     }
 }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 #[allow(unused_imports, reason = "Raft has these methods itself")]
 use raft_driver::protocol::Protocol as _;
 use raft_driver::{
-    Config, ConfigBuilder, Duration, Entry, Flash, Instant, Node, NodeId, Origin, Outcome, Output,
-    Place, Sink, Source, State,
+    Change, Config, ConfigBuilder, Duration, Entry, Flash, Instant, Node, NodeId, Origin, Outcome,
+    Output, Place, Sink, Source, State,
 };
 
 /// The applied commands, in order. The answer to a command is its position.
@@ -163,11 +163,36 @@ impl World {
 
     /// An idle group of three, its leader and a follower.
     pub(crate) fn settled() -> (Self, usize, usize) {
-        let mut world = World::new(3, 3, 1);
-        world.settle();
+        let mut world = World::formed();
         world.run(20);
         let leader = world.leader().expect("settled");
         (world, leader, (leader + 1) % 3)
+    }
+
+    /// Three nodes, at the first moment at which all of them follow a leader.
+    pub(crate) fn formed() -> Self {
+        let mut world = World::new(3, 3, 1);
+        world.settle();
+        world
+    }
+
+    /// Whether the command with this id has taken effect and was answered.
+    pub(crate) fn is_done(&self, id: u32) -> bool {
+        matches!(self.outcomes[&id], Some(Outcome::Done(_)))
+    }
+
+    /// Copies of the sent frames that begin with this byte.
+    pub(crate) fn sent_of_kind(&self, kind: u8) -> Vec<Frame> {
+        let sent = self.sent.iter().filter(|frame| frame.bytes[0] == kind);
+        sent.cloned().collect()
+    }
+
+    /// Has the leader begin the removal of a member.
+    pub(crate) fn remove(&mut self, leader: usize, place: usize) {
+        self.with(leader, |node, now, _| {
+            let raft = node.raft_mut().expect("it leads");
+            raft.change(now, &[Change::Remove(name(place))]).unwrap();
+        });
     }
 
     pub(crate) fn roll(&mut self, sides: u64) -> u64 {

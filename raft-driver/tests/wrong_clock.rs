@@ -54,7 +54,7 @@ fn command_forwarded_at_a_reading_far_ahead_is_sent_again() {
     let id = tomorrow(&mut world, |world| world.execute(follower));
     world.network_faults = NO_FAULTS;
     world.run(100);
-    assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+    assert!(world.is_done(id));
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn client_that_came_at_a_low_reading_does_not_time_out_at_once() {
     world.run(1000);
     let id = at(&mut world, Instant::ZERO, |world| world.execute(leader));
     world.run(100);
-    assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+    assert!(world.is_done(id));
 }
 
 /// A leader ignores a member's commands for ten seconds after the member's second restart.
@@ -94,5 +94,5 @@ fn restart_noted_at_a_reading_far_ahead_does_not_shut_the_member_out() {
     assert_eq!(world.leader(), Some(leader));
     let id = world.execute(follower);
     world.run(100);
-    assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+    assert!(world.is_done(id));
 }

@@ -1,19 +1,20 @@
 //! The directory and the messages of a host as the first version wrote them.
 //! `tests/specimens/README.md` says how they were made.
 
-use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::fs;
 
 use raft_driver::server::host::Placement;
 
 use super::world::{SECOND, World};
+use crate::common::new_fixtures;
+use crate::stored::fixtures;
 
 /// Host 1 of two, with a group that has a snapshot and has moved here, and one that was destroyed.
 /// The messages are those in which host 2 asks for one more group.
 #[test]
 #[ignore = "it writes the fixtures"]
 fn host_fixtures_are_written() {
-    let (mut world, root) = (World::new(1), PathBuf::from(env::var("SPECIMENS").unwrap()));
+    let (mut world, root) = (World::new(1), new_fixtures());
     world.restart(2);
     let host = world.host(1);
     world.block_on(host.add_host(2, "host-2:1")).unwrap();
@@ -48,7 +49,7 @@ fn host_fixtures_are_written() {
 
 #[test]
 fn the_stored_host_opens_and_understands_the_stored_messages() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/host");
+    let root = fixtures().join("host");
     let mut world = World::new(1);
     world.wipe(1);
     for file in fs::read_dir(root.join("1")).unwrap().map(Result::unwrap) {
@@ -80,14 +81,14 @@ fn the_stored_host_opens_and_understands_the_stored_messages() {
 #[test]
 #[ignore = "it writes the fixtures"]
 fn salvage_fixture_is_written() {
-    let root = PathBuf::from(env::var("SPECIMENS").unwrap()).join("host/salvage");
+    let root = new_fixtures().join("host/salvage");
     fs::create_dir_all(&root).unwrap();
     super::repairs::salvage_after_a_restart(&root);
 }
 
 #[test]
 fn the_stored_salvage_is_restored_with_the_end_of_its_log() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/host/salvage");
+    let root = fixtures().join("host/salvage");
     let mut world = World::new(1);
     let restored = world.host(1).restore(root, &Placement::any(1));
     world.block_on(restored).unwrap();

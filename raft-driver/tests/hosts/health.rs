@@ -16,12 +16,6 @@ fn may_stop(world: &mut World, at: u64, about: u64) -> bool {
     }
 }
 
-/// Stops the member of the group "a" on this host, at its next command.
-fn damage(world: &mut World, id: u64) {
-    let number = world.number(id, "a");
-    world.outside.lock().unwrap().broken.insert(number);
-}
-
 #[test]
 fn no_second_disk_may_go_until_the_first_has_its_members_back() {
     let mut world = with_group(3, &[1, 2, 3]);
@@ -44,7 +38,7 @@ fn no_second_disk_may_go_until_the_first_has_its_members_back() {
 #[test]
 fn beside_a_damaged_member_only_that_one_may_go() {
     let mut world = with_group(4, &[1, 2, 3]);
-    damage(&mut world, 2);
+    world.damage(world.number(2, "a"));
     world.push(1, "a", 4..=4, 0);
     world.run_for(5 * SECOND);
     assert_eq!(world.host(1).status().health.failure_tolerance, Some(0));
@@ -77,7 +71,7 @@ fn a_group_is_asked_again_if_a_host_fails_while_the_call_waits_for_another_group
 fn a_member_that_stops_while_it_is_copied_is_replaced() {
     let mut world = with_group(3, &[1, 2, 3]);
     let (host, old) = (world.host(1).with_timeout(3 * SECOND), world.number(3, "a"));
-    world.outside.lock().unwrap().broken.insert(old + 1);
+    world.damage(old + 1);
     // Without this member the group does not settle.
     world.run_for(SECOND);
     assert_eq!(
@@ -95,7 +89,7 @@ fn a_member_that_stops_while_it_is_copied_is_replaced() {
 #[test]
 fn a_damaged_member_is_replaced_while_a_drain_waits_for_it() {
     let mut world = with_group(4, &[1, 2, 3]);
-    damage(&mut world, 2);
+    world.damage(world.number(2, "a"));
     world.push(1, "a", 4..=4, 0);
     let host = world.host(1);
     assert_eq!(world.block_on(host.drain(3)), Err(Error::Incomplete));

@@ -9,13 +9,14 @@ use raft_driver::server::{Error, Stop};
 use raft_driver::testing::Hosts;
 
 use super::world::{Command, Ledger, SECOND, SETTINGS, World, names, push, with_kinds};
+use crate::testing::Sum;
 
 #[test]
 fn a_state_that_fails_stops_only_its_own_replica_which_can_be_rebuilt() {
     let mut world = World::new(3);
     world.create(&["broken", "other"], &Placement::on(&[1, 2, 3]));
     let (replica, number) = (world.group(1, "broken"), world.number(1, "broken"));
-    world.outside.lock().unwrap().broken.insert(number);
+    world.damage(number);
     world.push(2, "broken", 1..=3, 0);
     assert!(matches!(
         world.block_on(replica.stopped()),
@@ -39,7 +40,7 @@ fn a_state_that_fails_stops_only_its_own_replica_which_can_be_rebuilt() {
 #[test]
 fn a_group_whose_calls_fill_the_hosts_queue_leaves_room_for_those_of_others() {
     let settings = SETTINGS.queue_bytes_max(100 << 10);
-    let mut world = World::with(1, 0, move |it| it.settings(settings.clone()));
+    let mut world = World::with_settings(1, settings);
     world.create(&["hung", "other"], &Placement::any(1));
     let (hung, number) = (world.group(1, "hung"), world.number(1, "hung"));
     world.hang(1, &[number]);
@@ -161,35 +162,23 @@ fn a_backup_of_a_host_is_restored_under_new_ids() {
 
 #[test]
 fn a_missing_kind_stops_only_its_groups_and_loses_nothing() {
-    #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-    struct Optional(u64);
-
-    impl raft_driver::server::InMemory for Optional {
-        type Command = u64;
-        type Answer = u64;
-        fn apply(&mut self, amount: u64, _: &raft_driver::server::Context) -> u64 {
-            self.0 += amount;
-            self.0
-        }
-    }
-
     let (starts, outside) = (std::cell::Cell::new(0), Arc::default());
     let mut hosts = Hosts::new(1, 0, move |id| {
         let builder = with_kinds(Host::builder("test", id, "").settings(SETTINGS), &outside);
         match starts.replace(starts.get() + 1) {
             1 => builder,
-            _ => builder.kind("optional", |_| Ok(Optional::default())),
+            _ => builder.kind("optional", |_| Ok(Sum::default())),
         }
     });
     let host = hosts.host(1);
     hosts
-        .block_on(host.create::<Optional>("a", Placement::any(1)))
+        .block_on(host.create::<Sum>("a", Placement::any(1)))
         .unwrap();
     hosts
         .block_on(host.create::<Ledger>("b", Placement::any(1)))
         .unwrap();
     hosts
-        .block_on(host.group::<Optional>("a").unwrap().execute(&7))
+        .block_on(host.group::<Sum>("a").unwrap().execute(&7))
         .unwrap();
     hosts.restart(1);
     let other = hosts.host(1).group::<Ledger>("b").unwrap();
@@ -200,6 +189,6 @@ fn a_missing_kind_stops_only_its_groups_and_loses_nothing() {
         "{stop:?}"
     );
     hosts.restart(1);
-    let group = hosts.host(1).group::<Optional>("a").unwrap();
+    let group = hosts.host(1).group::<Sum>("a").unwrap();
     assert_eq!(hosts.block_on(group.execute(&1)), Ok(8));
 }

@@ -55,7 +55,7 @@ fn idle_and_stopped_groups_do_not_keep_the_journal_from_shrinking() {
 #[test]
 fn a_member_that_lags_is_served_from_records_that_were_moved() {
     let settings = SETTINGS.snapshot_log_bytes_min(1 << 20);
-    let mut world = World::with(3, 0, move |it| it.settings(settings.clone()));
+    let mut world = World::with_settings(3, settings);
     world.create(&["lagging", "busy"], &Placement::on(&[1, 2, 3]));
     world.kill(3);
     world.push(1, "lagging", 1..=150, 100);

@@ -93,7 +93,7 @@ fn a_quiet_group_fails_over_when_only_its_leader_stops_and_the_others_sleep_on()
     let (mut world, _) = asleep(3);
     let group = world.group(1, "g0");
     let number = world.number(1, "g0");
-    world.outside.lock().unwrap().broken.insert(number);
+    world.damage(number);
     // The command is applied only when the group is quiet again.
     world.hang(1, &[number]);
     world.push(2, "g0", 2..=2, 0);

@@ -6,6 +6,7 @@ use raft_driver::testing::Chaos;
 
 use super::catalog::{refuse, succeed};
 use super::world::{Ledger, SECOND, SETTINGS, World, names, push};
+use crate::common::assert_says;
 
 /// The group "a" has the numbers 1 to 3. Only the hosts 1 to 5 have members of the catalog.
 pub(super) fn with_group(hosts: u64, members: &[u64]) -> World {
@@ -204,7 +205,7 @@ fn the_catalog_gets_its_member_back_when_a_drain_ends() {
 fn the_limits_for_commands_and_states_do_not_stop_the_catalog() {
     let settings = SETTINGS.command_bytes_max(8).window_bytes(16 << 10);
     let settings = settings.state_bytes_max(100).queue_bytes_max(1 << 20);
-    let mut world = World::with(1, 0, move |it| it.settings(settings.clone()));
+    let mut world = World::with_settings(1, settings);
     world.create(&names(300), &Placement::any(1));
 }
 
@@ -263,8 +264,7 @@ fn a_member_stops_if_its_leader_has_lost_committed_entries() {
     let group = world.group(1, "a");
     world.heal();
     world.wait(|_| group.status().stop.is_some());
-    let stop = group.status().stop.unwrap().to_string();
-    assert!(stop.contains("has lost committed commands"), "{stop}");
+    assert_says(group.status().stop.unwrap(), "has lost committed commands");
 }
 
 /// The survivor has stored the numbers 1 to 5, and does not know that the last is committed.

@@ -27,6 +27,7 @@ use raft_driver::testing::{Chaos, SimulatedDirectory};
 
 use super::truth::{Flaw, Truth};
 use super::world::{LOG_BYTES_MAX, Ledger, SECOND, World, push};
+use crate::common::variable;
 
 const SEEDS: u64 = 8;
 const GROUPS: [&str; 5] = ["idle", "snapshots", "phoenix", "disk", "plain"];
@@ -351,11 +352,6 @@ fn run(seed: u64, is_traced: bool, flaw: Option<Flaw>) -> BTreeMap<&'static str,
 #[slow]
 #[test]
 fn hosts_keep_their_invariants_under_faults() {
-    let variable = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|it| it.parse::<u64>().unwrap())
-    };
     if let Some(seed) = variable("SEED") {
         return println!("{:?}", run(seed, true, None));
     }

@@ -4,7 +4,9 @@ use raft_driver::server::host::Placement;
 use raft_driver::server::{Error, Stop};
 use raft_driver::testing::{Chaos, Cluster};
 
+use super::threads::Nothing;
 use super::world::{Command, LOG_BYTES_MAX, SECOND, SETTINGS, World, names, push};
+use crate::common::assert_says;
 
 #[test]
 fn a_host_with_lost_writes_stops_all_its_groups() {
@@ -20,8 +22,7 @@ fn a_host_with_lost_writes_stops_all_its_groups() {
     world.mount(3, copy);
     world.restart(3);
     world.wait(|world| world.stop_reason(3) == Some(Stop::Amnesia));
-    let error = world.try_restart(3).unwrap_err().to_string();
-    assert!(error.contains("an empty directory"), "{error}");
+    assert_says(world.try_restart(3).unwrap_err(), "an empty directory");
 
     world.wipe(3);
     world.restart(3);
@@ -32,23 +33,13 @@ fn a_host_with_lost_writes_stops_all_its_groups() {
 
 #[test]
 fn a_directory_without_its_identity_still_belongs_to_its_owner() {
-    #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-    struct Nothing;
-
-    impl raft_driver::server::InMemory for Nothing {
-        type Command = ();
-        type Answer = ();
-        fn apply(&mut self, (): (), _: &raft_driver::server::Context) {}
-    }
-
     let (mut world, node) = (World::new(2), Cluster::new(1, |_| Nothing));
     for (directory, owner) in [
         (world.directory(2), "belongs to host 2"),
         (node.directory(1), "belongs to a single node"),
     ] {
         world.mount(1, directory.fork());
-        let error = world.try_restart(1).unwrap_err().to_string();
-        assert!(error.contains(owner), "{error}");
+        assert_says(world.try_restart(1).unwrap_err(), owner);
     }
 }
 
@@ -103,15 +94,14 @@ fn a_damaged_snapshot_stops_one_member_and_a_damaged_journal_the_host() {
     };
     damage(&mut world, &format!("replica-{number}.")).unwrap();
     let stopped = world.group(3, "damaged").stopped();
-    let stop = world.block_on(stopped).unwrap();
-    assert!(stop.to_string().contains("move_member"), "{stop}");
+    assert_says(world.block_on(stopped).unwrap(), "move_member");
     world.push(3, "other", 1..=3, 0);
     let call = world.host(3).move_member("damaged", 3, 3);
     world.block_on(call).unwrap();
     world.assert_holds(3, "damaged", 1..=3);
 
     let error = damage(&mut world, "segment-").unwrap_err().to_string();
-    assert!(error.contains("an empty directory"), "{error}");
+    assert_says(&error, "an empty directory");
 }
 
 #[test]
@@ -139,10 +129,10 @@ fn a_host_whose_disk_hangs_is_not_ready() {
 #[test]
 fn the_long_log_of_a_stopped_member_causes_no_snapshots_in_other_groups() {
     let settings = SETTINGS.snapshot_log_bytes_min(1 << 20);
-    let mut world = World::with(1, 0, move |it| it.settings(settings.clone()));
+    let mut world = World::with_settings(1, settings);
     world.create(&["stopped", "other"], &Placement::any(1));
     let (stopped, number) = (world.group(1, "stopped"), world.number(1, "stopped"));
-    world.outside.lock().unwrap().broken.insert(number);
+    world.damage(number);
     let _calls = [1, 2].map(|it| stopped.execute(&push(it, 200_000)));
     world.block_on(stopped.stopped()).unwrap();
     world.run_for(SECOND);
@@ -220,7 +210,7 @@ fn a_host_that_has_not_joined_makes_no_backup() {
 #[test]
 fn sleeping_groups_are_verified() {
     let settings = SETTINGS.verify_interval(10 * SECOND);
-    let mut world = World::with(3, 0, move |it| it.settings(settings.clone()));
+    let mut world = World::with_settings(3, settings);
     world.create(&["idle"], &Placement::any(3));
     world.push(1, "idle", 1..=3, 0);
     let mut last = 0;

@@ -9,7 +9,7 @@ use raft_driver::server::host::{Builder, Host, Placement};
 use raft_driver::server::{self, Context, InMemory, Settings};
 
 use super::world::{Ledger, SETTINGS, names, push, with_kinds};
-use crate::common::{addresses, wait_for};
+use crate::common::{addresses, assert_says, wait_for};
 
 /// The deadline only guards against a hang.
 const PATIENT: Settings = SETTINGS.call_timeout(Duration::from_secs(120));
@@ -58,7 +58,7 @@ fn a_host_is_replaced_under_load_and_nothing_is_lost() {
 }
 
 #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-struct Nothing;
+pub(super) struct Nothing;
 
 impl InMemory for Nothing {
     type Command = ();
@@ -150,8 +150,7 @@ fn an_older_copy_of_a_directory_stops_its_host_and_no_node_takes_it() {
     assert!(node.unwrap_err().to_string().contains("hosts-test"));
     fs::remove_dir_all(&own).unwrap();
     fs::rename(&copy, &own).unwrap();
-    let stop = start(2).unwrap().stopped().wait().unwrap();
-    assert!(stop.to_string().contains("older copy"), "{stop}");
+    assert_says(start(2).unwrap().stopped().wait().unwrap(), "older copy");
     assert!(start(2).is_err() && first.status().stop.is_none());
 }
 
@@ -170,8 +169,7 @@ fn wrong_settings_and_the_directory_of_a_node_are_refused() {
         (builder().log_bytes_max(1), "log_bytes_max"),
         (builder().settings(slow), "250 heartbeat"),
     ] {
-        let error = builder.bootstrap(&alone).unwrap_err().to_string();
-        assert!(error.contains(part), "{error}");
+        assert_says(builder.bootstrap(&alone).unwrap_err(), part);
     }
 }
 
@@ -183,5 +181,5 @@ fn a_host_that_another_cluster_has_displaced_does_not_start_again() {
     let error = builder(root.path(), 1)
         .bootstrap(&addresses(1))
         .unwrap_err();
-    assert!(error.to_string().contains("another cluster"), "{error}");
+    assert_says(&error, "another cluster");
 }

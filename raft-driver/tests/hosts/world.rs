@@ -153,6 +153,15 @@ impl World {
         World { hosts, outside }
     }
 
+    pub(super) fn with_settings(hosts: u64, settings: Settings) -> Self {
+        Self::with(hosts, 0, move |it| it.settings(settings.clone()))
+    }
+
+    /// Makes the state of the replica with this number fail at its next command.
+    pub(super) fn damage(&self, number: u32) {
+        self.outside.lock().unwrap().broken.insert(number);
+    }
+
     /// Creates groups at the first running host, and waits until all hosts know them to be settled.
     #[track_caller]
     pub(super) fn create(&mut self, names: &[impl AsRef<str>], placement: &Placement) {

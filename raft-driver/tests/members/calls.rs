@@ -9,9 +9,10 @@ use std::thread;
 use raft_driver::{Member, Outcome, Why, tcp, udp};
 
 use super::cluster::{
-    Cluster, Hooks, LARGE_BYTES, Store, command, keys, leader, wait_for_vote, while_stalled, write,
+    Cluster, Hooks, LARGE_BYTES, Refusing, Store, command, keys, leader, wait_for_vote,
+    while_stalled, write,
 };
-use crate::common::wait_for;
+use crate::common::{assert_says, wait_for};
 
 /// The limits are those that commit a278bbd8 reports.
 #[slow]
@@ -149,7 +150,7 @@ fn a_panic_in_a_closure_is_a_failure() {
         call(&member);
         let failure = wait_for(|| member.failure());
         assert_eq!(failure.kind(), ErrorKind::Other);
-        assert!(failure.to_string().contains("a planted bug"), "{failure}");
+        assert_says(&failure, "a planted bug");
         wait_for(|| (member.execute(&command(2, 4)) == Outcome::Not(Why::Stopped)).then_some(()));
     }
 }
@@ -165,14 +166,6 @@ fn a_restart_whose_apply_panics_says_so_and_loses_nothing() {
         }
     }
     /// It keeps the log by failing each snapshot.
-    #[derive(Clone, Default)]
-    struct Refusing;
-    impl Hooks for Refusing {
-        fn load() -> bool {
-            false
-        }
-    }
-
     // The command is applied after the start while it is in the window, and later during the start.
     let cluster = Cluster::new(1);
     for (key, count) in [(1, 1), (2, 300)] {
@@ -183,7 +176,7 @@ fn a_restart_whose_apply_panics_says_so_and_loses_nothing() {
             Ok(member) => wait_for(|| member.failure()).to_string(),
             Err(error) => error.to_string(),
         };
-        assert!(why.contains("a planted bug"), "{why}");
+        assert_says(&why, "a planted bug");
     }
     assert_eq!(keys(&cluster.start::<()>(1)).len(), 301);
 }

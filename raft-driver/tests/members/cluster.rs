@@ -30,6 +30,16 @@ pub(super) trait Hooks: Clone + Default + Send + 'static {
 
 impl Hooks for () {}
 
+/// A program that does not know the format of the snapshots.
+#[derive(Clone, Default)]
+pub(super) struct Refusing;
+
+impl Hooks for Refusing {
+    fn load() -> bool {
+        false
+    }
+}
+
 /// A command is a key of four bytes and a value. Its answer is the number of commands so far.
 #[derive(Clone, Default)]
 pub(super) struct Store<H = ()> {

@@ -8,19 +8,9 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use raft_driver::server::{Event, Waiting};
 
 use super::cluster::{
-    Cluster, Hooks, LARGE_BYTES, events, keys, wait_for_vote, write, write_until_saved,
+    Cluster, Hooks, LARGE_BYTES, Refusing, events, keys, wait_for_vote, write, write_until_saved,
 };
 use crate::common::wait_for;
-
-/// A program that does not know the format of the snapshots.
-#[derive(Clone, Default)]
-struct Refusing;
-
-impl Hooks for Refusing {
-    fn load() -> bool {
-        false
-    }
-}
 
 #[test]
 fn log_is_kept_if_the_state_cannot_load_the_snapshot() {

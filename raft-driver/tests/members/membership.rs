@@ -11,7 +11,7 @@ use super::cluster::{
     Cluster, Store, change, command, events, is_settled, keys, leader, wait_for_vote, wait_until,
     write,
 };
-use crate::common::wait_for;
+use crate::common::{assert_says, wait_for};
 
 #[track_caller]
 fn wait_for_reason(member: &Member<Store>, reason: &Waiting) {
@@ -128,7 +128,7 @@ fn eight_initial_members_are_refused() {
     let cluster = Cluster::new(8);
     let error = cluster.try_start::<()>(1).err().expect("it is refused");
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error}");
-    assert!(error.to_string().contains("at most 7"), "{error}");
+    assert_says(&error, "at most 7");
 }
 
 /// A list grows that long when members are replaced and nobody removes the old ones from it.

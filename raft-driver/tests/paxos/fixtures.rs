@@ -10,6 +10,7 @@ use paxos_driver::testing::Cluster;
 use paxos_driver::{Disk, Inline, Part, Paxos, Snapshot, Stored};
 
 use super::{CATCH_UP_REQUEST, CHUNK, COMMIT, ENTRIES, STATUS, VOTES, trio};
+use crate::common::new_fixtures;
 use crate::world::{Frame, List, Medium, World, disk, name};
 
 const LEADER: usize = 0;
@@ -201,7 +202,7 @@ fn the_stored_directory_of_a_server_opens_with_its_keys() {
 #[test]
 #[ignore = "writes the fixtures, which never change"]
 fn paxos_fixtures_are_written() {
-    let to = PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them"));
+    let to = new_fixtures();
     let (mut world, places) = trio();
     assert_eq!(places[..2], [LEADER, FOLLOWER]);
     world.commit(LEADER, 3);

@@ -10,7 +10,7 @@ mod votes;
 
 use std::ops::Range;
 
-use paxos_driver::{Change, Outcome, Protocol};
+use paxos_driver::{Change, Protocol};
 
 use crate::world::{Frame, World};
 
@@ -50,10 +50,6 @@ impl World {
     fn heal(&mut self) {
         self.cut.clear();
         self.lose(|_| false);
-    }
-
-    fn is_done(&self, id: u32) -> bool {
-        matches!(self.outcomes[&id], Some(Outcome::Done(_)))
     }
 
     /// Executes commands one after the other, and returns them.

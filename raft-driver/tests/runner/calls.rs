@@ -138,7 +138,7 @@ fn failing_driver_is_reported_and_keeps_no_task_spinning() {
     sim.commit(nodes[0], 1);
     sim.ether.is_broken.set(true);
     let failure = Event::Link(links::Error::Driver(()));
-    sim.finish(async move { while nodes[1].next_event().await != failure {} });
+    sim.wait_for_event(nodes[1], failure);
     sim.run(3000);
     sim.ether.is_broken.set(false);
     sim.commit(nodes[1], 1);

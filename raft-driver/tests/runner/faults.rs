@@ -148,7 +148,7 @@ fn old_firmware_reports_a_new_snapshot_and_catches_up_after_its_update() {
 
     let behind = sim.start::<Old>(2);
     let refusal = Event::Notice(Notice::SnapshotUnreadable);
-    sim.finish(async move { while behind.next_event().await != refusal {} });
+    sim.wait_for_event(behind, refusal);
     let updated = sim.start::<New>(2);
     sim.catch_up(updated);
 

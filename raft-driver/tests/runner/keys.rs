@@ -3,10 +3,10 @@
 use harness::flash_chips::{Kind, Tear};
 use raft_driver::flashlog::Journal;
 use raft_driver::links::sealed::Rotation;
-use raft_driver::runner::{self, AsyncFlash, Event, Handle, Settings};
+use raft_driver::runner::{Event, Handle, Settings};
 
 use super::hardware::id;
-use super::sim::{KEY, Memory, SEEDS, Sim, Small, each_seed};
+use super::sim::{KEY, Memory, SEEDS, Sim, each_seed};
 use super::states::{Ledger, Old};
 
 const NEW: [u8; 32] = [8; 32];
@@ -28,18 +28,13 @@ fn start(
     key: &'static [u8; 32],
     old: Option<&'static [u8; 32]>,
 ) -> Node {
-    sim.cut_power(board);
     let settings = Settings::new(id(board), &SEEDS, key, sim.ether.random(1 << 30));
     let settings = settings.raft(|raft| match sim.quiet_after {
         Some(idle) => raft.quiet_after(idle),
         None => raft,
     });
-    let (hardware, resources) = (sim.hardware(board), Box::leak(Box::new(Small::new())));
-    let (flash, stop) = (
-        AsyncFlash(hardware.clone(), 0..6144),
-        sim.stops[board].clone(),
-    );
-    let (node, mut runner) = runner::new(settings, flash, hardware.clone(), hardware, resources);
+    let (node, mut runner) = sim.build_with(board, settings);
+    let stop = sim.stops[board].clone();
     match old {
         None => sim.spawn(board, async move {
             stop.replace(Some(runner.run().await));
@@ -56,14 +51,6 @@ fn start(
 
 fn start_rotating(sim: &mut Sim, board: usize) -> Node {
     start(sim, board, &NEW, Some(&KEY))
-}
-
-#[track_caller]
-fn wait_until_retired(sim: &mut Sim, nodes: &[Node]) {
-    for &node in nodes {
-        let is_retired = move |_: &_| node.is_old_key_retired().then_some(());
-        sim.finish(async move { node.wait_for(is_retired).await });
-    }
 }
 
 /// How many frames of these boards, from index `first` on, a holder of `KEY` can and cannot read.
@@ -101,7 +88,7 @@ fn rotation_keeps_the_leader_and_shuts_a_stolen_board_out() {
         nodes[[leader, other][seed as usize % 2]]
             .retire_old_key()
             .unwrap();
-        wait_until_retired(&mut sim, &[nodes[leader], nodes[other]]);
+        sim.wait_until(&[nodes[leader], nodes[other]], Node::is_old_key_retired);
         let (first, known) = (sim.ether.sent.borrow().len(), sim.tally.count.get());
         sim.keep_busy(stolen, thief);
         sim.commit(nodes[other], 10);
@@ -113,7 +100,7 @@ fn rotation_keeps_the_leader_and_shuts_a_stolen_board_out() {
         assert!(readable == 0 && secret > 20, "{readable} {secret}");
         let report = Event::Unauthentic { from: id(stolen) };
         let node = start_rotating(&mut sim, leader);
-        sim.finish(async move { while node.next_event().await != report {} });
+        sim.wait_for_event(node, report);
 
         // After a reset, the board can reach only the stolen one, which could complete its
         // majority.
@@ -141,7 +128,7 @@ fn board_that_was_away_retires_the_key_at_its_first_contact_with_a_quiescent_gro
     sim.run(20_000);
     sim.cut_power(away);
     nodes[other].retire_old_key().unwrap();
-    wait_until_retired(&mut sim, &[nodes[leader], nodes[other]]);
+    sim.wait_until(&[nodes[leader], nodes[other]], Node::is_old_key_retired);
     sim.run(20_000);
     let node = start_rotating(&mut sim, away);
     assert!(sim.run_until(1000, |_| node.is_old_key_retired()));
@@ -154,7 +141,7 @@ fn later_firmware_skips_the_mark_and_can_rotate_again() {
     let mut nodes = [0, 1, 2].map(|board| start_rotating(&mut sim, board));
     sim.commit(nodes[0], 1);
     nodes[0].retire_old_key().unwrap();
-    wait_until_retired(&mut sim, &nodes);
+    sim.wait_until(&nodes, Node::is_old_key_retired);
     sim.cut_power(0);
     let mut records = Vec::new();
     let each = |record: &[u8]| records.push(record.to_vec());
@@ -177,7 +164,7 @@ fn later_firmware_skips_the_mark_and_can_rotate_again() {
     sim.chips[2] = Memory::new(Kind::Ecc, 6);
     let spare = start(&mut sim, 2, &NEWER, None);
     sim.commit(spare, 1);
-    wait_until_retired(&mut sim, &nodes[..2]);
+    sim.wait_until(&nodes[..2], Node::is_old_key_retired);
 }
 
 /// All boards lose power with the one that stores the mark.

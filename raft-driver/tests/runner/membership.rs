@@ -1,11 +1,10 @@
 //! Removing members and transferring leadership through a handle.
 
-use harness::flash_chips::{Chip, Kind};
 use raft_driver::runner::{CallError, Error, Handle};
 use raft_driver::{Duration, NodeId, Role};
 
 use super::hardware::id;
-use super::sim::{PAGES, SEEDS, Sim, each_seed, until};
+use super::sim::{SEEDS, Sim, each_seed, leads, until};
 use super::states::{HISTORY, Old, command};
 
 fn remove(sim: &mut Sim, at: Handle<'static, Old>, node: NodeId) -> Result<(), CallError> {
@@ -20,7 +19,6 @@ fn transfer(sim: &mut Sim, at: Handle<'static, Old>) -> Result<(), CallError> {
 fn founder_keeps_the_initial_members_when_restarted_with_other_seeds() {
     let mut sim = Sim::new(1);
     let mut founder = sim.start_all::<Old>()[0];
-    let leads = |node: Handle<'_, Old>| node.status().is_some_and(|it| it.role == Role::Leader);
     assert!(sim.run_until(10_000, |_| leads(founder)));
     (1..3).for_each(|board| sim.cut_power(board));
     sim.run(1000);
@@ -80,7 +78,7 @@ fn board_removes_itself_and_stays_out_until_it_is_erased() {
         let again = remove(&mut sim, other, id(board));
         assert_eq!(again, Err(CallError::NotAMember));
 
-        sim.chips[board] = Chip::new(Kind::Ecc, PAGES);
+        sim.erase(board);
         let erased = sim.start::<Old>(board);
         sim.commit(erased, 1);
     }
@@ -93,11 +91,11 @@ fn another_board_can_go_as_soon_as_an_erased_one_is_a_voter() {
         let mut sim = Sim::new(seed);
         let (nodes, board) = (sim.start_all::<Old>(), seed as usize % 3);
         sim.commit(nodes[0], 8);
-        sim.chips[board] = Chip::new(Kind::Ecc, PAGES);
+        sim.erase(board);
         let node = sim.start::<Old>(board);
         sim.catch_up(node);
         assert!(!node.is_voter());
-        sim.finish(async move { node.wait_for(|_| node.is_voter().then_some(())).await });
+        sim.wait_until(&[node], Handle::is_voter);
         sim.cut_power((board + 1 + seed as usize % 2) % 3);
         sim.commit(node, 1);
     });
@@ -113,9 +111,9 @@ fn board_that_returns_after_a_spare_has_replaced_it_stops() {
         let (nodes, board) = (sim.start_all::<Old>(), seed as usize % 3);
         sim.commit(nodes[0], 8);
         sim.cut_power(board);
-        let original = std::mem::replace(&mut sim.chips[board], Chip::new(Kind::Ecc, PAGES));
+        let original = sim.erase(board);
         let spare = sim.start::<Old>(board);
-        sim.finish(async move { spare.wait_for(|_| spare.is_voter().then_some(())).await });
+        sim.wait_until(&[spare], Handle::is_voter);
         sim.commit(spare, 2);
 
         (0..3).for_each(|board| sim.cut_power(board));
@@ -133,7 +131,7 @@ fn board_that_returns_after_a_spare_has_replaced_it_stops() {
             runner.forget().await.unwrap();
             panic!("{}", runner.run().await);
         });
-        sim.finish(async move { node.wait_for(|_| node.is_voter().then_some(())).await });
+        sim.wait_until(&[node], Handle::is_voter);
         sim.commit(node, 1);
     });
 }

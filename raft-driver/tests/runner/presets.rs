@@ -9,11 +9,11 @@ use harness::flash_chips::{Chip, Kind};
 use links::transports::airtime::Modulation;
 use links::transports::airtime::SpreadingFactor::{Sf7, Sf9, Sf12};
 use raft_driver::runner::{self, AsyncFlash, Handle, Preset, Resources, Settings};
-use raft_driver::{Duration, NodeId, Role};
+use raft_driver::{Duration, NodeId};
 
 use super::channel::{self, Channel, Medium, Stack, Station};
 use super::hardware::id;
-use super::sim::{KEY, RANGE, Sim, Small, each_seed};
+use super::sim::{KEY, Sim, each_seed, leads};
 use super::states::Old;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/hardware.md");
@@ -95,9 +95,7 @@ impl Group {
     }
 
     fn leader(&self) -> usize {
-        let leads =
-            |node: &Handle<'_, Old>| node.status().is_some_and(|it| it.role == Role::Leader);
-        self.nodes.iter().position(leads).unwrap()
+        self.nodes.iter().position(|node| leads(*node)).unwrap()
     }
 
     /// Returns the seconds that it took.
@@ -298,12 +296,9 @@ fn leader_with_a_long_election_timeout_does_not_slow_the_failover() {
     let nodes = sim.start_all::<Old>();
     let leader = sim.leader(&nodes);
     let (slow, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    sim.cut_power(slow);
     let [min, max] = [60, 120].map(Duration::from_secs);
     let settings = (sim.settings(slow)).raft(|raft| raft.election_timeout(min, max));
-    let (hardware, resources) = (sim.hardware(slow), Box::leak(Box::new(Small::new())));
-    let flash = AsyncFlash(hardware.clone(), RANGE);
-    let (node, mut runner) = runner::new(settings, flash, hardware.clone(), hardware, resources);
+    let (node, mut runner) = sim.build_with::<Old>(slow, settings);
     sim.spawn(slow, async move { panic!("{}", runner.run().await) });
 
     sim.cut_power(other);
@@ -312,7 +307,6 @@ fn leader_with_a_long_election_timeout_does_not_slow_the_failover() {
     assert_eq!(transferred, Ok(()));
     let other = sim.start::<Old>(other);
     sim.commit(other, 2);
-    let leads = |node: Handle<'_, Old>| node.status().is_some_and(|it| it.role == Role::Leader);
     assert!(leads(node));
     sim.cut_power(slow);
     assert!(sim.run_until(10_000, |_| leads(nodes[leader]) || leads(other)));

@@ -1,13 +1,12 @@
 //! Replacing a board with a spare.
 
-use harness::flash_chips::{Chip, Kind};
 use raft_core::error::{ChangeError, ReconfigureError};
 use raft_driver::runner::{Error, Event, Handle};
 use raft_driver::{Duration, NodeId};
 
 use super::hardware::id;
 use super::reports::events;
-use super::sim::{FIVE_SEEDS, PAGES, Sim, each_seed};
+use super::sim::{FIVE_SEEDS, Sim, each_seed};
 use super::states::Old;
 
 /// The start number of the sender of a frame.
@@ -45,7 +44,7 @@ fn frames_of_the_old_board_do_not_stop_its_replacement() {
             }
             sim.run(10_000);
         };
-        sim.chips[2] = Chip::new(Kind::Ecc, PAGES);
+        sim.erase(2);
         power_cycle(&mut sim);
         let nodes = power_cycle(&mut sim);
         let new = latest_start(&sim, 2);
@@ -70,7 +69,7 @@ fn frames_of_the_old_board_do_not_stop_its_replacement() {
 fn superseded_board_stays_silent_after_each_reset() {
     let mut sim = Sim::new(1);
     power_cycle(&mut sim);
-    let old = std::mem::replace(&mut sim.chips[2], Chip::new(Kind::Ecc, PAGES));
+    let old = sim.erase(2);
     power_cycle(&mut sim);
     sim.chips[2] = old;
     sim.start_all::<Old>();
@@ -102,7 +101,7 @@ fn group_does_not_grow_past_the_limit_of_a_voter_that_is_down() {
     let last = sim.start_large::<Old>(4);
     assert!(sim.run_until(30_000, |_| last.is_voter()));
     sim.cut_power(2);
-    sim.chips[4] = Chip::new(Kind::Ecc, PAGES);
+    sim.erase(4);
     let [.., last] = [0, 1, 3, 4].map(|board| sim.start_large::<Old>(board));
     assert!(sim.run_until(30_000, |_| last.is_voter()));
 }
@@ -113,7 +112,7 @@ fn dead_voter_does_not_block_the_replacement_of_another() {
     sim.seeds = &FIVE_SEEDS;
     for boards in [5, 4] {
         (0..5).for_each(|board| sim.cut_power(board));
-        sim.chips[3] = Chip::new(Kind::Ecc, PAGES);
+        sim.erase(3);
         let start = |board| sim.start_large::<Old>(board);
         let nodes: Vec<_> = (0..boards).map(start).collect();
         assert!(sim.run_until(30_000, |_| nodes.iter().all(Handle::is_voter)));

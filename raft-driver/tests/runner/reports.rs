@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::num::NonZeroU32;
 use std::rc::Rc;
 
-use raft_driver::runner::{self, AsyncFlash, Error, Event, Handle, Settings};
+use raft_driver::runner::{Error, Event, Handle, Settings};
 
 use super::hardware::id;
-use super::sim::{RANGE, SEEDS, Sim, Small};
+use super::sim::{SEEDS, Sim};
 use super::states::Old;
 
 /// The events of a node in the next 25 s, which is time for three of each kind.
@@ -41,10 +41,8 @@ fn missing_seed_at_the_first_start_is_reported() {
 fn wrong_key_is_reported() {
     let mut sim = Sim::new(1);
     let nodes = [0, 1].map(|board| sim.start::<Old>(board));
-    let (hardware, resources) = (sim.hardware(2), Box::leak(Box::new(Small::<Old>::new())));
     let settings = Settings::new(id(2), &SEEDS, &[9; 32], 1);
-    let flash = AsyncFlash(hardware.clone(), RANGE);
-    let (_, mut runner) = runner::new(settings, flash, hardware.clone(), hardware, resources);
+    let (_, mut runner) = sim.build_with::<Old>(2, settings);
     sim.spawn(2, async move { panic!("{}", runner.run().await) });
     let unauthentic = Event::Unauthentic { from: id(2) };
     let waiting = Event::WaitingForSeed { seed: id(2) };

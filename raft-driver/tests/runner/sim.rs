@@ -13,7 +13,9 @@ use harness::flash_chips::{Chip, Kind};
 use harness::technician::SOCKETS;
 use raft_driver::flashlog::OpenError;
 use raft_driver::flashlog::embedded_storage::nor_flash::NorFlashErrorKind;
-use raft_driver::runner::{self, AsyncFlash, Error, Handle, Resources, Settings, StateMachine};
+use raft_driver::runner::{
+    self, AsyncFlash, Error, Event, Handle, Resources, Settings, StateMachine,
+};
 use raft_driver::{Duration, NodeId, Role};
 
 use super::hardware::{Ether, Hardware, id};
@@ -147,17 +149,20 @@ impl Sim {
         &mut self,
         board: usize,
     ) -> (Handle<'static, S>, Runner<S>) {
+        self.build_with(board, self.settings(board))
+    }
+
+    /// The same with other settings.
+    pub(super) fn build_with<S: StateMachine>(
+        &mut self,
+        board: usize,
+        settings: Settings<'static>,
+    ) -> (Handle<'static, S>, Runner<S>) {
         self.cut_power(board);
         let (hardware, resources) = (self.hardware(board), Box::leak(Box::new(Small::new())));
         let range = 0..self.chips[board].cells().bytes.len() as u32;
         let flash = AsyncFlash(hardware.clone(), range);
-        runner::new(
-            self.settings(board),
-            flash,
-            hardware.clone(),
-            hardware,
-            resources,
-        )
+        runner::new(settings, flash, hardware.clone(), hardware, resources)
     }
 
     pub(super) fn start<S: StateMachine>(&mut self, board: usize) -> Handle<'static, S> {
@@ -308,8 +313,7 @@ impl Sim {
     /// The board that leads, once a command has been committed.
     pub(super) fn leader(&mut self, nodes: &[Handle<'static, impl Ledger>; 3]) -> usize {
         self.commit(nodes[0], 1);
-        let role = |board: usize| nodes[board].status().map(|it| it.role);
-        (0..3).find(|it| role(*it) == Some(Role::Leader)).unwrap()
+        nodes.iter().position(|node| leads(*node)).unwrap()
     }
 
     /// Waits until a node has applied all that any node has.
@@ -319,6 +323,29 @@ impl Sim {
         self.finish(async move {
             (node.wait_for(|state| (state.count() >= count).then_some(()))).await
         });
+    }
+
+    /// Runs until the condition holds at each of the nodes, one after the other.
+    #[track_caller]
+    pub(super) fn wait_until<S: StateMachine>(
+        &mut self,
+        nodes: &[Handle<'static, S>],
+        holds: fn(&Handle<'static, S>) -> bool,
+    ) {
+        for &node in nodes {
+            self.finish(async move { node.wait_for(|_| holds(&node).then_some(())).await });
+        }
+    }
+
+    /// Runs until the node reports this event.
+    #[track_caller]
+    pub(super) fn wait_for_event(&mut self, node: Handle<'static, impl Ledger>, event: Event) {
+        self.finish(async move { while node.next_event().await != event {} });
+    }
+
+    /// Gives the board a blank chip, and returns its old one.
+    pub(super) fn erase(&mut self, board: usize) -> Memory {
+        std::mem::replace(&mut self.chips[board], Chip::new(Kind::Ecc, PAGES))
     }
 }
 
@@ -334,4 +361,8 @@ pub(super) fn each_seed(count: u64, mut test: impl FnMut(u64)) {
         println!("replay: SEED={seed} cargo test-all -p raft-driver --test all runner::");
         test(seed);
     }
+}
+
+pub(super) fn leads(node: Handle<'_, impl Ledger>) -> bool {
+    node.status().is_some_and(|it| it.role == Role::Leader)
 }

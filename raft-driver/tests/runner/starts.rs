@@ -6,7 +6,7 @@ use harness::flash_chips::{Chip, Kind, Tear};
 use raft_driver::flashlog::Journal;
 use raft_driver::runner::Error;
 
-use super::sim::{PAGES, RANGE, Sim, each_seed, until};
+use super::sim::{RANGE, Sim, each_seed, until};
 use super::states::{HISTORY, Old};
 
 /// The nonce is in the 14 bytes before the tag, and a handshake has nothing before it.
@@ -163,7 +163,7 @@ fn same_entropy_after_an_erase_gives_a_new_start_number() {
     // New runners, which all get the same number as their entropy.
     for _ in 0..3 {
         sim.ether.random.set(7);
-        sim.chips[0] = Chip::new(Kind::Ecc, PAGES);
+        sim.erase(0);
         sim.start::<Old>(0);
         sim.run(500);
     }
@@ -196,7 +196,7 @@ fn erased_board_rejoins_and_repeats_no_nonce() {
         let mut nodes = sim.start_all::<Old>();
         sim.commit(nodes[0], 8);
         for board in [2, 0] {
-            sim.chips[board] = Chip::new(Kind::Ecc, PAGES);
+            sim.erase(board);
             nodes[board] = sim.start(board);
             sim.catch_up(nodes[board]);
             sim.run(3000);

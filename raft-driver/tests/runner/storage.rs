@@ -1,6 +1,6 @@
 //! Stored formats, and sizes that cannot work.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use harness::flash_chips::{Chip, Kind};
 use raft_driver::flashlog::Journal;
@@ -13,8 +13,7 @@ use super::sim::{RANGE, Sim};
 use super::states::{Command, HISTORY, Ledger, Old, command};
 
 fn fixture(name: &str) -> PathBuf {
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/runner");
-    fixtures.join(name)
+    crate::stored::fixtures().join("runner").join(name)
 }
 
 /// Builds a board on this storage. The future runs it, and returns the text of its error.
@@ -178,7 +177,7 @@ fn state_that_outgrows_its_buffer_is_reported_and_an_update_cures_it() {
         spawn::<50>(&mut sim, board, flash)
     });
     sim.keep_busy(0, nodes[0]);
-    sim.finish(async move { while nodes[0].next_event().await != Event::SnapshotTooLarge {} });
+    sim.wait_for_event(nodes[0], Event::SnapshotTooLarge);
     let nodes = sim.start_all::<Old>();
     sim.commit(nodes[0], 20);
 }

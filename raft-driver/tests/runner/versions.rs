@@ -4,30 +4,18 @@ use std::num::NonZeroU32;
 
 use raft_driver::links::Link as _;
 use raft_driver::links::sealed::{Sealed, Start};
-use raft_driver::runner::{self, AsyncFlash, Error, Handle};
+use raft_driver::runner::{Error, Handle};
 
 use super::hardware::id;
-use super::sim::{KEY, RANGE, Sim, Small, each_seed};
+use super::sim::{KEY, Sim, each_seed};
 use super::states::{NEW_COMMAND, Old, Revertible, command};
 
 type Node = Handle<'static, Revertible>;
 
 fn start_on_trial(sim: &mut Sim, board: usize) -> Node {
-    sim.cut_power(board);
-    let (settings, hardware) = (sim.settings(board).on_trial(0), sim.hardware(board));
-    let (flash, resources) = (AsyncFlash(hardware.clone(), RANGE), Box::new(Small::new()));
-    let resources = Box::leak(resources);
-    let (node, mut runner) = runner::new(settings, flash, hardware.clone(), hardware, resources);
+    let (node, mut runner) = sim.build_with(board, sim.settings(board).on_trial(0));
     sim.spawn(board, async move { panic!("{}", runner.run().await) });
     node
-}
-
-#[track_caller]
-fn wait_until_updated(sim: &mut Sim, nodes: &[Node]) {
-    for &node in nodes {
-        let is_updated = move |_: &_| node.is_group_updated().then_some(());
-        sim.finish(async move { node.wait_for(is_updated).await });
-    }
 }
 
 #[slow]
@@ -56,7 +44,7 @@ fn old_format_is_written_until_every_board_has_confirmed_its_update() {
         let last = start_on_trial(&mut sim, 2);
         sim.commit(last, 1);
         last.confirm_update();
-        wait_until_updated(&mut sim, &[new[0], new[1], last]);
+        sim.wait_until(&[new[0], new[1], last], Node::is_group_updated);
         sim.commit(last, 15);
         sim.start::<Old>(2);
         sim.run(1000);
@@ -68,7 +56,7 @@ fn old_format_is_written_until_every_board_has_confirmed_its_update() {
 fn board_that_returns_with_old_firmware_or_is_dead_does_not_count_as_updated() {
     let mut sim = Sim::new(1);
     let nodes = sim.start_all::<Revertible>();
-    wait_until_updated(&mut sim, &nodes);
+    sim.wait_until(&nodes, Node::is_group_updated);
     let reverted = sim.start::<Old>(2);
     sim.commit(reverted, 1);
     assert!(!nodes.iter().any(Node::is_group_updated));
@@ -77,7 +65,7 @@ fn board_that_returns_with_old_firmware_or_is_dead_does_not_count_as_updated() {
     sim.commit(nodes[0], 1);
     let removed = sim.finish(async move { nodes[0].remove_member(id(2)).await });
     assert_eq!(removed, Ok(()));
-    wait_until_updated(&mut sim, &nodes[..2]);
+    sim.wait_until(&nodes[..2], Node::is_group_updated);
 }
 
 /// A board may apply a new command before it has heard that the group is updated.
@@ -109,7 +97,7 @@ fn quiescent_group_stops_telling_an_old_board_its_version() {
     assert_eq!(sim.ether.sent.borrow().len(), sent);
 
     let [second, third] = [1, 2].map(|board| sim.start::<Revertible>(board));
-    wait_until_updated(&mut sim, &[new, second, third]);
+    sim.wait_until(&[new, second, third], Node::is_group_updated);
 }
 
 #[test]

@@ -39,7 +39,7 @@ fn a_backup_under_load_begins_a_new_cluster() {
         .builder(1)
         .join(&new.site.all[4..5], Ledger::default());
     new.adopt(joined.unwrap());
-    new[5].add(1, new.site.address(1)).wait().unwrap();
+    new.add(5, 1);
     new.stop(5);
     new.adopt(restore(&new).unwrap());
     new.settle(&[1, 5], &[]);
@@ -204,7 +204,7 @@ fn the_best_survivor_is_recovered_while_old_members_still_run() {
         .builder(1)
         .join(&cluster.site.all[1..2], Ledger::default());
     cluster.adopt(joined.unwrap());
-    cluster[2].add(1, cluster.site.address(1)).wait().unwrap();
+    cluster.add(2, 1);
     push(&cluster[1], 5..=5);
     assert_eq!(cluster[3].status().cluster, Some(best.group));
     assert_eq!(seats(&cluster[2].status()), (vec![1, 2], vec![]));

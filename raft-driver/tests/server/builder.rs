@@ -90,7 +90,7 @@ fn settings_at_their_limits_work() {
         .snapshot_log_bytes_min(0)
         .call_timeout(Duration::MAX)
         .key_retention(Duration::MAX);
-    let mut cluster: Cluster = Cluster::on(Site::switched().with(least), 2);
+    let mut cluster = Cluster::with(least, 2);
     let command = super::ledger::Command::Push(1);
     for id in [1, 2] {
         cluster[id].execute_once([7; 255], &command).wait().unwrap();

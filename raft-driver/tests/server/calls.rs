@@ -130,8 +130,7 @@ fn a_leader_that_is_cut_off_serves_no_stale_read_and_its_commands_are_sent_again
 
 #[test]
 fn a_full_queue_refuses_calls_at_once_until_it_drains() {
-    let site = Site::switched().with(SETTINGS.queue_bytes_max(10 * 256));
-    let cluster: Cluster = Cluster::on(site, 1);
+    let cluster = Cluster::with(SETTINGS.queue_bytes_max(10 * 256), 1);
     let node = &cluster[1];
     // One command may be longer than the whole queue.
     node.execute(&padding()).wait().unwrap();

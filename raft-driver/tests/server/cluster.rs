@@ -14,14 +14,14 @@ use std::time::Duration;
 
 use raft_driver::NodeId;
 use raft_driver::server::{
-    Builder, Call, Error, Event, Events, Handle, Settings, StateMachine, Status, Stop,
+    Builder, Call, Error, Event, Events, Handle, Settings, StateMachine, Status, Stop, Waiting,
 };
 use tempfile::TempDir;
 
 use super::ledger::{Command, Ledger, Line, Probe, Subject};
 use super::switch::Switch;
 use crate::common::addresses;
-pub(super) use crate::common::wait_for;
+pub(super) use crate::common::{assert_says, wait_for};
 
 pub(super) const NAME: &str = "test";
 /// What precedes the name in directories, handshakes and certificates.
@@ -70,10 +70,8 @@ pub(super) fn event(events: &mut Events, is_meant: impl Fn(&Event) -> bool) -> E
     wait_for(|| std::iter::from_fn(|| events.try_recv()).find(&is_meant))
 }
 
-#[track_caller]
-pub(super) fn assert_says(text: impl ToString, part: &str) {
-    let text = text.to_string();
-    assert!(text.contains(part), "{part:?} is not in {text:?}");
+pub(super) fn waits(reason: Waiting) -> impl Fn(&Status) -> bool {
+    move |status| status.waiting.as_ref() == Some(&reason)
 }
 
 pub(super) fn ids(ids: &[u64]) -> Vec<NodeId> {
@@ -279,6 +277,11 @@ impl Cluster {
     pub(super) fn switched(initial: usize) -> Self {
         Cluster::on(Site::switched(), initial)
     }
+
+    /// A switched cluster with these settings.
+    pub(super) fn with(settings: Settings, initial: usize) -> Self {
+        Cluster::on(Site::switched().with(settings), initial)
+    }
 }
 
 impl<S: Subject> Cluster<S> {
@@ -329,6 +332,12 @@ impl<S: Subject> Cluster<S> {
 
     pub(super) fn adopt(&mut self, node: Handle<S>) {
         self.nodes.insert(node.status().id.value(), node);
+    }
+
+    /// Asks the member `at` to add a voter, and waits until it has.
+    #[track_caller]
+    pub(super) fn add(&self, at: u64, id: u64) {
+        self[at].add(id, self.site.address(id)).wait().unwrap();
     }
 
     /// Starts a node, and adds it as a learner at node 1.

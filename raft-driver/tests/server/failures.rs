@@ -52,7 +52,7 @@ fn a_blocked_apply_causes_no_election_on_the_loop_or_on_its_own_thread() {
 #[test]
 fn a_state_that_does_not_keep_up_is_reported_and_loses_nothing() {
     let settings = SETTINGS.command_bytes_max(256 << 10).window_bytes(2 << 20);
-    let cluster: Cluster = Cluster::on(Site::switched().with(settings), 1);
+    let cluster = Cluster::with(settings, 1);
     cluster.probe(1).set(Hook::Apply, Fault::Block);
     let first = cluster[1].execute(&Command::Push(1));
     cluster.probe(1).blocked_thread();
@@ -174,8 +174,7 @@ fn a_failed_restore_stops_the_node_and_its_next_start_restores_again() {
 
 #[test]
 fn a_journal_that_cannot_be_written_stops_the_node_and_loses_nothing() {
-    let site = Site::switched().with(SETTINGS.snapshot_log_bytes_min(64 << 10));
-    let mut cluster: Cluster = Cluster::on(site, 1);
+    let mut cluster = Cluster::with(SETTINGS.snapshot_log_bytes_min(64 << 10), 1);
     push(&cluster[1], 1..=3);
     // Without snapshots no segment is recycled, and a new one is made under one of these names.
     cluster.probe(1).set(Hook::Write, Fault::Garble);

@@ -2,7 +2,7 @@
 //! all of them and keeps writing. `tests/specimens/README.md` says how they were made.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use raft_driver::server::{Event, inspect};
 use raft_driver::{Files, Member, Origin, Outcome, tcp};
@@ -12,7 +12,7 @@ use super::cluster::{
     status_when,
 };
 use super::ledger::{Command, Ledger, Line};
-use crate::common::addresses;
+use crate::common::{addresses, assert_says, new_fixtures};
 use crate::stored::fixtures;
 use crate::world::List;
 
@@ -90,10 +90,6 @@ fn a_directory_of_tcp_start_with_cuts_is_opened_by_tcp_start_and_by_files() {
     }
 }
 
-fn destination(name: &str) -> PathBuf {
-    PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them")).join(name)
-}
-
 /// Copies a directory without its reserve, which holds only zeros.
 fn keep(from: &Path, to: &Path) {
     copy_directory(from, to);
@@ -104,8 +100,11 @@ fn keep(from: &Path, to: &Path) {
 #[ignore = "writes the fixtures, which never change"]
 fn server_fixtures_are_written() {
     let settings = SETTINGS.command_bytes_max(2048).window_bytes(16 << 10);
-    let mut cluster: Cluster = Cluster::on(Site::switched().with(settings), 1);
-    let (to, pad) = (destination("server"), Command::Pad("x".repeat(2000)));
+    let mut cluster = Cluster::with(settings, 1);
+    let (to, pad) = (
+        new_fixtures().join("server"),
+        Command::Pad("x".repeat(2000)),
+    );
     fs::create_dir(&to).unwrap();
     let once = |cluster: &Cluster, key, number| {
         cluster[1]
@@ -157,22 +156,25 @@ fn member_fixture_is_written() {
         }
     }
     drop(member);
-    keep(directory.path(), &destination("member-cuts"));
+    keep(directory.path(), &new_fixtures().join("member-cuts"));
 }
 
 #[test]
 fn the_files_restored_and_diverged_keep_their_bytes() {
     let (site, backup) = (Site::switched(), fixtures().join("server/backup"));
-    let node = site.builder(2).bootstrap_from(backup, &site.all[..2], Ledger::default());
+    let node = site
+        .builder(2)
+        .bootstrap_from(backup, &site.all[..2], Ledger::default());
     node.unwrap().shutdown().wait().unwrap();
     let mut folder = node_io::Folder::unlocked(site.path(2));
-    let restored = node_io::file::load(&mut folder, "restored").unwrap().unwrap();
+    let restored = node_io::file::load(&mut folder, "restored")
+        .unwrap()
+        .unwrap();
     assert_eq!(restored, [5, 238, 3, 214, 249, 243, 224, 4]);
 
     copy_directory(&fixtures().join("server/1"), &site.path(1));
     let mut folder = node_io::Folder::unlocked(site.path(1));
     node_io::file::store(&mut folder, "diverged", b"contradicted").unwrap();
     let refused = site.builder(1).join(&site.all[..3], Ledger::default());
-    let refusal = refused.unwrap_err().to_string();
-    assert!(refusal.contains("the others have lost"), "{refusal}");
+    assert_says(refused.unwrap_err(), "the others have lost");
 }

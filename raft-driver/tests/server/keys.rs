@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_driver::server::Error;
 
-use super::cluster::{Cluster, SETTINGS, SHORT, Site, push, snapshot, status_when, wait_for};
+use super::cluster::{Cluster, SETTINGS, SHORT, push, snapshot, status_when, wait_for};
 use super::ledger::{Command, Fault, Hook};
 
 #[test]
@@ -54,8 +54,7 @@ fn a_retry_after_an_unknown_outcome_gets_the_first_answer() {
 #[test]
 fn a_key_is_forgotten_only_after_its_retention() {
     let retention = Duration::from_millis(100);
-    let site = Site::switched().with(SETTINGS.key_retention(retention));
-    let cluster: Cluster = Cluster::on(site, 1);
+    let cluster = Cluster::with(SETTINGS.key_retention(retention), 1);
     let once = || (cluster[1].execute_once("key", &Command::Push(1)).wait()).unwrap();
     let first = once();
     let second = wait_for(|| Some(once()).filter(|line| *line != first));

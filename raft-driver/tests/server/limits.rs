@@ -7,15 +7,15 @@ use raft_driver::server::{Alarm, Context, Error, InMemory, Settings};
 use raft_driver::testing::Cluster as Simulated;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Cluster, SETTINGS, Site, padding, push};
-use super::ledger::{Command, Ledger};
+use super::cluster::{Cluster, SETTINGS, padding, push};
+use super::ledger::Command;
 
 const SECOND: Duration = Duration::from_secs(1);
 const VALUE_BYTES: u64 = 8000;
 
 /// A follower is down while the others commit a command, and then all start with these settings.
 fn lower_limits(before: Settings, command: &Command, after: [Settings; 2]) {
-    let mut cluster = Cluster::<Ledger>::on(Site::switched().with(before), 3);
+    let mut cluster = Cluster::with(before, 3);
     cluster.stop(3);
     cluster[1].execute(command).wait().unwrap();
     push(&cluster[1], 1..=1);

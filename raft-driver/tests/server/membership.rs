@@ -8,13 +8,9 @@ use raft_driver::testing::Cluster as Simulated;
 
 use super::cluster::{
     Client, Cluster, ELECTION_TIMEOUT_MAX, SETTINGS, SHORT, Site, assert_says, ended, event, ids,
-    padding, push, seats, snapshot, status_when, stop_of, wait_for,
+    padding, push, seats, snapshot, status_when, stop_of, wait_for, waits,
 };
 use super::ledger::{Command, Ledger};
-
-fn waits(reason: Waiting) -> impl Fn(&Status) -> bool {
-    move |status| status.waiting.as_ref() == Some(&reason)
-}
 
 #[slow]
 #[test]
@@ -218,7 +214,7 @@ fn a_wiped_first_node_creates_no_second_cluster() {
     let mut cluster = Cluster::tcp(1);
     for id in [2, 3] {
         cluster.start(id);
-        cluster[1].add(id, cluster.site.address(id)).wait().unwrap();
+        cluster.add(1, id);
     }
     push(&cluster[1], 1..=2);
     cluster.assert_holds(1..=2);
@@ -298,10 +294,7 @@ fn a_removal_that_would_cost_the_majority_is_refused() {
     }
     // The dead member is replaced, the new one first.
     cluster.start(4);
-    cluster[follower]
-        .add(4, cluster.site.address(4))
-        .wait()
-        .unwrap();
+    cluster.add(follower, 4);
     cluster[4].remove(dead).wait().unwrap();
     let mut voters = [leader, follower, 4];
     voters.sort_unstable();
@@ -318,7 +311,7 @@ fn an_incomplete_add_goes_on_through_a_restart() {
     cluster.restart(1);
     cluster.start(2);
     cluster.settle(&[1, 2], &[]);
-    cluster[2].add(2, cluster.site.address(2)).wait().unwrap();
+    cluster.add(2, 2);
 }
 
 #[test]

@@ -173,7 +173,7 @@ fn a_restored_node_that_lost_its_disk_creates_no_second_cluster() {
         restore_again(&mut cluster, &path);
         for id in 2..=3 {
             cluster.start(id);
-            cluster[1].add(id, cluster.site.address(id)).wait().unwrap();
+            cluster.add(1, id);
         }
         push(&cluster[1], 3..=3);
         // On a loaded machine the others may be too slow to be heard.
@@ -243,8 +243,7 @@ raft_only! {
     fn origin_fixtures_are_written() {
         let keep = |mut cluster: Cluster, name| {
             cluster.stop(1);
-            let all = PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them"));
-            let to = all.join("origin").join(name);
+            let to = crate::common::new_fixtures().join("origin").join(name);
             copy_directory(&cluster.site.path(1), &to);
             fs::remove_file(to.join("reserve")).unwrap();
         };

@@ -17,7 +17,7 @@ use super::ledger::{Command, Fault, Hook};
 /// No snapshot is due in these tests.
 fn with_a_long_log() -> Cluster {
     let settings = SETTINGS.snapshot_log_bytes_min(2 << 20);
-    Cluster::on(Site::switched().with(settings), 1)
+    Cluster::with(settings, 1)
 }
 
 /// Writes five windows.

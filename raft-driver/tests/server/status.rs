@@ -7,14 +7,10 @@ use raft_driver::{NodeId, Role};
 
 use super::cluster::{
     Cluster, ELECTION_TIMEOUT_MAX, SETTINGS, SHORT, Site, assert_says, ended, event, ids, lines,
-    push, seats, status_when, wait_for,
+    push, seats, status_when, wait_for, waits,
 };
 use super::ledger::Ledger;
 use crate::log::{capture, wait_for_line};
-
-fn waits(reason: Waiting) -> impl Fn(&Status) -> bool {
-    move |status| status.waiting.as_ref() == Some(&reason)
-}
 
 #[test]
 fn status_counters_and_prometheus_text_say_what_has_happened() {
@@ -109,8 +105,7 @@ fn changed_waits_for_more_than_indexes_and_fails_after_the_stop() {
 #[slow]
 #[test]
 fn a_slow_reader_is_told_how_many_events_it_has_missed() {
-    let site = Site::switched().with(SETTINGS.snapshot_log_bytes_min(0));
-    let mut cluster: Cluster = Cluster::on(site, 1);
+    let mut cluster = Cluster::with(SETTINGS.snapshot_log_bytes_min(0), 1);
     let mut slow = cluster[1].events();
     event(&mut slow, |_| true);
     while cluster[1].status().counters.snapshots_saved < 260 {

@@ -129,7 +129,7 @@ fn a_transport_with_the_shortest_frames_carries_commands_and_snapshots() {
     status_when(&cluster[1], |status| status.log_bytes < 32 << 10);
     let second = narrow(&cluster.site, 2).join(&cluster.site.all[..1], cluster.state(2));
     cluster.adopt(second.unwrap());
-    cluster[1].add(2, cluster.site.address(2)).wait().unwrap();
+    cluster.add(1, 2);
     for id in [1, 2] {
         let pad = |len| cluster[id].execute(&Command::Pad("x".repeat(len))).wait();
         let Err(Error::TooLarge { bytes_max }) = pad(1024) else {

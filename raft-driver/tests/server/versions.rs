@@ -262,8 +262,7 @@ raft_only! {
         new.verify().wait().unwrap();
         new.execute(&NewCommand::Double).wait().unwrap();
         drop(new);
-        let all = std::env::var_os("SPECIMENS").expect("where to write them");
-        let to = std::path::Path::new(&all).join("floor");
+        let to = crate::common::new_fixtures().join("floor");
         super::cluster::copy_directory(&site.path(1), &to);
         std::fs::remove_file(to.join("reserve")).unwrap();
     }
