@@ -40,7 +40,15 @@ fn start(identity: Identity, settings: Settings, mut history: History) -> Peers 
 
 /// Cluster 0 means that the node has no cluster.
 fn node(cluster: u64, node: u64) -> Peers {
-    start(identity(cluster, node), settings(node), History::default())
+    node_with(cluster, node, settings(node))
+}
+
+fn node_with(cluster: u64, node: u64, settings: Settings) -> Peers {
+    start(identity(cluster, node), settings, History::default())
+}
+
+fn restarted(cluster: u64, node: u64, history: History) -> Peers {
+    start(identity(cluster, node), settings(node), history)
 }
 
 fn remote() -> SocketAddr {
@@ -56,6 +64,11 @@ struct Pair {
 }
 
 impl Pair {
+    /// Nodes 1 and 2 of one cluster.
+    fn of_members() -> Self {
+        Self::connect(&node(1, 1), &node(1, 2))
+    }
+
     fn connect(from: &Peers, to: &Peers) -> Self {
         Self::dial(&mut Dialer::new(from, Some(to.identity().node)), to)
     }

@@ -42,7 +42,7 @@ impl Pair {
 
 #[test]
 fn an_urgent_frame_overtakes_a_long_one_and_the_others_keep_their_order() {
-    let (mut pair, long) = (Pair::connect(&node(1, 1), &node(1, 2)), long_frame());
+    let (mut pair, long) = (Pair::of_members(), long_frame());
     let bulk: [&[u8]; 5] = [b"first", &long, b"", &long, b"last"];
     pair.dialer.send_bulk(pair.now, &mut queue(&bulk));
     pair.step();
@@ -55,7 +55,7 @@ fn an_urgent_frame_overtakes_a_long_one_and_the_others_keep_their_order() {
 
 #[test]
 fn the_backlog_lasts_until_the_receipt_and_only_a_transfer_is_contact() {
-    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let mut pair = Pair::of_members();
     let mut sent = queue(&[&long_frame()]);
     let len = sent.len();
     pair.dialer.send_bulk(pair.now, &mut sent);
@@ -106,7 +106,7 @@ fn pieces_that_exceed_their_frame_or_its_limit_end_the_connection() {
     let piece = |body: &[u8]| [&(0xc000_0000 | body.len() as u32).to_le_bytes(), body].concat();
     let too_long = piece(&((1_u32 << 20) + 1).to_le_bytes());
     for bytes in [too_long, piece(&[1, 0, 0, 0, 7, 7]), piece(&[0; 65_537])] {
-        let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+        let mut pair = Pair::of_members();
         pair.acceptor.handle_input(pair.now, &bytes);
         assert_eq!(pair.acceptor.poll_frames(pair.now), None);
         assert_eq!(pair.acceptor.closed(), Some(&Refusal::Frame.into()));
@@ -115,7 +115,7 @@ fn pieces_that_exceed_their_frame_or_its_limit_end_the_connection() {
 
 #[test]
 fn pieces_and_receipts_keep_their_bytes() {
-    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let mut pair = Pair::of_members();
     let frame = queue(&[&long_frame()[..70_000]]);
     pair.dialer.send_bulk(pair.now, &mut frame.clone());
     let mut written = Vec::new();

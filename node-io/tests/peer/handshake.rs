@@ -10,7 +10,7 @@ use node_io::peer::{Closed, Connection, Dialer, History, Peers, Phase, Refusal, 
 use node_io::testing::SimulatedDirectory;
 
 use super::bulk::without_features;
-use super::{Pair, id, identity, node, remote, settings, start};
+use super::{Pair, id, identity, node, node_with, remote, restarted, settings, start};
 
 fn with_legacy(cluster: u64, node: u64, history: History) -> Peers {
     let mut settings = settings(node);
@@ -33,7 +33,7 @@ fn hello(from: &Peers, to: u64) -> Vec<u8> {
 
 #[test]
 fn both_ends_learn_who_the_other_is_and_frames_pass() {
-    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let mut pair = Pair::of_members();
     let (dialer, acceptor) = (pair.acceptor.peer().unwrap(), pair.dialer.peer().unwrap());
     assert_eq!(
         (&dialer.identity, &*dialer.address),
@@ -133,9 +133,9 @@ fn an_older_copy_stops_whichever_end_dials_and_however_often_it_starts() {
     let (first, peer) = (node(1, 1), node(1, 2));
     let copy = first.history();
     assert!(Pair::connect(&first, &peer).carries(b"a"));
-    let second = start(identity(1, 1), settings(1), first.history());
+    let second = restarted(1, 1, first.history());
     assert!(Pair::connect(&second, &peer).carries(b"b"));
-    let mut old = start(identity(1, 1), settings(1), copy.clone());
+    let mut old = restarted(1, 1, copy.clone());
     for round in 0..4 {
         let (from, to) = if round % 2 == 0 {
             (&old, &peer)
@@ -148,7 +148,7 @@ fn an_older_copy_stops_whichever_end_dials_and_however_often_it_starts() {
             !Pair::connect(&old, &node(1, 3)).carries(b"vote"),
             "it has stopped for all"
         );
-        old = start(identity(1, 1), settings(1), copy.clone());
+        old = restarted(1, 1, copy.clone());
     }
     // A wiped node is another incarnation, and does not make the peer forget the first.
     let mut wiped = identity(1, 1);
@@ -162,7 +162,7 @@ fn an_older_copy_stops_whichever_end_dials_and_however_often_it_starts() {
 fn a_second_process_stops_only_after_the_first_has_answered() {
     let (first, peer) = (node(1, 1), node(1, 2));
     let mut link = Pair::connect(&first, &peer);
-    let second = start(identity(1, 1), settings(1), first.history());
+    let second = restarted(1, 1, first.history());
     let is_deferred = || Pair::connect(&second, &peer).dialer.closed() == Some(&Closed::Deferred);
     assert!(is_deferred());
     // Frames that were already in flight prove nothing.
@@ -180,7 +180,7 @@ fn a_second_process_stops_only_after_the_first_has_answered() {
 fn a_restart_after_a_power_cut_waits_for_the_silent_connection() {
     let (first, peer) = (node(1, 1), node(1, 2));
     let mut half_open = Pair::connect(&first, &peer).acceptor;
-    let second = start(identity(1, 1), settings(1), first.history());
+    let second = restarted(1, 1, first.history());
     let mut ticks = 0;
     while !Pair::connect(&second, &peer).carries(b"a") {
         // However long this node was stalled, it counts as one tick.
@@ -193,7 +193,7 @@ fn a_restart_after_a_power_cut_waits_for_the_silent_connection() {
 
 #[test]
 fn pings_keep_an_idle_connection_and_a_slow_handshake_ends() {
-    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let mut pair = Pair::of_members();
     (0..100).for_each(|_| pair.tick());
     assert!(pair.carries(b"a"));
     let mut slow = fed(&node(1, 1), &[]);
@@ -215,7 +215,7 @@ fn a_wiped_founder_stops_when_its_old_cluster_dials_and_no_other_node_does() {
     };
     let (peer, cluster) = (id(2), ClusterId::new(1));
     assert_eq!(stop_of(node(7, 1)), Some(Stop::Displaced { peer, cluster }));
-    let elsewhere = start(identity(7, 1), settings(9), History::default());
+    let elsewhere = node_with(7, 1, settings(9));
     assert_eq!(
         stop_of(elsewhere),
         None,
@@ -226,10 +226,7 @@ fn a_wiped_founder_stops_when_its_old_cluster_dials_and_no_other_node_does() {
     assert_eq!(stop_of(restored), None);
     let established = node(7, 1);
     assert!(Pair::connect(&node(7, 3), &established).carries(b"c"));
-    assert_eq!(
-        stop_of(start(identity(7, 1), settings(1), established.history())),
-        None
-    );
+    assert_eq!(stop_of(restarted(7, 1, established.history())), None);
 }
 
 #[test]

@@ -9,10 +9,10 @@ use std::time::Duration;
 use harness::peer_histories::OldHandshake;
 use harness::ports::free_address;
 use node_io::peer::tcp::Reactor;
-use node_io::peer::{Greeting, Handler, History, Peers, Phase, Stop, push_frame};
+use node_io::peer::{Greeting, Handler, Peers, Phase, Stop, push_frame};
 use node_io::{ClusterId, NodeId};
 
-use super::{Pair, id, identity, node, settings, start};
+use super::{Pair, id, node, node_with, settings};
 
 /// A poll timeout so long that a test hangs if the poll fails to return early.
 const FOREVER: Duration = Duration::from_secs(3600);
@@ -62,7 +62,7 @@ impl Node {
         settings.timeout = 100 * FOREVER;
         settings.frame_bytes_max = 64 << 20;
         settings.legacy = Some(Arc::new(OldHandshake::OneWay));
-        let peers = start(identity(1, number), settings, History::default());
+        let peers = node_with(1, number, settings);
         Self::at(&peers, ([127, 0, 0, 1], 0).into())
     }
 
@@ -191,7 +191,7 @@ fn an_end_that_arrives_together_with_frames_is_noticed_after_them() {
 
 #[test]
 fn a_dialer_that_has_just_sent_frames_sends_no_ping() {
-    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let mut pair = Pair::of_members();
     for round in 0..50 {
         let is_sending = round < 40;
         assert!(!is_sending || pair.carries(b"frame"));
@@ -231,7 +231,7 @@ fn a_node_that_has_just_joined_remembers_its_peer_before_the_next_tick() {
 
 #[test]
 fn a_large_frame_that_moves_slowly_keeps_its_connection() {
-    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let mut pair = Pair::of_members();
     let mut queue = Vec::new();
     push_frame(&mut queue, &[&[7; 1 << 20]]);
     pair.dialer.send(pair.now, &mut queue);

@@ -15,7 +15,7 @@ use node_io::peer::{
 };
 
 use super::tls::{Authority, secured};
-use super::{id, identity, node, settings, start};
+use super::{id, identity, node, node_with, restarted, settings};
 
 type Book = Arc<Mutex<BTreeMap<NodeId, String>>>;
 
@@ -121,7 +121,7 @@ fn eventually(mut is_done: impl FnMut() -> bool) {
 fn with_legacy(node: u64, handshake: OldHandshake) -> Peers {
     let mut settings = settings(node);
     settings.legacy = Some(Arc::new(handshake));
-    start(identity(1, node), settings, History::default())
+    node_with(1, node, settings)
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn frames_pass_both_ways_and_again_after_a_restart_at_another_address() {
             second.reaches(&first, &[round]);
             let history = second.peers.history();
             drop(second);
-            second = over(start(identity(1, 2), settings(2), history), &book);
+            second = over(restarted(1, 2, history), &book);
         }
         assert_eq!(first.peers.stop(), None);
     }
@@ -151,10 +151,7 @@ fn a_foreign_cluster_gets_nothing_through_and_a_second_process_stops() {
             staging.send(1, b"theirs");
             staging.peers.refusals() > 1 && first.peers.refusals() > 1
         });
-        let twin = over(
-            start(identity(1, 2), settings(2), second.peers.history()),
-            &book,
-        );
+        let twin = over(restarted(1, 2, second.peers.history()), &book);
         eventually(|| {
             twin.send(1, b"theirs");
             twin.inbox
@@ -181,7 +178,7 @@ fn members_are_dialled_without_a_frame_and_a_dropped_transport_frees_the_directo
         assert!(folder().is_err());
         drop(first);
         let history = History::load(&mut folder().unwrap()).unwrap().unwrap();
-        assert!(start(identity(1, 1), settings(1), history).is_upgraded());
+        assert!(restarted(1, 1, history).is_upgraded());
     }
 }
 
@@ -227,7 +224,7 @@ fn flood(address: SocketAddr) -> Vec<TcpStream> {
 fn patient(node: u64) -> Peers {
     let mut settings = settings(node);
     settings.timeout = Duration::from_secs(600);
-    start(identity(1, node), settings, History::default())
+    node_with(1, node, settings)
 }
 
 #[test]

@@ -13,7 +13,7 @@ use node_io::{ClusterId, file};
 use proof_kit::Random;
 use proof_kit::random::Stream;
 
-use super::{Pair, id, identity, node, pass, remote, settings, start};
+use super::{Pair, id, identity, node, node_with, pass, remote, settings, start};
 
 fn member(cluster: u64, number: u64) -> Peers {
     let peers = node(cluster, number);
@@ -160,7 +160,7 @@ fn nodes_with_different_backups_refuse_each_other() {
     let restoring = |number, backup| {
         let mut settings = settings(number);
         settings.backup = backup;
-        start(identity(0, number), settings, History::default())
+        node_with(0, number, settings)
     };
     assert!(Pair::connect(&restoring(1, Some(7)), &restoring(2, Some(7))).carries(b"hello"));
     for other in [Some(8), None] {

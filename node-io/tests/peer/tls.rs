@@ -6,10 +6,10 @@ use std::fs;
 use std::path::PathBuf;
 
 use harness::certificates::{self, LAST_YEAR, new_year};
-use node_io::peer::{Dialer, History, Peers, Security};
+use node_io::peer::{Dialer, Peers, Security};
 use node_io::tls::{Files, Tls};
 
-use super::{Pair, id, identity, node, settings, start};
+use super::{Pair, id, node, node_with, settings};
 
 /// An authority whose directory has the files of one node at a time.
 pub(super) struct Authority {
@@ -65,7 +65,7 @@ impl Authority {
 pub(super) fn secured(node: u64, security: Security) -> Peers {
     let mut settings = settings(node);
     settings.security = security;
-    start(identity(1, node), settings, History::default())
+    node_with(1, node, settings)
 }
 
 #[test]

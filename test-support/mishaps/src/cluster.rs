@@ -176,6 +176,18 @@ impl<'a> Cluster<'a> {
         })
     }
 
+    pub(crate) fn start_all(&self, nodes: &[Node]) -> Result<()> {
+        nodes.iter().try_for_each(|node| self.program.start(node))
+    }
+
+    /// Repeats an attempt until it succeeds, and gives up at once if the node has ended.
+    fn retry_at<T>(&self, node: &Node, what: &str, attempt: impl Fn() -> Result<T>) -> Result<T> {
+        self.cell.until(what, || {
+            ensure_running(node)?;
+            Ok(attempt().into())
+        })
+    }
+
     pub(crate) fn await_exit(&self, node: &Node) -> Result<ExitStatus> {
         self.cell.until(&format!("{} exits", node.name()), || {
             Ok(node.exit_status().with_context(|| node.log_tail()).into())
@@ -192,9 +204,8 @@ impl<'a> Cluster<'a> {
     pub(crate) fn replace(&mut self, index: usize) -> Result<()> {
         let member = &self.nodes[(index + 1) % self.nodes.len()];
         self.nodes[index].kill();
-        let id = self.cell.until("the lost node is removed", || {
-            ensure_running(member)?;
-            Ok((self.program.release(member, self.nodes[index].contact.id)).into())
+        let id = self.retry_at(member, "the lost node is removed", || {
+            self.program.release(member, self.nodes[index].contact.id)
         })?;
         self.nodes[index].entry = Entry::Joins(member.contact);
         self.nodes[index].origin.clear();
@@ -233,10 +244,7 @@ impl<'a> Cluster<'a> {
                     number = self.history().next();
                 }
                 let padding = BALLAST_PADDING + round * BALLAST_WRITES_PER_ROUND + index;
-                self.cell.until("a large write is acknowledged", || {
-                    ensure_running(node)?;
-                    Ok(self.send(node, number, padding).into())
-                })?;
+                self.send_large(node, number, padding)?;
                 // A program without large values needs ordinary writes.
                 self.write(node)?;
             }
@@ -271,18 +279,18 @@ impl<'a> Cluster<'a> {
     /// Writes through a node until a write is acknowledged, and returns its number.
     pub(crate) fn write(&self, node: &Node) -> Result<u32> {
         let what = format!("a write through {} is acknowledged", node.name());
-        self.cell.until(&what, || {
-            ensure_running(node)?;
-            Ok(self.try_write(node).into())
-        })
+        self.retry_at(node, &what, || self.try_write(node))
     }
 
     /// Writes one large value through a node, until that is acknowledged.
     pub(crate) fn write_large(&self, node: &Node) -> Result<()> {
         let (number, padding) = (self.history().next(), self.program.large_padding());
-        self.cell.until("a large write is acknowledged", || {
-            ensure_running(node)?;
-            Ok(self.send(node, number, padding).into())
+        self.send_large(node, number, padding)
+    }
+
+    fn send_large(&self, node: &Node, number: u32, padding: usize) -> Result<()> {
+        self.retry_at(node, "a large write is acknowledged", || {
+            self.send(node, number, padding)
         })
     }
 
@@ -299,21 +307,17 @@ impl<'a> Cluster<'a> {
     }
 
     pub(crate) fn members(&self, node: &Node) -> Result<Vec<String>> {
-        self.cell.until("a node lists the members", || {
-            ensure_running(node)?;
-            Ok(self.program.members(node).into())
+        self.retry_at(node, "a node lists the members", || {
+            self.program.members(node)
         })
     }
 
     fn await_members(&self, node: &Node, count: usize) -> Result<()> {
         let what = format!("{} knows {count} members", node.name());
-        self.cell.until(&what, || {
-            ensure_running(node)?;
-            Ok(match self.program.members(node) {
-                Ok(members) if members.len() == count => Poll::Ready(()),
-                Ok(members) => Poll::Pending(anyhow!("{members:?}\n{}", node.log_tail())),
-                Err(error) => Poll::Pending(error),
-            })
+        self.retry_at(node, &what, || {
+            let members = self.program.members(node)?;
+            ensure!(members.len() == count, "{members:?}\n{}", node.log_tail());
+            Ok(())
         })
     }
 

@@ -122,9 +122,7 @@ impl<'a> Stage<'a> {
         let path = node.directory.join(name);
         ensure!(std::fs::read(&path)? != bytes, "the file would not change");
         std::fs::write(&path, bytes)?;
-        for node in &cluster.nodes[1..] {
-            cluster.program.start(node)?;
-        }
+        cluster.start_all(&cluster.nodes[1..])?;
         let watch = Watch {
             node,
             healthy: &cluster.nodes[1],

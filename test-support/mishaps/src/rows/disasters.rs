@@ -60,9 +60,7 @@ fn restore_with_list(
         },
     )?;
     let (last, majority) = cluster.nodes.split_last().context("no nodes")?;
-    majority
-        .iter()
-        .try_for_each(|node| cluster.program.start(node))?;
+    cluster.start_all(majority)?;
     let started = Instant::now();
     while started.elapsed() < DRILL_TIME {
         let is_early = majority.iter().any(|node| cluster.acknowledges(node));
@@ -84,10 +82,7 @@ pub(super) fn restore_listed(cell: &Cell) -> Result<Outcome> {
     let backup = recovery(&cluster)?.back_up(&cluster.nodes[0])?;
     restore_with_list(&mut cluster, &backup, None)?;
     // Each node keeps its command line.
-    cluster
-        .nodes
-        .iter()
-        .try_for_each(|node| cluster.program.start(node))?;
+    cluster.start_all(&cluster.nodes)?;
     cluster.verify_whole().context("after a restart")?;
     Ok(Outcome::Works)
 }
@@ -105,10 +100,7 @@ pub(super) fn restore_everywhere(cell: &Cell) -> Result<Outcome> {
             replaces: None,
         },
     )?;
-    cluster
-        .nodes
-        .iter()
-        .try_for_each(|node| cluster.program.start(node))?;
+    cluster.start_all(&cluster.nodes)?;
     let survivor = await_one_cluster(&cluster)?;
     recovery(&cluster)?.finish_restore(cell, &cluster.nodes[survivor])?;
     gather_at(cluster, survivor)
@@ -169,10 +161,7 @@ pub(super) fn restore_elsewhere(cell: &Cell) -> Result<Outcome> {
         expect_replaced(&production, node)?;
         recovery.resume(node)?;
     }
-    production
-        .nodes
-        .iter()
-        .try_for_each(|node| production.program.start(node))?;
+    production.start_all(&production.nodes)?;
     production
         .verify_whole()
         .context("after the stop was undone")?;
@@ -185,9 +174,7 @@ pub(super) fn old_majority(cell: &Cell) -> Result<Outcome> {
     };
     cluster.nodes.iter().for_each(Node::kill);
     let survivor = recover_last(&mut cluster)?;
-    cluster.nodes[..survivor]
-        .iter()
-        .try_for_each(|node| cluster.program.start(node))?;
+    cluster.start_all(&cluster.nodes[..survivor])?;
     ensure!(
         await_one_cluster(&cluster)? == survivor,
         "the recovered node has stopped"

@@ -46,9 +46,7 @@ pub(super) fn sigkill(cell: &Cell) -> Result<Outcome> {
                 let is_killed = status.signal() == Some(Signal::KILL.as_raw());
                 ensure!(is_killed, "{} ends with {status}", node.name());
             }
-            for node in &cluster.nodes {
-                cluster.program.start(node)?;
-            }
+            cluster.start_all(&cluster.nodes)?;
         }
         Ok(())
     })
