@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::support::{
     Client, Node, accepted, ask_leader, expect, for_both, leader, stable_trio, trio, wait_for,
-    with_one_leader,
+    wait_for_leader, wait_until, with_one_leader,
 };
 
 for_both! {
