@@ -183,7 +183,10 @@ impl World {
 
     /// Copies of the sent frames that begin with this byte.
     pub(crate) fn sent_of_kind(&self, kind: u8) -> Vec<Frame> {
-        let sent = self.sent.iter().filter(|frame| frame.bytes[0] == kind);
+        let sent = self
+            .sent
+            .iter()
+            .filter(|it| it.bytes.first() == Some(&kind));
         sent.cloned().collect()
     }
 
