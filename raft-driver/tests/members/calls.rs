@@ -150,7 +150,7 @@ fn a_panic_in_a_closure_is_a_failure() {
         call(&member);
         let failure = wait_for(|| member.failure());
         assert_eq!(failure.kind(), ErrorKind::Other);
-        assert_says(&failure, "a planted bug");
+        assert_says(failure, "a planted bug");
         wait_for(|| (member.execute(&command(2, 4)) == Outcome::Not(Why::Stopped)).then_some(()));
     }
 }
@@ -165,7 +165,8 @@ fn a_restart_whose_apply_panics_says_so_and_loses_nothing() {
             assert_ne!(key, 1, "a planted bug");
         }
     }
-    /// It keeps the log by failing each snapshot.
+
+    // `Refusing` keeps the log by failing each snapshot.
     // The command is applied after the start while it is in the window, and later during the start.
     let cluster = Cluster::new(1);
     for (key, count) in [(1, 1), (2, 300)] {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    Node, ask_leader, assert_says, for_both, free_addresses, refusal, remove, set_at_leader,
-    settled_leader, stable_trio, succeed, trio, wait_for, wait_until, with_one_leader,
+    Node, ask_leader, assert_says, for_both, free_addresses, refusal, remove, run, set_at_leader,
+    settled_leader, stable_trio, trio, wait_for, wait_until, with_one_leader,
 };
 
 for_both! {
@@ -19,7 +19,9 @@ const MOMENT: Duration = Duration::from_millis(1);
 
 /// The lines of `kv status`, asked of that node.
 fn status(node: &Node) -> Vec<String> {
-    let said = succeed(&["status", "--member", &node.client.to_string()]);
+    let output = run(&["status", "--member", &node.client.to_string()]);
+    assert!(output.status.success(), "{output:?}");
+    let said = String::from_utf8(output.stdout).unwrap();
     said.lines().map(str::to_owned).collect()
 }
 
