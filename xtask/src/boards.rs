@@ -14,12 +14,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::c_api;
-use crate::cluster;
-use crate::live;
 use crate::size_report::{self, Size};
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context};
+use crate::{c_api, cluster, live};
 
 /// The workspace of the programs for boards.
 pub(crate) const FIRMWARE: &str = "examples/firmware";
@@ -76,11 +74,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         tools::program(emulator, package)?;
     }
     lint(context, &sysroot)?;
-    let cargo = |word| {
-        let mut cargo = sysroot.cargo(context, &[word, "--release", "--quiet", "-p", SUITE]);
-        cargo.current_dir(context.root.join(FIRMWARE));
-        cargo
-    };
+    let cargo =
+        |word| sysroot.firmware_cargo(context, &[word, "--release", "--quiet", "-p", SUITE]);
     // One cargo call per architecture: a crate gets the same features for all targets of a call,
     // and critical sections need different features on each architecture.
     for architecture in ["thumb", "riscv"] {
@@ -93,8 +88,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         let (code, output) = emulated(cargo("run").args(["--target", target]), HANG)?;
         let result = if code == Some(0) { "passed" } else { "FAILED" };
         let (name, ram) = name_and_ram(&output).unwrap_or(("?", "?"));
-        let program = context.target.join("bare-metal").join(target);
-        let flash = Size::of(&program.join("release").join(SUITE))?.flash;
+        let flash = Size::of(&sysroot::programs(context, target).join(SUITE))?.flash;
         println!("   {core:<11} {name:<11} {flash:>9} {ram:>6}  {result}");
         ensure!(code == Some(0), "{core} ended with {code:?}:\n{output}");
     }
@@ -115,9 +109,9 @@ fn lint(context: &Context, sysroot: &Sysroot) -> Result<()> {
         println!("   the firmware is not linted: clippy cannot read another compiler's `core`");
         return Ok(());
     }
-    let mut clippy = sysroot.cargo(context, &["clippy", "--release", "--workspace", "--locked"]);
-    clippy.args(["--target", sysroot::CORTEX_M4, "--", "-Dwarnings"]);
-    context.run(clippy.current_dir(context.root.join(FIRMWARE)))
+    let mut clippy =
+        sysroot.firmware_cargo(context, &["clippy", "--release", "--workspace", "--locked"]);
+    context.run(clippy.args(["--target", sysroot::CORTEX_M4, "--", "-Dwarnings"]))
 }
 
 /// From the last line that the suite prints, `board: 1234 bytes of RAM`.

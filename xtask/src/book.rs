@@ -15,7 +15,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::tools::{self, Context};
+use crate::tools::{self, Context, write};
 use crate::workspace;
 
 const SUMMARY: &str = "docs/SUMMARY.md";
@@ -126,11 +126,6 @@ fn copy_pages(root: &Path, files: &Files, to: &Path) -> Result<()> {
         write(&to.join(copy), text)?;
     }
     Ok(())
-}
-
-fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
-    fs::create_dir_all(path.parent().unwrap_or(path))?;
-    Ok(fs::write(path, bytes)?)
 }
 
 /// The user's mdBook, or else the pinned build of conda-forge: compiling it would take minutes.

@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::boards::{self, emulator::emulator};
 use crate::book::blocks;
+use crate::install;
 use crate::sysroot::CORTEX_M4;
 use crate::tools::{self, Context};
 
@@ -107,10 +108,7 @@ pub(crate) fn in_qemu(context: &Context) -> Result<()> {
     if !Path::new("/usr/lib/arm-none-eabi/newlib").exists() {
         tools::debian(&["libnewlib-arm-none-eabi"])?;
     }
-    let mut rustc = Command::new("rustc");
-    rustc.args(["--print", "target-libdir", "--target", CORTEX_M4]);
-    let (_, libraries) = tools::capture(&mut rustc)?;
-    if !libraries.lines().any(|line| Path::new(line).is_dir()) {
+    if !install::has_target(CORTEX_M4)? {
         return tools::skip(format!("raft-c needs rustup target add {CORTEX_M4}"));
     }
     let options = [

@@ -4,7 +4,6 @@
 //! `servers/kv/tests/clients` has a short script for each language. The libraries are installed
 //! once, below the build output, in pinned versions so that a new release cannot fail the step.
 
-use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
@@ -41,8 +40,7 @@ const RUST: &str = "[package]\nname = \"everyday\"\nedition = \"2024\"\n[workspa
 
 /// The step.
 pub(crate) fn step(context: &Context) -> Result<()> {
-    let home = context.target.join("clients");
-    fs::create_dir_all(&home)?;
+    let home = context.build_folder("clients")?;
     let scripts = context.root.join(SCRIPTS);
     let script = |name: &str| scripts.join(name).display().to_string();
     let probe = "import celery, django, limits, redis, rq, throttled";
@@ -51,12 +49,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let probe = "require('bullmq'), require('ioredis'), require('redis'), require('redlock')";
     let modules = install::node(&home, &NODE, probe)?;
     tools::program("redis-benchmark", "redis-tools")?;
-    let prefix = home.join(VALKEY.replace('=', "-"));
-    let valkey = prefix.join("bin/valkey-server");
-    if !valkey.exists() {
-        let alternative = format!("put that program at {}", valkey.display());
-        install::conda(&prefix, &[VALKEY.into()], &alternative)?;
-    }
+    let valkey = install::pinned(&home, VALKEY, "valkey-server")?;
     let rust = rust(context, &home, &script("everyday.rs"))?;
     let commands = [
         format!("{python} {}", script("everyday.py")),
@@ -94,9 +87,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 /// A separate project, because nothing else needs the Rust client's dependencies.
 fn rust(context: &Context, home: &Path, script: &str) -> Result<String> {
     let source = home.join("rust");
-    fs::create_dir_all(&source)?;
-    fs::write(
-        source.join("Cargo.toml"),
+    tools::write(
+        &source.join("Cargo.toml"),
         format!("{RUST}path = {script:?}\n"),
     )?;
     let mut cargo = context.cargo(&["build"]);

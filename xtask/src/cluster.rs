@@ -11,7 +11,6 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::boards::FIRMWARE;
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context};
 use crate::unit;
@@ -30,11 +29,7 @@ const SECONDS: &str = "20";
 pub(crate) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
     let mut mixed = Vec::new();
     for (machine, target) in BOARDS {
-        let mut cargo = sysroot.cargo(context, &["build", "--release", "--target", target]);
-        let directory = context.root.join(FIRMWARE);
-        context.run(cargo.args(["-p", STATION]).current_dir(directory))?;
-        let built = context.target.join("bare-metal").join(target);
-        let firmware = built.join("release").join(STATION);
+        let firmware = sysroot.build(context, STATION, target)?.join(STATION);
         mixed.push(format!("{machine}={}", firmware.display()));
     }
     mixed.push("native".into());
@@ -68,7 +63,6 @@ fn history(medium: &Path, stations: &[String], more: &[&str]) -> Result<String> 
     for station in stations {
         medium.args(["--station", station]);
     }
-    let (success, output) = tools::capture(medium.args(more))?;
-    ensure!(success, "the devices did not agree:\n{output}");
+    let output = tools::output(medium.args(more), "the devices did not agree")?;
     Ok(output.trim().to_owned())
 }

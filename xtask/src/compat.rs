@@ -118,7 +118,7 @@ fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
         !tools::passed_tests(&mut controls)?.is_empty(),
         "no test of the rules ran"
     );
-    let conformance = fs::read_to_string(context.root.join(usable::CONFORMANCE))?;
+    let conformance = context.read(usable::CONFORMANCE)?;
     let mut findings = Vec::new();
     for Package {
         name, is_no_std, ..
@@ -223,7 +223,7 @@ fn offered(context: &Context, library: &Package) -> Result<BTreeSet<String>> {
     lines = stable.map(as_released).collect();
     lines.extend(features(library));
     if library.name == header::LIBRARY {
-        let text = fs::read_to_string(context.root.join(header::PATH))?;
+        let text = context.read(header::PATH)?;
         lines.extend(header::lines(&text));
     }
     for folder in [library.name.clone(), format!("examples/{}", library.name)] {
@@ -347,7 +347,7 @@ mod tests {
 
     #[test]
     fn a_library_without_a_list_fails_the_check() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let libraries = workspace::libraries(&context).unwrap();
         let lists = listed(&context.root.join(LISTS)).unwrap();
         each_has_a_list(&libraries, &lists).unwrap();

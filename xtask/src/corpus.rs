@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn every_target_has_an_archive_that_packs_to_the_same_bytes() {
-        let root = Context::from_environment(false).unwrap().root;
+        let root = Context::for_tests().root;
         for target in fuzz::targets(&root).unwrap() {
             let packed = corpus::pack(&read(&root, &target).unwrap()).unwrap();
             let is_same = fs::read(archive(&root, &target)).is_ok_and(|it| it == packed);

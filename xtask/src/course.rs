@@ -30,7 +30,7 @@ enum Call<'a> {
 }
 
 pub(crate) fn step(context: &Context) -> Result<()> {
-    let page = fs::read_to_string(context.root.join(PAGE))?;
+    let page = context.read(PAGE)?;
     let calls = calls(&page)?;
     ensure!(!calls.is_empty(), "{PAGE} has no commands");
     let scratch = Scratch::new("course")?;

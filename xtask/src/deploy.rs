@@ -1,6 +1,5 @@
 //! The CI step `deploy`: runs what the compose files and Kubernetes manifests say, as processes.
 
-use std::fs;
 use std::process::Command;
 
 use anyhow::Result;
@@ -31,15 +30,9 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     if !tools::succeeds(Command::new("unshare").args(NAMESPACES.split(' '))) {
         return tools::skip(format!("`unshare {NAMESPACES}` has to work"));
     }
-    let home = context.target.join("deploy");
-    fs::create_dir_all(&home)?;
+    let home = context.build_folder("deploy")?;
     let python = install::python(&home, &PYTHON, "import yaml")?;
-    let prefix = home.join(COMPOSE.replace('=', "-"));
-    let compose = prefix.join("bin/docker-compose");
-    if !compose.exists() {
-        let alternative = format!("put that program at {}", compose.display());
-        install::conda(&prefix, &[COMPOSE.into()], &alternative)?;
-    }
+    let compose = install::pinned(&home, COMPOSE, "docker-compose")?;
     unit::build_programs(context, &["kv", "mesh", "cache", "files"])?;
     let mut scenarios = Command::new(python);
     scenarios

@@ -54,7 +54,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 /// minutes, so they run here only with `FUZZ_KV=1`. The soak test runs them, and so do kv's tests,
 /// without guidance.
 fn kv_targets(context: &Context) -> Result<Vec<String>> {
-    let manifest = fs::read_to_string(context.root.join(MANIFEST))?;
+    let manifest = context.read(MANIFEST)?;
     let programs = manifest.split("[[bin]]\nname = \"").skip(1);
     let of_kv = programs.filter(|it| it.contains("required-features = [\"kv\"]"));
     Ok(of_kv

@@ -63,15 +63,40 @@ pub(crate) fn node(home: &Path, packages: &[&str], probe: &str) -> Result<PathBu
 pub(crate) fn program(context: &Context, name: &str, version: &str) -> Result<PathBuf> {
     let prefix = context.target.join(format!("{name}-{version}"));
     let installed = prefix.join("bin").join(name);
-    for program in [installed.clone(), name.into()] {
-        let answer = tools::capture(Command::new(&program).arg("--version"));
-        if answer.is_ok_and(|(success, text)| success && text.contains(version)) {
-            return Ok(program);
-        }
+    if let Some(program) = in_version(&installed, name, version) {
+        return Ok(program);
     }
     let alternative = format!("put {name} {version} on the PATH");
     conda(&prefix, &[format!("{name}={version}")], &alternative)?;
     Ok(installed)
+}
+
+/// Whether the compiler has its library for this target.
+pub(crate) fn has_target(target: &str) -> Result<bool> {
+    let mut rustc = Command::new("rustc");
+    let (_, output) = tools::capture(rustc.args(["--print", "target-libdir", "--target", target]))?;
+    Ok(output.lines().any(|line| Path::new(line).is_dir()))
+}
+
+/// The `installed` program if it has this version, or else the one on the `PATH` if that has.
+pub(crate) fn in_version(installed: &Path, name: &str, version: &str) -> Option<PathBuf> {
+    [installed.to_owned(), name.into()]
+        .into_iter()
+        .find(|program| {
+            let answer = tools::capture(Command::new(program).arg("--version"));
+            answer.is_ok_and(|(success, text)| success && text.contains(version))
+        })
+}
+
+/// The program of conda-forge's package `NAME=VERSION`, which is installed below `home` once.
+pub(crate) fn pinned(home: &Path, package: &str, name: &str) -> Result<PathBuf> {
+    let prefix = home.join(package.replace('=', "-"));
+    let program = prefix.join("bin").join(name);
+    if !program.exists() {
+        let alternative = format!("put that program at {}", program.display());
+        conda(&prefix, &[package.into()], &alternative)?;
+    }
+    Ok(program)
 }
 
 /// Installs packages of conda-forge in `prefix`. If that fails, the skip names the `alternative`.

@@ -1,15 +1,14 @@
 //! The steps `clippy` and `doc`. They and `compat` check the crates with the same settings, and
 //! share that work.
 
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::steps;
 use crate::tools::{self, Context, Scratch};
 use crate::unit;
 use crate::workspace;
+use crate::{install, steps};
 
 /// The environment that `cargo clippy -- -Dwarnings` gives to `cargo check`. With it `cargo doc`
 /// finds the crates already checked.
@@ -50,12 +49,7 @@ pub(crate) fn other_configurations(context: &Context) -> Result<()> {
 /// Checks node-io for Windows and macOS. Nothing is linked, so their standard libraries are enough.
 /// The feature `tls` is left out, because it needs a C compiler for each system.
 fn other_systems(context: &Context) -> Result<()> {
-    let is_installed = |target: &&str| {
-        let mut rustc = Command::new("rustc");
-        rustc.args(["--print", "target-libdir", "--target", target]);
-        let exists = |text: &str| text.lines().any(|line| Path::new(line).is_dir());
-        tools::capture(&mut rustc).is_ok_and(|(_, output)| exists(&output))
-    };
+    let is_installed = |target: &&str| install::has_target(target).unwrap_or(false);
     if !OTHER_SYSTEMS.iter().all(is_installed) {
         let _alone = tools::alone(&context.root)?;
         let mut rustup = Command::new("rustup");
@@ -108,10 +102,7 @@ fn cargo(context: &Context, words: &[&str]) -> Command {
 /// The negative control. `CLIPPY_ARGS` is no stable interface, and if clippy ignored it, every
 /// warning would pass.
 fn warning_fails_the_check(context: &Context) -> Result<()> {
-    let scratch = Scratch::new("lints")?;
-    let manifest = "[package]\nname = \"linted\"\nedition = \"2024\"\n[workspace]\n";
-    scratch.write("Cargo.toml", manifest)?;
-    scratch.write("src/lib.rs", "pub fn one() -> u8 { return 1; }")?;
+    let scratch = Scratch::with_library("linted", "pub fn one() -> u8 { return 1; }")?;
     let mut check = cargo(context, &["check", "--target-dir", "target"]);
     let (success, output) = tools::capture(check.current_dir(scratch.path()))?;
     ensure!(

@@ -14,9 +14,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use loopback::Process;
 
-use crate::boards::FIRMWARE;
 use crate::boards::emulator::emulator;
-use crate::sysroot::{CORTEX_M4, Sysroot};
+use crate::sysroot::{self, CORTEX_M4, Sysroot};
 use crate::tools::{self, Context, Scratch};
 use crate::unit;
 
@@ -42,13 +41,12 @@ pub(crate) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
         &["-p", "meter", "--features", "defmt"][..],
         &["-p", "counter", "-p", "tasks", "-p", "udp"],
     ] {
-        let mut cargo = sysroot.cargo(context, &["build", "--release", "--target", CORTEX_M4]);
-        cargo.args(packages).env("DEFMT_LOG", "info");
-        context.run(cargo.current_dir(context.root.join(FIRMWARE)))?;
+        let mut cargo =
+            sysroot.firmware_cargo(context, &["build", "--release", "--target", CORTEX_M4]);
+        context.run(cargo.args(packages).env("DEFMT_LOG", "info"))?;
     }
     let server = unit::program(context, "gateway")?;
-    let firmware = context.target.join("bare-metal").join(CORTEX_M4);
-    let firmware = firmware.join("release");
+    let firmware = sysroot::programs(context, CORTEX_M4);
     for program in ["counter", "sum"] {
         through_a_loss_of_power(&firmware.join(program))?;
     }

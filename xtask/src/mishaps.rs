@@ -26,8 +26,7 @@ const SKIPPED: i32 = 3;
 
 /// The part of the table that the commit chooses.
 pub(crate) fn step(context: &Context) -> Result<()> {
-    let mut git = Command::new("git");
-    git.args(["rev-parse", "HEAD"]).current_dir(&context.root);
+    let mut git = context.git(&["rev-parse", "HEAD"]);
     // A copy of the source without its history runs the first part.
     let hash = tools::capture(&mut git).map_or(String::new(), |(_, output)| output);
     let part = part_of(&hash).to_string();

@@ -23,9 +23,8 @@ pub(crate) fn promtool(context: &Context) -> Result<PathBuf> {
     if tools::found("promtool") {
         return Ok("promtool".into());
     }
-    let home = context.target.join("promtool");
+    let home = context.build_folder("promtool")?;
     let unpacked = home.join("usr/bin/promtool");
-    fs::create_dir_all(&home)?;
     let mut shell = Command::new("sh");
     shell.args(["-c", UNPACK]).current_dir(&home);
     if !(unpacked.exists() || tools::succeeds(&mut shell)) {

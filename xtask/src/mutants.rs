@@ -114,17 +114,11 @@ fn judge<'p>(
     mut findings: Findings,
     mutants: impl Iterator<Item = &'p Mutant>,
 ) -> Result<()> {
-    let explained = fs::read_to_string(context.root.join(PAGE)).unwrap_or_default();
+    let explained = context.read(PAGE).unwrap_or_default();
     let mut counts: BTreeMap<&str, (u32, u32)> = BTreeMap::new();
     let mut unexplained = 0;
     for mutant in mutants {
-        let trial = Trial {
-            mutant: mutant.number,
-            checker: TESTS,
-            number: 0,
-            seconds: 0,
-            dropped: &[],
-        };
+        let trial = Trial::first(mutant.number, TESTS, 0);
         let identity = hash([&mutant.title, &mutant.changes]);
         let finding = match findings.find(identity, &trial) {
             Some(finding) => finding,
@@ -199,8 +193,7 @@ fn list(context: &Context) -> Result<Vec<Mutant>> {
     for file in FILES {
         cargo.args(["--file", file]);
     }
-    let (success, output) = tools::capture(&mut cargo)?;
-    ensure!(success, "cargo-mutants makes no list:\n{output}");
+    let output = tools::output(&mut cargo, "cargo-mutants makes no list")?;
     parse(&output)
 }
 

@@ -152,7 +152,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
         return by_test::verify(context, &copy, &crates);
     }
     install(context)?;
-    let page = fs::read_to_string(context.root.join(PAGE))?;
+    let page = context.read(PAGE)?;
     let mut rows = Vec::new();
     let mut unexplained = 0;
     for subject in arguments.subjects {

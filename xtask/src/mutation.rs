@@ -133,7 +133,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
         control(&arms, &checkers, arguments.seconds_max.min(5))?;
     }
     let findings = Findings::read(copy.home().join("findings.txt"), copy.subject());
-    let mut page = Page::read(&fs::read_to_string(context.root.join(RESULTS))?);
+    let mut page = Page::read(&context.read(RESULTS)?);
     let mut rows = Lab::new(arms, findings, &page, &arguments).examine_all(&chosen, &checkers)?;
     // Skip the mutants to which none of the chosen checkers applies.
     rows.retain(|row| !row.results.is_empty());
@@ -196,13 +196,7 @@ fn checkers(simulator: &std::path::Path) -> Result<Vec<String>> {
 /// The control: with no mutant selected, no checker may report a violation.
 fn control(arms: &Arms, checkers: &[String], seconds: u64) -> Result<()> {
     for checker in checkers {
-        let finding = arms.hunt(&Trial {
-            mutant: 0,
-            checker,
-            number: 0,
-            seconds,
-            dropped: &[],
-        })?;
+        let finding = arms.hunt(&Trial::first(0, checker, seconds))?;
         ensure!(
             finding.by.is_none(),
             "{checker} accuses the code as it is: {:?}",
@@ -219,11 +213,11 @@ pub(crate) fn misfits(context: &Context) -> Result<Vec<String>> {
     let edits = mutants.iter().flat_map(|mutant| &mutant.edits);
     let files: BTreeSet<&str> = edits.map(|edit| edit.file.as_str()).collect();
     for file in files {
-        let text = fs::read_to_string(context.root.join(file))?;
+        let text = context.read(file)?;
         let composed = compose::compose(file, &text, &mutants);
         misfits.extend(composed.err().map(|error| format!("{error:#}")));
     }
-    let page = Page::read(&fs::read_to_string(context.root.join(RESULTS))?);
+    let page = Page::read(&context.read(RESULTS)?);
     let unnoticed = |mutant: &&Mutant| mutant.equivalent.is_none() && !page.is_noticed(mutant);
     for mutant in mutants.iter().filter(unnoticed) {
         let (name, number) = (&mutant.name, mutant.number);
@@ -253,17 +247,11 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let mut checkers = checkers(&arms.simulator)?;
     checkers.retain(|name| name != TESTS);
     control(&arms, &checkers, CONTROL_SECONDS)?;
-    let page = Page::read(&fs::read_to_string(context.root.join(RESULTS))?);
+    let page = Page::read(&context.read(RESULTS)?);
     let mut rows = Vec::new();
     for checker in &checkers {
         for (mutant, cell) in page.quick(&mutants, checker) {
-            let trial = Trial {
-                mutant: mutant.number,
-                checker,
-                number: 0,
-                seconds: STEP_SECONDS,
-                dropped: &[],
-            };
+            let trial = Trial::first(mutant.number, checker, STEP_SECONDS);
             let result = table::Result {
                 checker: checker.clone(),
                 findings: vec![arms.hunt_again(&trial, cell)?],

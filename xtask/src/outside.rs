@@ -143,10 +143,11 @@ impl<'a> User<'a> {
     fn commit_working_tree(&self) -> Result<()> {
         fs::create_dir_all(self.checkout())?;
         let git = |words: &[&str]| {
-            let mut git = Command::new("git");
-            git.args(["-c", "user.name=ci", "-c", "user.email=ci@localhost"]);
+            let mut git =
+                self.repository
+                    .git(&["-c", "user.name=ci", "-c", "user.email=ci@localhost"]);
             git.args(["-c", "commit.gpgsign=false"]).args(words);
-            self.context.run(git.current_dir(self.checkout()))
+            self.context.run(&mut git)
         };
         let files = format!("--work-tree={}", self.context.root.display());
         git(&["init"])?;
@@ -178,7 +179,7 @@ impl<'a> User<'a> {
 
     /// The repository's README has the driver's dependency line and example, so this checks it too.
     fn front_page_shows_the_driver(&self) -> Result<()> {
-        let front = fs::read_to_string(self.checkout().join("README.md"))?;
+        let front = self.repository.read("README.md")?;
         let driver = fs::read_to_string(self.checkout().join(DRIVER).join("README.md"))?;
         ensure!(
             readme::dependency_lines(&front) == readme::dependency_lines(&driver)

@@ -1,13 +1,13 @@
 //! The Lean proofs in `proof/`, and the check of simulated runs against their models.
 
+use std::env;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::{env, fs};
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::tools::{self, Context};
+use crate::tools::Context;
 use crate::{install, unit};
 
 /// Proofs that call `grind` can break with any other version.
@@ -27,7 +27,7 @@ const BANNED: [&str; 6] = [
 /// The soak test sets `SOAK` to get other seeds.
 pub(crate) fn step(context: &Context) -> Result<()> {
     for file in context.files()?.iter().filter(|it| it.ends_with(".lean")) {
-        let text = fs::read_to_string(context.root.join(file))?;
+        let text = context.read(file)?;
         let word = banned_word(&text);
         ensure!(word.is_none(), "{file} must not use {word:?}");
     }
@@ -89,11 +89,8 @@ fn banned_word(text: &str) -> Option<&str> {
 fn lake(context: &Context) -> Result<PathBuf> {
     let prefix = context.target.join(format!("lean-{LEAN}"));
     let installed = prefix.join("bin/lake");
-    for lake in [installed.clone(), "lake".into()] {
-        let answer = tools::capture(Command::new(&lake).arg("--version"));
-        if answer.is_ok_and(|(success, text)| success && text.contains(LEAN)) {
-            return Ok(lake);
-        }
+    if let Some(lake) = install::in_version(&installed, "lake", LEAN) {
+        return Ok(lake);
     }
     let alternative = format!("put Lean {LEAN} on the PATH");
     install::conda(&prefix, &[format!("lean4={LEAN}")], &alternative)?;

@@ -159,12 +159,8 @@ impl<'a> Release<'a> {
     /// Writes the workspace in [`folder`].
     pub(crate) fn stage(&self) -> Result<()> {
         let (root, stage) = (&self.context.root, folder(self.context));
-        let write = |path: &str, bytes: &[u8]| {
-            let path = stage.join(path);
-            fs::create_dir_all(path.parent().unwrap_or(&stage))?;
-            fs::write(path, bytes)
-        };
-        let read = |path: &str| fs::read_to_string(root.join(path)).context(path.to_owned());
+        let write = |path: &str, bytes: &[u8]| tools::write(&stage.join(path), bytes);
+        let read = |path: &str| self.context.read(path).context(path.to_owned());
         write(
             "Cargo.toml",
             self.workspace(&read("Cargo.toml")?)?.as_bytes(),
@@ -268,7 +264,7 @@ mod tests {
 
     #[test]
     fn page_names_packages_and_links_to_the_commit() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let release = Release {
             context: &context,
             libraries: workspace::libraries(&context).unwrap(),

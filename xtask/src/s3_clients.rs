@@ -1,6 +1,5 @@
 //! The step `s3-clients`: installs real S3 clients, and runs them against the file store.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -21,8 +20,7 @@ const CURRENT: [(&str, &str, &str); 2] =
     [("aws", "awscli", "2.36.47"), ("rclone", "rclone", "1.73.3")];
 
 pub(crate) fn step(context: &Context) -> Result<()> {
-    let home = context.target.join("files-clients");
-    fs::create_dir_all(&home)?;
+    let home = context.build_folder("files-clients")?;
     let probe = "for (const it of ['client-s3', 'lib-storage', 's3-request-presigner']) require('@aws-sdk/' + it)";
     let programs = current_programs(&home)?;
     let modules = install::node(&home, &NODE, probe)?;

@@ -125,8 +125,7 @@ struct Installed {
 
 impl Installed {
     fn new(context: &Context) -> Result<Self> {
-        let home = context.target.join("scripts");
-        fs::create_dir_all(&home)?;
+        let home = context.build_folder("scripts")?;
         let python = install::python(&home, &PYTHON, "import ruff, mypy")?;
         let probe = "require('eslint'), require('@eslint/js'), require('globals')";
         let modules = install::node(&home, &NODE, probe)?;

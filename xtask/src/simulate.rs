@@ -68,8 +68,7 @@ fn run(context: &Context, divisor: u64, more: &[&str]) -> Result<()> {
 
     let mut hashes = Vec::new();
     for _ in 0..2 {
-        let (success, output) = tools::capture(&mut sized(DETERMINISM))?;
-        ensure!(success, "the check of determinism failed:\n{output}");
+        let output = tools::output(&mut sized(DETERMINISM), "the check of determinism failed")?;
         let hash = output.lines().rev().find(|line| line.starts_with("hash"));
         hashes.push(hash.map(str::to_owned));
     }

@@ -240,10 +240,7 @@ fn figure(line: &str) -> Option<String> {
 
 /// The commit, marked if the working tree has changes.
 fn commit(context: &Context) -> Result<String> {
-    let git = |arguments: &[&str]| {
-        let mut command = Command::new("git");
-        tools::capture(command.args(arguments).current_dir(&context.root))
-    };
+    let git = |arguments: &[&str]| tools::capture(&mut context.git(arguments));
     let (success, commit) = git(&["rev-parse", "--short=12", "HEAD"])?;
     ensure!(
         success,

@@ -4,37 +4,14 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::big_endian;
-use crate::boards;
-use crate::book;
-use crate::c_api;
-use crate::clients;
-use crate::compat;
-use crate::counts;
-use crate::course;
-use crate::deny;
-use crate::deploy;
-use crate::fuzz;
-use crate::lints;
-use crate::mishaps;
-use crate::monitoring;
-use crate::mutation;
-use crate::outside;
-use crate::playground;
-use crate::proof;
-use crate::release;
-use crate::s3_clients;
-use crate::scripts;
-use crate::simulate;
-use crate::size_report;
-use crate::style;
 use crate::sysroot::{self, Sysroot};
-use crate::templates;
 use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, program};
-use crate::upgrade;
-use crate::workflows;
-use crate::workspace;
+use crate::{
+    big_endian, boards, book, c_api, clients, compat, counts, course, deny, deploy, fuzz, lints,
+    mishaps, monitoring, mutation, outside, playground, proof, release, s3_clients, scripts,
+    simulate, size_report, style, templates, upgrade, workflows, workspace,
+};
 
 /// One check of the repository.
 pub(crate) struct Step {
@@ -419,12 +396,7 @@ fn compile_without_alloc(
 
 /// The negative control: unless a crate that wants `alloc` fails, the builds above prove nothing.
 fn alloc_is_absent(context: &Context, sysroot: &Sysroot) -> Result<()> {
-    let scratch = Scratch::new("wants-alloc")?;
-    scratch.write(
-        "Cargo.toml",
-        "[package]\nname = \"wants-alloc\"\nedition = \"2024\"\n[workspace]\n",
-    )?;
-    scratch.write("src/lib.rs", "#![no_std]\nextern crate alloc;\n")?;
+    let scratch = Scratch::with_library("wants-alloc", "#![no_std]\nextern crate alloc;\n")?;
     for target in sysroot::TARGETS {
         let mut cargo = sysroot.cargo(context, &["check", "--target", target]);
         let (success, output) = tools::capture(cargo.current_dir(scratch.path()))?;

@@ -11,8 +11,6 @@ mod no_panic;
 mod secrets;
 mod vocabulary;
 
-use std::fs;
-
 use anyhow::{Result, bail};
 
 use crate::mutation;
@@ -67,7 +65,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let mut files = Vec::new();
     for path in context.files()? {
         // Binary files, and files deleted but not yet committed, have no text to check.
-        if let Ok(text) = fs::read_to_string(context.root.join(&path)) {
+        if let Ok(text) = context.read(&path) {
             files.push(File { path, text });
         }
     }
@@ -110,22 +108,19 @@ fn check(files: &[File]) -> Vec<String> {
 
 /// Where one program holds a crate's tests, a file that it does not name is never compiled.
 fn forgotten_tests(files: &[File], findings: &mut Vec<String>) {
-    let text = |path: &str| {
-        let file = files.iter().find(|file| file.path == path);
-        file.map_or("", |file| file.text.as_str())
-    };
     for file in files {
         let Some((home, name)) = file.path.split_once("/tests/") else {
             continue;
         };
-        let all = text(&format!("{home}/tests/all.rs"));
+        let all = text_of(files, &format!("{home}/tests/all.rs"));
         let Some(name) = name
             .strip_suffix(".rs")
             .filter(|name| !all.is_empty() && !name.contains('/') && *name != "all")
         else {
             continue;
         };
-        let is_alone = text(&format!("{home}/Cargo.toml")).contains(&format!("name = \"{name}\""));
+        let is_alone =
+            text_of(files, &format!("{home}/Cargo.toml")).contains(&format!("name = \"{name}\""));
         if !is_alone && !all.contains(&format!("mod {name};")) {
             findings.push(format!("{}: no test program has it", file.path));
         }
@@ -152,10 +147,7 @@ fn machine_paths(file: &File, findings: &mut Vec<String>) {
 fn core_attributes(files: &[File], findings: &mut Vec<String>) {
     for name in CORE_CRATES {
         let path = format!("{name}/src/lib.rs");
-        let text = files
-            .iter()
-            .find(|file| file.path == path)
-            .map_or("", |file| &file.text);
+        let text = text_of(files, &path);
         for attribute in CORE_ATTRIBUTES {
             if !text.lines().any(|line| line.trim() == attribute) {
                 findings.push(format!("{path}: {attribute} is missing"));
@@ -228,10 +220,7 @@ fn module_path(file: &str, module: &str) -> String {
 }
 
 fn citations(files: &[File], findings: &mut Vec<String>) {
-    let bibliography = files
-        .iter()
-        .find(|file| file.path == BIBLIOGRAPHY)
-        .map_or("", |file| &file.text);
+    let bibliography = text_of(files, BIBLIOGRAPHY);
     // The tests of this module cite what does not exist.
     let cites = |file: &&File| {
         file.path.ends_with(".md")
@@ -267,6 +256,12 @@ fn contains_word(line: &str, word: &str) -> bool {
         let cut_after = word.ends_with(is_name) && line[at + word.len()..].starts_with(is_name);
         !cut_before && !cut_after
     })
+}
+
+/// The text of a file, which is empty if the file does not exist.
+fn text_of<'a>(files: &'a [File], path: &str) -> &'a str {
+    let file = files.iter().find(|file| file.path == path);
+    file.map_or("", |file| &file.text)
 }
 
 fn numbered(text: &str) -> impl Iterator<Item = (usize, &str)> {

@@ -12,6 +12,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::boards::FIRMWARE;
 use crate::tools::{self, Context, Scratch, skip};
 
 pub(crate) const CORTEX_M0: &str = "thumbv6m-none-eabi";
@@ -107,9 +108,7 @@ impl Sysroot {
     /// Reserves the build folder of [`cargo`](Self::cargo) for one CI step. Otherwise a `cargo run`
     /// that waits for another step's build would count as a hung board.
     pub(crate) fn reserve(context: &Context) -> Result<std::fs::File> {
-        let folder = context.target.join("bare-metal");
-        std::fs::create_dir_all(&folder)?;
-        tools::alone(&folder)
+        tools::alone(&context.build_folder("bare-metal")?)
     }
 
     /// `cargo` that builds for bare metal: the caller adds `--target`, without which the sysroot has no effect.
@@ -126,6 +125,20 @@ impl Sysroot {
         }
         command.env("CARGO_TARGET_DIR", context.target.join("bare-metal"));
         command
+    }
+
+    /// The same in the workspace of the firmware.
+    pub(crate) fn firmware_cargo(&self, context: &Context, arguments: &[&str]) -> Command {
+        let mut cargo = self.cargo(context, arguments);
+        cargo.current_dir(context.root.join(FIRMWARE));
+        cargo
+    }
+
+    /// Builds a package of the firmware, and returns the folder of its programs.
+    pub(crate) fn build(&self, context: &Context, package: &str, target: &str) -> Result<PathBuf> {
+        let words = ["build", "--release", "-p", package, "--target", target];
+        context.run(&mut self.firmware_cargo(context, &words))?;
+        Ok(programs(context, target))
     }
 
     /// Rebuilds the sysroot if the compiler or the targets have changed.
@@ -150,12 +163,7 @@ impl Sysroot {
             "   compiling core for {} (once per compiler)",
             TARGETS.join(", ")
         );
-        let scratch = Scratch::new("bare-metal-core")?;
-        scratch.write(
-            "Cargo.toml",
-            "[package]\nname = \"empty\"\nedition = \"2024\"\n[workspace]\n",
-        )?;
-        scratch.write("src/lib.rs", "#![no_std]\n")?;
+        let scratch = Scratch::with_library("bare-metal-core", "#![no_std]\n")?;
         let mut cargo = Command::new("cargo");
         cargo
             .args(["build", "--release", "-Zbuild-std=core"])
@@ -166,8 +174,7 @@ impl Sysroot {
         cargo
             .env("CARGO_ENCODED_RUSTFLAGS", "-Cembed-bitcode=yes")
             .env("CARGO_TARGET_DIR", scratch.path().join("target"));
-        let (success, output) = tools::capture(&mut cargo)?;
-        ensure!(success, "core does not compile:\n{output}");
+        tools::output(&mut cargo, "core does not compile")?;
         TARGETS.iter().try_for_each(|target| {
             self.copy(
                 target,
@@ -193,6 +200,15 @@ impl Sysroot {
         }
         Ok(())
     }
+}
+
+/// The folder of the programs that are built for a target.
+pub(crate) fn programs(context: &Context, target: &str) -> PathBuf {
+    context
+        .target
+        .join("bare-metal")
+        .join(target)
+        .join("release")
 }
 
 /// `--target thumbv6m-none-eabi --target ...`: cargo builds for all of them at the same time.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 
 /// The directories and output settings that all steps share.
 pub(crate) struct Context {
@@ -43,6 +43,11 @@ impl Context {
         })
     }
 
+    #[cfg(test)]
+    pub(crate) fn for_tests() -> Self {
+        Self::from_environment(false).unwrap()
+    }
+
     /// `cargo` with these arguments, at the root.
     pub(crate) fn cargo(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("cargo");
@@ -65,18 +70,29 @@ impl Context {
         command
     }
 
+    /// `git` with these arguments, at the root.
+    pub(crate) fn git(&self, arguments: &[&str]) -> Command {
+        let mut git = Command::new("git");
+        git.args(arguments).current_dir(&self.root);
+        git
+    }
+
+    /// The text of a file, by its path from the root.
+    pub(crate) fn read(&self, path: &str) -> io::Result<String> {
+        std::fs::read_to_string(self.root.join(path))
+    }
+
+    /// Creates a folder in the directory for build output, unless it exists.
+    pub(crate) fn build_folder(&self, name: &str) -> Result<PathBuf> {
+        let folder = self.target.join(name);
+        std::fs::create_dir_all(&folder)?;
+        Ok(folder)
+    }
+
     /// Every file of the repository that git knows or would add, relative to the root.
     pub(crate) fn files(&self) -> Result<Vec<String>> {
-        let mut git = Command::new("git");
-        git.args([
-            "ls-files",
-            "-z",
-            "--cached",
-            "--others",
-            "--exclude-standard",
-        ])
-        .current_dir(&self.root);
-        let (success, paths) = capture(&mut git)?;
+        let mut git = self.git(&["ls-files", "-z", "--cached", "--others"]);
+        let (success, paths) = capture(git.arg("--exclude-standard"))?;
         if !success {
             bail!("git does not list the files: {paths}");
         }
@@ -150,6 +166,13 @@ pub(crate) fn capture(command: &mut Command) -> Result<(bool, String)> {
     reader.read_to_end(&mut output)?;
     let success = child.wait()?.success();
     Ok((success, String::from_utf8_lossy(&output).into_owned()))
+}
+
+/// The output of a command that must succeed. Otherwise the error has it after `failure`.
+pub(crate) fn output(command: &mut Command, failure: &str) -> Result<String> {
+    let (success, output) = capture(command)?;
+    ensure!(success, "{failure}:\n{output}");
+    Ok(output)
 }
 
 /// Runs `cargo test` and names the tests that passed, because a filter may match none.
@@ -339,14 +362,19 @@ fn cannot_start(command: &Command) -> String {
     format!("cannot start `{}`", line(command))
 }
 
-/// Writes an executable file and its parent directories. It appears atomically, because another
-/// step may be about to run it.
-pub(crate) fn script(path: &Path, text: &str) -> Result<()> {
+/// Writes a file, making the directories that lead to it.
+pub(crate) fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;
     }
+    Ok(std::fs::write(path, bytes)?)
+}
+
+/// Writes an executable file and its parent directories. It appears atomically, because another
+/// step may be about to run it.
+pub(crate) fn script(path: &Path, text: &str) -> Result<()> {
     let draft = path.with_extension(std::process::id().to_string());
-    std::fs::write(&draft, text)?;
+    write(&draft, text)?;
     std::fs::set_permissions(&draft, Permissions::from_mode(0o755))?;
     Ok(std::fs::rename(draft, path)?)
 }
@@ -357,6 +385,15 @@ pub(crate) struct Scratch(PathBuf);
 impl Scratch {
     pub(crate) fn new(name: &str) -> Result<Self> {
         Self::within(&std::env::temp_dir(), name)
+    }
+
+    /// One with a library of this name and source, which has no dependencies.
+    pub(crate) fn with_library(name: &str, source: &str) -> Result<Self> {
+        let scratch = Self::new(name)?;
+        let manifest = format!("[package]\nname = {name:?}\nedition = \"2024\"\n[workspace]\n");
+        scratch.write("Cargo.toml", &manifest)?;
+        scratch.write("src/lib.rs", source)?;
+        Ok(scratch)
     }
 
     /// One whose syncs never wait for a disk. It needs Linux.
@@ -382,11 +419,7 @@ impl Scratch {
 
     /// Writes a file, making the directories that lead to it.
     pub(crate) fn write(&self, path: &str, text: &str) -> Result<()> {
-        let path = self.0.join(path);
-        if let Some(directory) = path.parent() {
-            std::fs::create_dir_all(directory)?;
-        }
-        Ok(std::fs::write(path, text)?)
+        write(&self.0.join(path), text)
     }
 
     /// Writes a file that can be run, and says where it is.

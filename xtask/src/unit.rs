@@ -240,7 +240,7 @@ mod tests {
     /// Otherwise CI builds the default members a third time.
     #[test]
     fn other_library_tests_keep_the_features_of_cargo_test() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let tree = |packages: &[Package]| {
             let mut cargo = context.cargo(&["tree", "--prefix=none", "--format={p} {f}"]);
             let output = cargo.args(workspace::selection(packages)).output().unwrap();
@@ -260,7 +260,7 @@ mod tests {
 
     #[test]
     fn cargo_test_turns_on_every_feature_of_every_library() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let packages = workspace::packages(&context).unwrap();
         let holder = packages.iter().find(|it| it.name == "all-features");
         let dependencies = holder.unwrap().metadata["dependencies"].as_array().unwrap();

@@ -21,8 +21,9 @@ mod tests {
     use crate::{COMMANDS, chosen, is_same, shown_name};
 
     fn read(path: &str) -> String {
-        let root = Context::from_environment(false).unwrap().root;
-        std::fs::read_to_string(root.join(".github").join(path)).unwrap()
+        Context::for_tests()
+            .read(&format!(".github/{path}"))
+            .unwrap()
     }
 
     /// The steps that no job of a workflow runs, or else the first line that xtask would refuse.
@@ -69,7 +70,7 @@ mod tests {
     #[test]
     fn dependabot_updates_every_lock_file() {
         let settings = read("dependabot.yml");
-        for file in Context::from_environment(false).unwrap().files().unwrap() {
+        for file in Context::for_tests().files().unwrap() {
             if let Some(folder) = file.strip_suffix("Cargo.lock") {
                 let entry = format!("- /{}\n", folder.trim_end_matches('/'));
                 assert!(settings.contains(&entry), "{file}");

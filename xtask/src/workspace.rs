@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn cargo_test_covers_every_library_and_ci_covers_every_member_but_those_built_apart() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         for library in libraries(&context).unwrap() {
             assert!(library.is_default, "{}", library.name);
         }
@@ -142,7 +142,7 @@ mod tests {
     /// A lock file covers every `cfg`, so only a feature keeps a dependency out of it.
     #[test]
     fn loom_stays_out_of_the_lock_files_of_users() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let mut cargo = context.cargo(&["tree", "--target=all", "--edges=no-dev", "--depth=1"]);
         for library in libraries(&context).unwrap() {
             cargo.args(["-p", &library.name]);
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn libraries_are_found_and_programs_and_test_crates_are_not() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let libraries = libraries(&context).unwrap();
         let has = |name: &str| libraries.iter().any(|library| library.name == name);
         for name in ["quorum", "paxos-driver", "pbft-driver", "simulator", "resp"] {

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 
 use super::emulator::emulator;
-use super::{FIRMWARE, HANG, emulated};
+use super::{HANG, emulated};
 use crate::size_report::Size;
 use crate::sysroot::{CORTEX_M4, Sysroot};
 use crate::tools::{Context, Scratch};
@@ -14,13 +14,10 @@ const PROGRAMS: [&str; 3] = ["flash", "journal", "queue"];
 
 /// Runs them, each on a new board, and compares.
 pub(super) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
-    let words = ["build", "--release", "-p", PACKAGE, "--target", CORTEX_M4];
-    let mut cargo = sysroot.cargo(context, &words);
-    context.run(cargo.current_dir(context.root.join(FIRMWARE)))?;
-    let built = context.target.join("bare-metal").join(CORTEX_M4);
+    let built = sysroot.build(context, PACKAGE, CORTEX_M4)?;
     let mut sizes = [0; PROGRAMS.len()];
     for (name, size) in PROGRAMS.iter().zip(&mut sizes) {
-        let program = built.join("release").join(name);
+        let program = built.join(name);
         let scratch = Scratch::new(PACKAGE)?;
         let mut board = emulator("mps2-an386", scratch.path(), &program);
         let (code, output) = emulated(&mut board, HANG)?;

@@ -9,13 +9,11 @@ mod hub;
 mod scenario;
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::mpsc::{self, TryRecvError};
 use std::thread;
 
 use anyhow::{Result, bail};
 
-use super::FIRMWARE;
 use crate::sysroot::{CORTEX_M4, Sysroot};
 use crate::tools::{self, Context};
 use group::{Firmware, Group};
@@ -26,18 +24,13 @@ const ALL: [usize; 3] = [0, 1, 2];
 const HELP: &str = "Type a command and a board, such as `press 2`. The commands are press, off, on, \
                     erase and update. `quit` ends.";
 
-/// Builds both firmware versions, and returns their directory.
-fn build(context: &Context, sysroot: &Sysroot) -> Result<PathBuf> {
-    let words = ["build", "--release", "-p", "lamp-board"];
-    let mut cargo = sysroot.cargo(context, &words);
-    cargo.args(["--target", CORTEX_M4]);
-    context.run(cargo.current_dir(context.root.join(FIRMWARE)))?;
-    let built = context.target.join("bare-metal").join(CORTEX_M4);
-    Ok(built.join("release"))
+/// Builds both firmware versions, and returns boards for them that are switched off.
+fn build(context: &Context, sysroot: &Sysroot) -> Result<Group> {
+    Group::new(sysroot.build(context, "lamp-board", CORTEX_M4)?)
 }
 
 pub(super) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
-    let mut group = Group::new(build(context, sysroot)?)?;
+    let mut group = build(context, sysroot)?;
     scenario::run(&mut group).inspect_err(|_| println!("{}", group.latest_lines()))
 }
 
@@ -55,7 +48,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
 /// Shows the lamps, and obeys the commands on standard input until that ends.
 fn play(context: &Context, sysroot: &Sysroot) -> Result<()> {
     println!("Building the firmware.");
-    let mut group = Group::new(build(context, sysroot)?)?;
+    let mut group = build(context, sysroot)?;
     let (sender, commands) = mpsc::channel();
     thread::spawn(move || {
         let mut lines = io::stdin().lines().map_while(Result::ok);

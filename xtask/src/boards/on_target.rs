@@ -20,7 +20,7 @@ use object::{Object, ObjectSection, ObjectSymbol};
 use serde_json::Value;
 
 use super::emulator::emulator;
-use super::{FIRMWARE, HANG, emulated};
+use super::{HANG, emulated};
 use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
 use crate::tools::{self, Context, Scratch};
 
@@ -48,14 +48,14 @@ pub(super) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
     let runner = tools::this_program()?;
     for (machine, target) in BOARDS {
         let test = |choice: &[&str]| {
-            let mut cargo = sysroot.cargo(context, &["test", "--release", "-p", ON_TARGET]);
+            let mut cargo =
+                sysroot.firmware_cargo(context, &["test", "--release", "-p", ON_TARGET]);
             let variable = target.replace('-', "_").to_uppercase();
             let runner = format!("{} {ON_TARGET} {machine}", runner.display());
             cargo
                 .args(["--target", target, "--"])
                 .args(choice)
-                .env(format!("CARGO_TARGET_{variable}_RUNNER"), runner)
-                .current_dir(context.root.join(FIRMWARE));
+                .env(format!("CARGO_TARGET_{variable}_RUNNER"), runner);
             tools::capture(&mut cargo)
         };
         let (success, output) = test(&[])?;

@@ -120,7 +120,7 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_wrong_block_fails_and_is_named_and_a_skipped_one_is_not_executed() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let run = |line: &str| {
             let page = format!("```sh\ntouch made\n{line}\ntrue\n```\n```sh\nexit 9\n```\n");
             // These blocks use no network, so the test needs no namespace.

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use super::{missing, read};
-use crate::tools::{Scratch, capture};
+use crate::tools::{self, Scratch};
 
 /// The released version of the crate.
 const BEFORE: &str = "
@@ -109,8 +109,7 @@ pub(super) fn run() -> Result<()> {
             .args(["-Zunstable-options", "--output-format=json"])
             .env("RUSTC_BOOTSTRAP", "1")
             .current_dir(scratch.path());
-        let (success, output) = capture(&mut rustdoc)?;
-        ensure!(success, "rustdoc fails:\n{output}");
+        tools::output(&mut rustdoc, "rustdoc fails")?;
         read(&scratch.path().join("before.json"))
     };
     let promised = lines(BEFORE)?;

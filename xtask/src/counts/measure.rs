@@ -74,8 +74,7 @@ impl Subject {
         scratch.write("clock.c", include_str!("clock.c"))?;
         let mut cc = Command::new("cc");
         cc.args(["-shared", "-fPIC", "-O1", "-o", "clock.so", "clock.c"]);
-        let (is_built, errors) = tools::capture(cc.current_dir(scratch.path()))?;
-        ensure!(is_built, "cannot compile clock.c:\n{errors}");
+        tools::output(cc.current_dir(scratch.path()), "cannot compile clock.c")?;
         // Field 39 is the CPU that this process has run on last.
         let cpu = stat("/proc/self/stat".as_ref(), 39).context("/proc names no CPU")?;
         let mut command = Command::new("chrt");

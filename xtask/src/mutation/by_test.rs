@@ -46,7 +46,7 @@ pub(crate) fn verify(context: &Context, copy: &Copy, crates: &[&str]) -> Result<
     let mut survivors = Vec::new();
     for mutant in &mutants {
         let files: BTreeSet<&str> = mutant.edits.iter().map(|edit| &edit.file[..]).collect();
-        let original = |file| fs::read_to_string(context.root.join(file));
+        let original = |file| context.read(file);
         for &file in &files {
             let edits = mutant.edits.iter().filter(|edit| edit.file == file);
             let text = apply(&original(file)?, edits.collect());

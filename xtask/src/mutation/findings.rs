@@ -161,13 +161,7 @@ mod tests {
         let scratch = Scratch::new("survivors").unwrap();
         let path = scratch.path().join("findings");
         let subject = |tests| Subject { protocol: 1, tests };
-        let trial = Trial {
-            mutant: 7,
-            checker: TESTS,
-            number: 0,
-            seconds: 0,
-            dropped: &[],
-        };
+        let trial = Trial::first(7, TESTS, 0);
         let finding = |by: Option<&str>| Finding::new(by.map(str::to_owned), 1, "tests", 55);
         let mut findings = Findings::read(path.clone(), subject(1));
         findings.add(10, &trial, &finding(None)).unwrap();

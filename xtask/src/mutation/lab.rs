@@ -196,13 +196,7 @@ impl<'a> Lab<'a> {
         if noticed(row).is_empty() {
             return Ok(None);
         }
-        let trial = Trial {
-            mutant: mutant.number,
-            checker: SHRINK,
-            number: 0,
-            seconds: self.arguments.seconds_max,
-            dropped: &[],
-        };
+        let trial = Trial::first(mutant.number, SHRINK, self.arguments.seconds_max);
         self.trial(mutant, &trial)
     }
 }

@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn the_manual_summarises_the_recorded_results() {
-        let root = crate::tools::Context::from_environment(false).unwrap().root;
+        let root = crate::tools::Context::for_tests().root;
         let read = |path| std::fs::read_to_string(root.join(path)).unwrap();
         let mutants = super::super::mutant::read_all(&root, super::super::MUTANTS).unwrap();
         let summary = Page::read(&read(super::super::RESULTS)).summary(&mutants);

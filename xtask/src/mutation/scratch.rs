@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use super::compose::{compose, unconst};
 use super::findings::{Subject, hash};
 use super::mutant::Mutant;
-use crate::steps::CORE_CRATES;
+use crate::steps::{self, CORE_CRATES};
 use crate::tools::{self, Context};
 use crate::unit::Tiers;
 
@@ -154,7 +154,7 @@ impl Copy {
     /// Whether each change of a mutant lies in a function.
     pub(crate) fn can_hold(context: &Context, mutant: &Mutant) -> bool {
         mutant.edits.iter().all(|edit| {
-            let text = fs::read_to_string(context.root.join(&edit.file));
+            let text = context.read(&edit.file);
             text.is_ok_and(|text| compose(&edit.file, &text, std::slice::from_ref(mutant)).is_ok())
         })
     }
@@ -172,7 +172,7 @@ impl Copy {
             "--message-format=short",
             "--keep-going",
         ]);
-        cargo.args(CORE_CRATES.into_iter().flat_map(|name| ["-p", name]));
+        cargo.args(steps::packages());
         cargo
     }
 
@@ -192,10 +192,7 @@ impl Copy {
         if fs::read(&to).is_ok_and(|old| old == bytes) {
             return Ok(());
         }
-        if let Some(directory) = to.parent() {
-            fs::create_dir_all(directory)?;
-        }
-        Ok(fs::write(&to, bytes)?)
+        tools::write(&to, bytes)
     }
 
     /// Cargo in the copy, with the dev profile.
@@ -251,8 +248,7 @@ impl Copy {
             .filter(|name| !CRATES_LEFT_OUT.contains(name));
         cargo.args(crates.flat_map(|name| ["-p", name]));
         cargo.arg(Tiers::QuickAndSlow.flag());
-        let (success, output) = tools::capture(&mut cargo)?;
-        ensure!(success, "the tests of the copy do not build:\n{output}");
+        let output = tools::output(&mut cargo, "the tests of the copy do not build")?;
         let programs = output
             .lines()
             .filter(|line| line.trim_start().starts_with("Executable "))

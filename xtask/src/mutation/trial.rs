@@ -55,6 +55,19 @@ pub(crate) struct Trial<'a> {
     pub(crate) dropped: &'a [String],
 }
 
+impl<'a> Trial<'a> {
+    /// The first trial of a checker, with all oracles.
+    pub(crate) const fn first(mutant: u32, checker: &'a str, seconds: u64) -> Self {
+        Self {
+            mutant,
+            checker,
+            number: 0,
+            seconds,
+            dropped: &[],
+        }
+    }
+}
+
 /// How a trial ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Finding {

@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn every_library_and_server_has_a_station_with_a_name_of_its_own() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let names = Vec::from_iter(all(&context).unwrap().into_iter().map(|it| it.name));
         let libraries = workspace::libraries(&context).unwrap();
         let released = "histories reference explore search coverage hostile hostile-checked traitor \
@@ -220,11 +220,11 @@ mod tests {
     /// A filter that matches no test would pass.
     #[test]
     fn each_large_model_names_a_test() {
-        let context = Context::from_environment(false).unwrap();
+        let context = Context::for_tests();
         let files = context.files().unwrap();
         for (package, test) in MODELS {
             let has_test = |file: &String| {
-                let text = std::fs::read_to_string(context.root.join(file));
+                let text = context.read(file);
                 text.is_ok_and(|text| text.contains(&format!("fn {test}")))
             };
             assert!(

@@ -29,8 +29,7 @@ pub(super) fn check(files: &[File], folders: &[&str]) -> Vec<String> {
     let mut findings = Vec::new();
     for folder in folders {
         let path = format!("{folder}/src/lib.rs");
-        let root = files.iter().find(|file| file.path == path);
-        for lint in missing(root.map_or("", |file| &file.text)) {
+        for lint in missing(super::text_of(files, &path)) {
             findings.push(format!("{path}: {ATTRIBUTE}...))] lacks {lint}"));
         }
     }

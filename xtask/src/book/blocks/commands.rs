@@ -176,7 +176,7 @@ mod tests {
         for (name, program) in [("debug/kv", "/bin/echo"), ("debug/mesh", "/usr/bin/false")] {
             std::os::unix::fs::symlink(program, scratch.path().join(name)).unwrap();
         }
-        let mut context = Context::from_environment(false).unwrap();
+        let mut context = Context::for_tests();
         context.target = scratch.path().into();
         let known = Known::new(&context).unwrap();
         let sound =
