@@ -139,8 +139,7 @@ async fn a_busy_key_does_not_keep_the_scrub_from_old_data() -> Result<()> {
     let found = async {
         cluster.until(async || holds(puts.get() > 40)).await?;
         damage(&old, 0)?;
-        let is_found = async || holds(metric(server, "files_bad_copies_total").await? == 1);
-        cluster.until(is_found).await
+        await_metric(&cluster, server, "files_bad_copies_total", 1..=1).await
     };
     tokio::select! {
         failed = load => failed,
@@ -163,8 +162,7 @@ async fn a_saved_pass_counts_the_time_while_its_server_was_off() -> Result<()> {
     }
     for (id, least) in [(1, 5), (2, 20)] {
         let server = &cluster.servers[&id];
-        let has_read = async || holds(metric(server, "files_scrubbed_bytes_total").await? >= least);
-        cluster.until(has_read).await?;
+        await_metric(&cluster, server, "files_scrubbed_bytes_total", least..).await?;
         assert!(!server.log().contains("the scrub restarts"));
     }
     Ok(())
@@ -185,8 +183,7 @@ async fn space_trash_and_a_bad_copy_that_a_read_has_found_are_shown() -> Result<
     let server = &cluster.servers[&1];
     put(server, "a", random(MIB)).await?;
     // The scrub then rests for days.
-    let has_read = async || holds(metric(server, "files_scrubbed_bytes_total").await? > 0);
-    cluster.until(has_read).await?;
+    await_metric(&cluster, server, "files_scrubbed_bytes_total", 1..).await?;
     let trashed = server.chunk_files()?;
     put(server, "a", "bytes").await?;
     let files = server.chunk_files()?;
@@ -239,7 +236,7 @@ async fn a_server_may_stop_only_while_the_metadata_and_the_chunks_can_do_without
         cluster.until(is_refused).await?;
     }
     let answer = monitor(&cluster.servers[&1], "/ok-to-stop").await?;
-    assert!(answer.contains(" 503 "), "{answer}");
+    has(&answer, " 503 ");
     Ok(())
 }
 
@@ -257,9 +254,7 @@ async fn start_behind(line: &str) -> Result<(Cluster, TempDir)> {
             .status()?
             .success()
     );
-    let cluster = Cluster::start(&program, 2, "").await?;
-    call(&cluster.servers[&1].client, "PUT /bucket", &[], "").await?;
-    Ok((cluster, scratch))
+    Ok((start_program(&program, 2, "").await?, scratch))
 }
 
 /// Each server has its chunks on a tmpfs with these options, which only it can see.

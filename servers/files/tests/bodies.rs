@@ -6,7 +6,7 @@ use anyhow::Result;
 use files::client::sha256;
 use files::local::Cluster;
 
-use crate::requests::{exchange, has};
+use crate::requests::exchange;
 use crate::support::*;
 
 #[tokio::test]
@@ -30,10 +30,7 @@ async fn an_unsigned_chunk_of_any_size_is_streamed_wherever_its_framing_is_split
     let body = "2\r\nhe\r\n3\r\nllo\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n";
     let bytes: String = body.chars().map(|it| format!("1\r\n{it}\r\n")).collect();
     let signed = server.client.sign("PUT /bucket/a", &headers("5"), &[])?;
-    let lines: String = signed
-        .iter()
-        .map(|it| format!("{}: {}\r\n", it.0, it.1))
-        .collect();
+    let lines = header_lines(&signed);
     let request = format!(
         "PUT /bucket/a HTTP/1.1\r\n{lines}transfer-encoding: chunked\r\nconnection: close\r\n\r\n\
          {bytes}0\r\n\r\n"

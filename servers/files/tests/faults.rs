@@ -310,9 +310,8 @@ async fn a_chunk_counts_only_after_its_file_and_its_folder_are_synced() -> Resul
             .status()?
             .success()
     );
-    let cluster = Cluster::start(&program, 3, "").await?;
+    let cluster = start_program(&program, 3, "").await?;
     let server = &cluster.servers[&1];
-    call(&server.client, "PUT /bucket", &[], "").await?;
     for (id, call) in [(2, "fdatasync"), (3, "fsync")] {
         fs::write(cluster.servers[&id].directory.join(call), "")?;
     }

@@ -28,9 +28,7 @@ async fn more_uploads_than_memory_wait_for_buffers_under_a_cap() -> Result<()> {
         anyhow::Ok(response(upload).await)
     });
     let others = async {
-        cluster
-            .until(async || holds(metric(server, FREE).await? <= 184 * MIB))
-            .await?;
+        await_metric(&cluster, server, FREE, ..=184 * MIB).await?;
         put(server, "small", "passes").await?;
         assert_eq!(get(server, "small").await?, "passes");
         Ok(go.send(())?)

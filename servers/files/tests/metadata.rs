@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use files::chunk::{self, BLOCK_BYTES, ChunkId, File, FileId};
 use files::metadata::*;
 use files::plan::{Step, plan, preferred};
+use files::wire::{Frame, Message, Reply, Request};
 use files::{Error, Result};
 use proof_kit::{Random, random::Stream};
 use raft_driver::server::{Context, Frozen, InMemory, SnapshotReader};
@@ -21,6 +22,15 @@ pub(crate) const NEVER: Ages = Ages {
 pub(crate) fn apply(metadata: &mut Metadata, command: Command) -> Result<Answer> {
     let index = metadata.view.index + 1;
     metadata.apply(command, &Context::new(index, Duration::from_secs(index)))
+}
+
+/// Answers a command or a query, as a server with the metadata does.
+pub(crate) fn reply(metadata: &mut Metadata, request: Request) -> Result<Reply> {
+    match request {
+        Request::Execute(command) => apply(metadata, *command).map(Reply::Answer),
+        Request::Query(query) => metadata.query(&query).map(Reply::Found),
+        other => panic!("{other:?}"),
+    }
 }
 
 pub(crate) fn change(metadata: &mut Metadata, change: Change) -> Result<Answer> {
@@ -276,6 +286,17 @@ fn a_copy_is_not_unlisted_before_its_replacement_even_if_it_is_damaged() {
     assert_eq!(metadata.chunks[&id].copies.len(), 3);
 }
 
+/// Stores one chunk as the first part of an upload to the key "b".
+fn put_part(metadata: &mut Metadata, upload: u64, chunk: u64) {
+    let part = Change::Part {
+        name: name("b"),
+        upload,
+        number: 1,
+        written: written(metadata, &[chunk]),
+    };
+    change(metadata, part).unwrap();
+}
+
 /// An object, one in the trash, and an upload with a part.
 fn sample() -> (Metadata, u64) {
     let mut metadata = founded(3);
@@ -304,17 +325,7 @@ fn sample() -> (Metadata, u64) {
     let Ok(Answer::Id(upload)) = change(&mut metadata, begin) else {
         panic!()
     };
-    let written = written(&metadata, &[4]);
-    change(
-        &mut metadata,
-        Change::Part {
-            name: name("b"),
-            upload,
-            number: 1,
-            written,
-        },
-    )
-    .unwrap();
+    put_part(&mut metadata, upload, 4);
     (metadata, upload)
 }
 
@@ -364,17 +375,8 @@ fn the_trash_and_uploads_end_at_their_age() {
 #[test]
 fn a_part_that_is_replaced_after_its_etag_was_compared_is_not_published() {
     let (mut metadata, upload) = sample();
-    let (seen, written) = (metadata.view.index, written(&metadata, &[5]));
-    change(
-        &mut metadata,
-        Change::Part {
-            name: name("b"),
-            upload,
-            number: 1,
-            written,
-        },
-    )
-    .unwrap();
+    let seen = metadata.view.index;
+    put_part(&mut metadata, upload, 5);
     let complete = |seen| {
         Change::Complete(Completion {
             name: name("b"),
@@ -442,7 +444,6 @@ fn the_first_formats_are_still_read() {
 /// Requests, each behind one byte with its length.
 #[test]
 fn the_first_frames_still_mean_the_same() {
-    use files::wire::{Frame, Message, Request};
     let (mut rest, mut metadata) = (
         &include_bytes!("specimens/frames-1")[..],
         Metadata::default(),

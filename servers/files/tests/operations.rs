@@ -178,12 +178,11 @@ async fn the_scrub_does_not_take_a_copy_that_was_deleted_since_its_page_for_dama
     )?;
     cluster.serve(2)?;
     let server = &cluster.servers[&2];
-    let scrubbed =
-        async |bytes| holds(metric(server, "files_scrubbed_bytes_total").await? >= bytes);
-    cluster.until(async || scrubbed(1).await).await?;
+    let scrubbed = |bytes| await_metric(&cluster, server, "files_scrubbed_bytes_total", bytes..);
+    scrubbed(1).await?;
     call(&server.client, "DELETE /bucket/b", &[], "").await?;
     cluster.run("purge").await?;
-    cluster.until(async || scrubbed(2).await).await?;
+    scrubbed(2).await?;
     assert_eq!(metric(server, "files_bad_copies_total").await?, 0);
     Ok(())
 }

@@ -333,15 +333,14 @@ async fn the_name_of_the_algorithm_cannot_pose_as_the_list_of_signed_headers() -
     let server = &cluster.servers[&1];
     put(server, "secret", "text").await?;
     let signed = server.client.sign("PUT /bucket/b", &[UNSIGNED], &[])?;
-    let head = signed.iter().map(|(name, it)| format!("{name}: {it}\r\n"));
-    let head = head.collect::<String>().replace(
+    let head = header_lines(&signed).replace(
         "AWS4-HMAC-SHA256",
         "AWS4-SignedHeaders=x-amz-date;x-amz-copy-source,",
     );
     let more = "x-amz-copy-source: bucket/secret\r\nconnection: close\r\n\r\n";
     let request = format!("PUT /bucket/b HTTP/1.1\r\n{head}{more}");
     let answer = response(send(server.listen, &request).await?).await;
-    assert!(answer.contains("other than AWS4-HMAC-SHA256"), "{answer}");
+    has(&answer, "other than AWS4-HMAC-SHA256");
     refused(get(server, "b").await, "NoSuchKey");
     Ok(())
 }
@@ -351,8 +350,7 @@ async fn a_header_that_is_not_utf_8_is_refused_and_not_replaced() -> Result<()> 
     let cluster = start(2, "").await?;
     let server = &cluster.servers[&1];
     let signed = server.client.sign("PUT /bucket/b", &[UNSIGNED], &[])?;
-    let head = signed.iter().map(|(name, it)| format!("{name}: {it}\r\n"));
-    let head = format!("PUT /bucket/b HTTP/1.0\r\n{}", head.collect::<String>());
+    let head = format!("PUT /bucket/b HTTP/1.0\r\n{}", header_lines(&signed));
     let mut stream = send(server.listen, &head).await?;
     let rest = b"content-length: 0\r\ncontent-disposition: caf\xe9\r\n\r\n";
     tokio::io::AsyncWriteExt::write_all(&mut stream, rest).await?;

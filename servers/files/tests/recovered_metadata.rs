@@ -13,7 +13,7 @@ use files::{Error, Result};
 use futures::future::{BoxFuture, ready};
 use raft_driver::server::{Frozen as _, SnapshotReader};
 
-use crate::metadata::{apply, change, founded, name, put};
+use crate::metadata::{apply, change, founded, name, put, reply};
 
 const CHUNK: ChunkId = ChunkId(1, 1);
 /// A copy that was made after the backup.
@@ -69,12 +69,7 @@ struct Survivor(Mutex<Metadata>, Result<()>);
 
 impl Host for Survivor {
     fn ask_metadata(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
-        let metadata = &mut self.0.lock().unwrap();
-        Box::pin(ready(match request {
-            Request::Execute(command) => apply(metadata, *command).map(Reply::Answer),
-            Request::Query(query) => metadata.query(&query).map(Reply::Found),
-            other => panic!("{other:?}"),
-        }))
+        Box::pin(ready(reply(&mut self.0.lock().unwrap(), request)))
     }
 
     fn call(&self, _: u64, request: Request, data: Bytes) -> BoxFuture<'_, Result<(Reply, Bytes)>> {

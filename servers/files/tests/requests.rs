@@ -20,10 +20,7 @@ pub(crate) async fn exchange(
     headers: &BTreeMap<String, String>,
     body: &[u8],
 ) -> Result<String> {
-    let lines: String = headers
-        .iter()
-        .map(|it| format!("{}: {}\r\n", it.0, it.1))
-        .collect();
+    let lines = header_lines(headers);
     let len = body.len();
     let head =
         format!("{line} HTTP/1.1\r\n{lines}content-length: {len}\r\nconnection: close\r\n\r\n");
@@ -35,11 +32,6 @@ pub(crate) async fn exchange(
 
 async fn ask(server: &Server, line: &str, headers: &[(&str, &str)]) -> Result<String> {
     exchange(server, line, &server.client.sign(line, headers, &[])?, &[]).await
-}
-
-#[track_caller]
-pub(crate) fn has(response: &str, words: &str) {
-    assert!(response.contains(words), "{words:?} is not in: {response}");
 }
 
 /// A put of `bucket/a` that is presigned with these parameters, and signs only the host.

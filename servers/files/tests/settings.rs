@@ -209,7 +209,7 @@ async fn cors_rules_answer_preflights_and_expose_responses_but_grant_no_right() 
         assert!(answer.contains(&format!("{line}\r\n")), "{line}: {answer}");
     }
     let answer = ask("bucket", page, "PUT", &"content-type,".repeat(101)).await?;
-    assert!(answer.contains("400 Bad"), "{answer}");
+    has(&answer, "400 Bad");
     let answer = ask("bucket", "null", "HEAD", "").await?;
     assert!(answer.contains("allow-origin: *\r\n") && !answer.contains("credentials"));
     for (bucket, origin, method, headers) in [

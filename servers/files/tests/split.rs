@@ -44,7 +44,7 @@ async fn a_majority_with_metadata_from_before_a_recovery_stops() -> Result<()> {
     };
     let advice = format!("run `files restore --dir {id} --follow` here");
     let log = cluster.servers[&id].log();
-    assert!(log.contains(&advice), "{log}");
+    has(&log, &advice);
     cluster.kill(5 - id).await?;
     for id in [2, 3] {
         follow(&mut cluster, id).await?;
@@ -93,7 +93,7 @@ async fn metadata_that_was_set_aside_is_shown_and_comes_back() -> Result<()> {
 
     let recovered = shown_as(2)?;
     let said = cluster.run("restore --dir 1 --follow").await?;
-    assert!(said.contains(&recovered), "{said}");
+    has(&said, &recovered);
     refused(cluster.run("recover --dir 1").await, &recovered);
     fs::remove_dir(&folder)?;
     refused(cluster.run("recover --dir 1").await, "rename one of these");

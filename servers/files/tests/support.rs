@@ -1,6 +1,9 @@
 //! What the tests with real processes share.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::RangeBounds;
+use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
@@ -16,7 +19,12 @@ pub(crate) const UNSIGNED: (&str, &str) = ("x-amz-content-sha256", "UNSIGNED-PAY
 
 /// With the bucket `bucket`.
 pub(crate) async fn start(servers: u64, flags: &str) -> Result<Cluster> {
-    let cluster = Cluster::start(PROGRAM.as_ref(), servers, flags).await?;
+    start_program(PROGRAM.as_ref(), servers, flags).await
+}
+
+/// The same with another program.
+pub(crate) async fn start_program(program: &Path, servers: u64, flags: &str) -> Result<Cluster> {
+    let cluster = Cluster::start(program, servers, flags).await?;
     call(&cluster.servers[&1].client, "PUT /bucket", &[], "").await?;
     Ok(cluster)
 }
@@ -59,13 +67,22 @@ pub(crate) async fn get(server: &Server, key: &str) -> Result<Bytes> {
 }
 
 #[track_caller]
+pub(crate) fn has(text: &str, words: &str) {
+    assert!(text.contains(words), "{words:?} is not in: {text}");
+}
+
+#[track_caller]
 pub(crate) fn refused<T>(result: Result<T>, words: &str) {
-    let error = format!("{:#}", result.err().expect(words));
-    assert!(error.contains(words), "{words:?} is not in: {error}");
+    has(&format!("{:#}", result.err().expect(words)), words);
 }
 
 pub(crate) fn texts(xml: &[u8], name: &str) -> Vec<String> {
     elements(&String::from_utf8_lossy(xml), name).collect()
+}
+
+pub(crate) fn header_lines(headers: &BTreeMap<String, String>) -> String {
+    let line = |(name, value)| format!("{name}: {value}\r\n");
+    headers.iter().map(line).collect()
 }
 
 /// Sends the head of a signed request. `more` are header lines that are not signed.
@@ -75,12 +92,7 @@ pub(crate) async fn begin(
     len: usize,
     more: &str,
 ) -> Result<TcpStream> {
-    let headers: String = server
-        .client
-        .sign(line, &[UNSIGNED], &[])?
-        .iter()
-        .map(|(name, value)| format!("{name}: {value}\r\n"))
-        .collect();
+    let headers = header_lines(&server.client.sign(line, &[UNSIGNED], &[])?);
     send(
         server.listen,
         &format!(
@@ -117,15 +129,25 @@ pub(crate) async fn metric(server: &Server, name: &str) -> Result<usize> {
         .parse()?)
 }
 
+/// Waits until a metric of a server is in this range.
+pub(crate) async fn await_metric(
+    cluster: &Cluster,
+    server: &Server,
+    name: &str,
+    range: impl RangeBounds<usize>,
+) -> Result<()> {
+    cluster
+        .until(async || holds(range.contains(&metric(server, name).await?)))
+        .await
+}
+
 /// Waits until every server has made a whole sweep.
 pub(crate) async fn await_sweeps(cluster: &Cluster) -> Result<()> {
     let each = cluster.running().map(async |server| {
         let before = cluster
             .until(async || metric(server, "files_sweeps_total").await)
             .await?;
-        cluster
-            .until(async || holds(metric(server, "files_sweeps_total").await? >= before + 2))
-            .await
+        await_metric(cluster, server, "files_sweeps_total", before + 2..).await
     });
     futures::future::try_join_all(each).await.map(drop)
 }

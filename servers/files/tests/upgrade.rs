@@ -26,8 +26,7 @@ async fn write_and_read(cluster: &Cluster, keys: &mut Vec<String>) -> Result<()>
 async fn upgrade(order: [u64; 4]) -> Result<()> {
     let released = std::env::var_os("FILES_RELEASED").context("FILES_RELEASED is not set")?;
     let has_tags = std::env::var_os("UPGRADE_ADDS_TAGS").is_none();
-    let mut cluster = Cluster::start(released.as_ref(), 4, "").await?;
-    call(&cluster.servers[&1].client, "PUT /bucket", &[], "").await?;
+    let mut cluster = start_program(released.as_ref(), 4, "").await?;
     let mut keys = Vec::new();
     write_and_read(&cluster, &mut keys).await?;
     cluster.run("backup released").await?;

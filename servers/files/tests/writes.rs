@@ -15,7 +15,8 @@ use files::wire::{Reply, Request};
 use files::{Error, Result};
 use futures::future::BoxFuture;
 
-use crate::metadata::{apply, change, founded};
+use crate::metadata::{change, founded, reply};
+use crate::support::has;
 
 /// The first calls to the other servers fail. The time for retries ends after five pauses.
 struct Broken {
@@ -26,12 +27,7 @@ struct Broken {
 
 impl Host for Broken {
     fn ask_metadata(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
-        let metadata = &mut self.metadata.lock().unwrap();
-        Box::pin(ready(match request {
-            Request::Execute(command) => apply(metadata, *command).map(Reply::Answer),
-            Request::Query(query) => metadata.query(&query).map(Reply::Found),
-            other => panic!("{other:?}"),
-        }))
+        Box::pin(ready(reply(&mut self.metadata.lock().unwrap(), request)))
     }
 
     fn call(&self, to: u64, _: Request, _: Bytes) -> BoxFuture<'_, Result<(Reply, Bytes)>> {
@@ -83,13 +79,12 @@ async fn store(health: Health, failures: usize) -> Result<usize> {
 #[tokio::test]
 async fn servers_that_are_up_are_asked_again_and_more_are_advised_only_if_they_lack() {
     assert_eq!(store(Health::Up, 4).await, Ok(3));
-    let error = store(Health::Up, usize::MAX).await.unwrap_err().to_string();
-    assert!(error.contains("1 stored it; enough are up"), "{error}");
-    let error = store(Health::Down, usize::MAX)
-        .await
-        .unwrap_err()
-        .to_string();
-    assert!(error.contains("1 stored it; start or join more"), "{error}");
+    let error = async |health| store(health, usize::MAX).await.unwrap_err().to_string();
+    has(&error(Health::Up).await, "1 stored it; enough are up");
+    has(
+        &error(Health::Down).await,
+        "1 stored it; start or join more",
+    );
 }
 
 /// A call that is answered after five timeouts, in each of which this much is sent.
