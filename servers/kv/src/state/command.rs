@@ -344,11 +344,13 @@ fn unsigned(word: &[u8]) -> Result<u64, CommandError> {
 
 /// Validates the name of a client or its library, which must be printable ASCII without spaces.
 /// `what` describes the name in the error.
-fn name<'a>(what: &'static str, name: &'a [u8]) -> Result<&'a [u8], CommandError> {
+fn name<'a>(what: &str, name: &'a [u8]) -> Result<&'a [u8], CommandError> {
     if name.iter().all(u8::is_ascii_graphic) {
         Ok(name)
     } else {
-        Err(CommandError::Name(what))
+        Err(CommandError::Quoting(format!(
+            "{what} cannot contain spaces, newlines or special characters."
+        )))
     }
 }
 

@@ -23,7 +23,7 @@ use resp::encode::Encoder;
 
 use crate::base::timestamp::Timestamp;
 use crate::state::command::table::Specification;
-use crate::state::command::{Block, Command, CommandError, Parsed, Read, Write};
+use crate::state::command::{Block, Command, Parsed, Read, Write};
 use crate::state::operation::{DecodeError, Layout, Strings};
 use crate::state::store::{Audience, Estimate, Footprint, Input, Outcome, Store, WrongType};
 use hash::{Hash, HashChange, HashRead};
@@ -168,9 +168,7 @@ pub(crate) trait Registered: ValueType {
     /// Builds the parsed command for a pop that waits while its reply would be null.
     fn blocking<'a>(key: &'a [u8], change: Self::Change<'a>, block: Block) -> Parsed<'a> {
         if Self::demand(&change).is_some_and(|(others, _)| others.len() >= BLOCKED_KEYS_MAX) {
-            return Err(CommandError::Other(
-                "a client may block on at most 4096 keys",
-            ));
+            return Err("a client may block on at most 4096 keys".into());
         }
         Ok(Command::Write(Write::Blocking(
             key,

@@ -67,7 +67,7 @@ fn set(mut words: Words<'_>) -> Parsed<'_> {
                 bit: bit == b"1",
             },
         ),
-        _ => Err(CommandError::Other("bit is not an integer or out of range")),
+        _ => Err("bit is not an integer or out of range".into()),
     }
 }
 
@@ -90,7 +90,7 @@ fn count(mut words: Words<'_>) -> Parsed<'_> {
 fn find(mut words: Words<'_>) -> Parsed<'_> {
     match (words.word()?, words.integer()?) {
         (key, bit @ 0..=1) => read(key, BitRead::Find(bit == 1, span(words)?)),
-        _ => Err(CommandError::Other("The bit argument must be 1 or 0.")),
+        _ => Err("The bit argument must be 1 or 0.".into()),
     }
 }
 
@@ -105,9 +105,7 @@ fn combine(mut words: Words<'_>) -> Parsed<'_> {
         b"XOR" => Operator::Xor,
         b"NOT" if words.rest().len() == 1 => Operator::Not,
         b"NOT" => {
-            return Err(CommandError::Other(
-                "BITOP NOT must be called with a single source key.",
-            ));
+            return Err("BITOP NOT must be called with a single source key.".into());
         }
         _ => return Err(CommandError::Syntax),
     };
@@ -125,9 +123,7 @@ fn fields<const MAY_WRITE: bool>(mut words: Words<'_>) -> Parsed<'_> {
     } else if MAY_WRITE {
         write(key, BitChange::Fields { words })
     } else {
-        Err(CommandError::Other(
-            "BITFIELD_RO only supports the GET subcommand",
-        ))
+        Err("BITFIELD_RO only supports the GET subcommand".into())
     }
 }
 

@@ -54,7 +54,7 @@ pub(super) fn parse(words: Strings<'_>) -> Result<Vec<Field>, CommandError> {
                 b"WRAP" => Overflow::Wrap,
                 b"SAT" => Overflow::Saturate,
                 b"FAIL" => Overflow::Fail,
-                _ => return Err(CommandError::Other("Invalid OVERFLOW type specified")),
+                _ => return Err("Invalid OVERFLOW type specified".into()),
             };
             continue;
         }

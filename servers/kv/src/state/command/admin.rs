@@ -13,9 +13,7 @@ use crate::state::operation::Strings;
 
 pub(super) fn ping(mut words: Words<'_>) -> Parsed<'_> {
     let echoed = words.next();
-    words
-        .end()
-        .map_err(|_| CommandError::Arity("ping".into()))?;
+    words.end().map_err(|_| CommandError::arity("ping"))?;
     Ok(Command::Session(Session::Ping(echoed)))
 }
 
@@ -30,7 +28,7 @@ pub(super) fn hello(mut words: Words<'_>) -> Parsed<'_> {
         Some(b"2") => Some(Protocol::Resp2),
         Some(b"3") => Some(Protocol::Resp3),
         Some(word) if integer(word).is_some() => return Err(CommandError::Protocol),
-        Some(_) => return Err(CommandError::ProtocolNumber),
+        Some(_) => return Err("Protocol version is not an integer or out of range".into()),
     };
 
     let mut credentials = None;
@@ -92,7 +90,7 @@ pub(super) fn unwatch(_: Words<'_>) -> Parsed<'_> {
 pub(super) fn select(mut words: Words<'_>) -> Parsed<'_> {
     match words.integer()? {
         0 => Ok(Command::Session(Session::Select)),
-        _ => Err(CommandError::Database),
+        _ => Err("SELECT is not allowed in cluster mode".into()),
     }
 }
 

@@ -110,7 +110,7 @@ fn list(mut words: Words<'_>) -> Parsed<'_> {
             b"id" if !words.rest().is_empty() => {
                 let ids = words.rest();
                 if !ids.iter().all(|id| unsigned(id).is_ok()) {
-                    return Err(CommandError::ClientId("Invalid client ID"));
+                    return Err("Invalid client ID".into());
                 }
                 selection.ids = Some(ids);
             }
@@ -137,12 +137,10 @@ fn kill<'a>(mut words: Words<'a>, arity: impl Fn() -> CommandError) -> Parsed<'a
         let value = words.word()?;
         match filter.to_ascii_lowercase().as_slice() {
             b"id" => {
-                if unsigned(value).is_ok_and(|id| id > 0) {
-                    selection.ids = Some(from_value.rest().first(1));
-                } else {
-                    let text = "client-id should be greater than 0";
-                    return Err(CommandError::ClientId(text));
+                if !unsigned(value).is_ok_and(|id| id > 0) {
+                    return Err("client-id should be greater than 0".into());
                 }
+                selection.ids = Some(from_value.rest().first(1));
             }
             b"addr" => selection.address = Some(value),
             b"laddr" => selection.own_address = Some(value),

@@ -123,9 +123,7 @@ pub(super) fn slow_log(mut words: Words<'_>) -> Parsed<'_> {
                 // A count of -1 asks for all entries.
                 Some(count @ -1..) => SlowLog::Get(count.try_into().unwrap_or(usize::MAX)),
                 _ => {
-                    return Err(CommandError::Other(
-                        "count should be greater than or equal to -1",
-                    ));
+                    return Err("count should be greater than or equal to -1".into());
                 }
             },
             (b"GET", _) => return Err(CommandError::suboption("SLOWLOG", word)),

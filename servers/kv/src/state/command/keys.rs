@@ -147,7 +147,7 @@ fn parse_expiry_amount(
     let amount = words.integer()?;
     let millis = unit.millis(amount);
     let millis = millis.filter(|millis| (1..=origin.millis_max()).contains(millis));
-    let millis = millis.ok_or(CommandError::ExpireTime(name))?;
+    let millis = millis.ok_or_else(|| CommandError::expire_time(name))?;
     Ok(SetExpiry::At(origin.when(millis)))
 }
 
@@ -202,7 +202,7 @@ pub(crate) fn pairs<'a>(words: Words<'a>, name: &str) -> Result<Strings<'a>, Com
     let pairs = words.rest();
     match pairs.len() % 2 {
         0 => Ok(pairs.into()),
-        _ => Err(CommandError::Arity(name.into())),
+        _ => Err(CommandError::arity(name)),
     }
 }
 
@@ -247,11 +247,11 @@ pub(super) fn delete_if(mut words: Words<'_>) -> Parsed<'_> {
         return Ok(Command::Write(Write::Delete(keys.into())));
     };
     let value = words.next().filter(|_| words.rest().is_empty());
-    let value = value.ok_or_else(|| CommandError::Arity("delex".into()))?;
+    let value = value.ok_or_else(|| CommandError::arity("delex"))?;
     let comparison = match option.to_ascii_uppercase().as_slice() {
         b"IFEQ" => Comparison::Equal(value),
         b"IFNE" => Comparison::Different(value),
-        _ => return Err(CommandError::Comparison),
+        _ => return Err("Invalid condition. Use IFEQ or IFNE".into()),
     };
     Ok(Command::Write(Write::DeleteIf { key, comparison }))
 }
@@ -289,7 +289,7 @@ pub(super) fn increment_by(mut words: Words<'_>) -> Parsed<'_> {
 pub(super) fn decrement_by(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let by = words.integer()?;
-    let by = by.checked_neg().ok_or(CommandError::Decrement)?;
+    let by = by.checked_neg().ok_or("decrement would overflow")?;
     Ok(Command::Write(Write::Add { key, by }))
 }
 
@@ -316,7 +316,7 @@ fn expire<'a>(mut words: Words<'a>, unit: Unit, origin: Origin, name: &'static s
     let millis = unit
         .millis(amount)
         .filter(|millis| *millis <= origin.millis_max());
-    let millis = millis.ok_or(CommandError::ExpireTime(name))?;
+    let millis = millis.ok_or_else(|| CommandError::expire_time(name))?;
 
     let [mut nx, mut xx, mut gt, mut lt] = [false; 4];
     while let Some(option) = words.next() {
@@ -331,8 +331,12 @@ fn expire<'a>(mut words: Words<'a>, unit: Unit, origin: Origin, name: &'static s
 
     let condition = match (nx, xx, gt, lt) {
         (true, false, false, false) => ExpireCondition::IfPersistent,
-        (true, ..) => return Err(CommandError::ExpireOptions),
-        (_, _, true, true) => return Err(CommandError::ExpireOrder),
+        (true, ..) => {
+            return Err("NX and XX, GT or LT options at the same time are not compatible".into());
+        }
+        (_, _, true, true) => {
+            return Err("GT and LT options at the same time are not compatible".into());
+        }
         (_, true, false, false) => ExpireCondition::IfExpiring,
         // `GT` implies `XX`: no time is later than that of a key which never expires.
         (_, _, true, _) => ExpireCondition::IfLater,
@@ -422,7 +426,7 @@ pub(super) fn list(mut words: Words<'_>) -> Parsed<'_> {
 
 /// Parses the cursor of `SCAN` or one of its variants.
 pub(crate) fn cursor(words: &mut Words<'_>) -> Result<u64, CommandError> {
-    unsigned(words.word()?).map_err(|_| CommandError::Cursor)
+    unsigned(words.word()?).map_err(|_| "invalid cursor".into())
 }
 
 /// Parses the number after `COUNT`, which must be positive.

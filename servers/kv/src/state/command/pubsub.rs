@@ -64,7 +64,7 @@ pub(super) fn subscribe_patterns(words: Words<'_>) -> Parsed<'_> {
         .iter()
         .any(|pattern| tail_len(pattern) > TAIL_BYTES_MAX)
     {
-        return Err(CommandError::Other(TOO_LONG));
+        return Err(TOO_LONG.into());
     }
     Ok(Command::PubSub(PubSub::Subscribe(
         SubscriptionKind::Pattern,

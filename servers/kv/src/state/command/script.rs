@@ -60,8 +60,8 @@ fn call<'a, const IS_READ_ONLY: bool>(source: Source<'a>, mut words: Words<'a>) 
     let count = words.integer()?;
     let rest = words.rest();
     match usize::try_from(count) {
-        Err(_) => Err(CommandError::Keys("negative")),
-        Ok(count) if count > rest.len() => Err(CommandError::Keys("greater than number of args")),
+        Err(_) => Err("Number of keys can't be negative".into()),
+        Ok(count) if count > rest.len() => Err(CommandError::TOO_MANY_KEYS),
         Ok(count) => Ok(Command::Script(Script::Run(Call {
             source,
             keys: rest.first(count),

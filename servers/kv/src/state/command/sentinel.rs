@@ -51,7 +51,7 @@ pub(super) fn wait(mut words: Words<'_>) -> Parsed<'_> {
     let block = match u64::try_from(integer(words.word()?).ok_or(not_an_integer)?) {
         Ok(0) => Block::Forever,
         Ok(millis) => Block::For(Duration::from_millis(millis)),
-        Err(_) => return Err(CommandError::Other("timeout is negative")),
+        Err(_) => return Err("timeout is negative".into()),
     };
     Ok(Command::Wait(replicas, block))
 }

@@ -175,7 +175,7 @@ impl Specification {
         if self.accepts(args.len()) {
             (self.parse)(Words::after_name(args))
         } else {
-            Err(CommandError::Arity(self.name.into()))
+            Err(CommandError::arity(self.name))
         }
     }
 

@@ -33,8 +33,7 @@ pub(super) fn overwrite(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let offset = words.integer()?;
     let part = words.word()?;
-    let offset =
-        u64::try_from(offset).map_err(|_| CommandError::Other("offset is out of range"))?;
+    let offset = u64::try_from(offset).map_err(|_| "offset is out of range")?;
     change(key, ValueChange::Overwrite { offset, part })
 }
 
@@ -61,7 +60,7 @@ pub(super) fn copy(mut words: Words<'_>) -> Parsed<'_> {
         match option.to_ascii_uppercase().as_slice() {
             b"REPLACE" => replaces = true,
             b"DB" if words.integer()? == 0 => {}
-            b"DB" => return Err(CommandError::Other(ONE_DATABASE)),
+            b"DB" => return Err(ONE_DATABASE.into()),
             _ => return Err(CommandError::Syntax),
         }
     }
@@ -90,7 +89,7 @@ pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {
         }
     }
     if millis < 0 {
-        return Err(CommandError::Other("Invalid TTL value, must be >= 0"));
+        return Err("Invalid TTL value, must be >= 0".into());
     }
 
     // A TTL of 0 means no expiry.

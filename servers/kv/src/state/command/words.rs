@@ -85,11 +85,11 @@ impl<'a> Words<'a> {
         let invalid = CommandError::Other("timeout is not a float or out of range");
         match (decimal(self.word()?).ok_or(invalid)? * 1000.0).ceil() {
             0.0 => Ok(Block::Forever),
-            ..0.0 => Err(CommandError::Other("timeout is negative")),
+            ..0.0 => Err("timeout is negative".into()),
             millis if millis < i64::MAX as f64 => {
                 Ok(Block::For(Duration::from_millis(millis as u64)))
             }
-            _ => Err(CommandError::Other("timeout is out of range")),
+            _ => Err("timeout is out of range".into()),
         }
     }
 

@@ -120,8 +120,8 @@ fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
     // The log stores the increment as text, so it is only validated here.
     match decimal(by).map(f64::is_finite) {
         Some(true) => Hash::write(key, HashChange::AddDecimal { field, by }),
-        Some(false) => Err(CommandError::Other("value is NaN or Infinity")),
-        None => Err(CommandError::Other("value is not a valid float")),
+        Some(false) => Err("value is NaN or Infinity".into()),
+        None => Err("value is not a valid float".into()),
     }
 }
 

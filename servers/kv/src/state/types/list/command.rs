@@ -65,7 +65,7 @@ fn push<const CREATES: bool>(mut words: Words<'_>, end: End) -> Parsed<'_> {
 fn pop(mut words: Words<'_>, end: End) -> Parsed<'_> {
     if words.rest().len() > 2 {
         // The error names the command, which has the same name as its event.
-        return Err(CommandError::Arity(end.pop_event().into()));
+        return Err(CommandError::arity(end.pop_event()));
     }
     let key = words.word()?;
     let count = words.pop_count()?;
@@ -169,7 +169,7 @@ fn search(mut words: Words<'_>) -> Parsed<'_> {
             _ => return Err(CommandError::Syntax),
         }
         if search.rank == 0 {
-            return Err(CommandError::Other(RANK_ZERO));
+            return Err(RANK_ZERO.into());
         }
     }
 

@@ -80,7 +80,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     match words.rest().len() {
         0 => Set::read(key, SetRead::Sample(None)),
         1 => match words.integer()? {
-            i64::MIN => Err(CommandError::Other(RANGE)),
+            i64::MIN => Err(RANGE.into()),
             count => Set::read(key, SetRead::Sample(Some(count))),
         },
         _ => Err(CommandError::Syntax),
@@ -107,7 +107,7 @@ fn count_common(mut words: Words<'_>) -> Parsed<'_> {
     let keys = words.take(count);
     // The request must have as many keys as it announces.
     let key = keys.at(0).filter(|_| keys.len() == count);
-    let key = key.ok_or(CommandError::Keys("greater than number of args"))?;
+    let key = key.ok_or(CommandError::TOO_MANY_KEYS)?;
 
     let mut limit = 0;
     while let Some(option) = words.next() {

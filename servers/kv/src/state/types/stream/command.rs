@@ -180,7 +180,7 @@ impl TrimOptions {
         }
         if self.keep.is_some() {
             let text = "syntax error, MAXLEN and MINID options at the same time are not compatible";
-            return Err(CommandError::Other(text));
+            return Err(text.into());
         }
 
         // `~` or `=` counts as a modifier only if another word follows it.
@@ -214,13 +214,13 @@ impl TrimOptions {
                 return Ok(keep.map(|keep| Trim { keep, roughly }));
             }
         };
-        Err(CommandError::Other(text))
+        Err(text.into())
     }
 }
 
 /// `XADD key [NOMKSTREAM] [trimming options] id field value...`.
 fn add(mut words: Words<'_>) -> Parsed<'_> {
-    let arity = || CommandError::Arity("xadd".into());
+    let arity = || CommandError::arity("xadd");
     let key = words.word()?;
     let mut trimming = TrimOptions::default();
     let mut creates = true;
@@ -247,9 +247,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
         return Err(arity());
     }
     if (millis, sequence) == (Some(0), Some(0)) {
-        return Err(CommandError::Other(
-            "The ID specified in XADD must be greater than 0-0",
-        ));
+        return Err("The ID specified in XADD must be greater than 0-0".into());
     }
 
     let change = StreamChange::Add {
@@ -298,7 +296,7 @@ fn set_id(mut words: Words<'_>) -> Parsed<'_> {
     }
     if last < deleted {
         let text = "The ID specified in XSETID is smaller than the provided max_deleted_entry_id";
-        return Err(CommandError::Other(text));
+        return Err(text.into());
     }
 
     let change = StreamChange::SetId {
@@ -376,7 +374,7 @@ fn read_options<'a>(
     // After `STREAMS` come all keys, and then all ids.
     let rest = words.rest();
     if rest.len() % 2 == 1 {
-        return Err(CommandError::Other(unbalanced));
+        return Err(unbalanced.into());
     }
     let keys = rest.first(rest.len() / 2);
     let ids = rest.skip(rest.len() / 2);
@@ -394,10 +392,8 @@ fn timeout(word: &[u8]) -> Result<Block, CommandError> {
     match integer(word).map(u64::try_from) {
         Some(Ok(0)) => Ok(Block::Forever),
         Some(Ok(millis)) => Ok(Block::For(Duration::from_millis(millis))),
-        Some(Err(_)) => Err(CommandError::Other("timeout is negative")),
-        None => Err(CommandError::Other(
-            "timeout is not an integer or out of range",
-        )),
+        Some(Err(_)) => Err("timeout is negative".into()),
+        None => Err("timeout is not an integer or out of range".into()),
     }
 }
 
@@ -412,21 +408,19 @@ fn follow(words: Words<'_>) -> Parsed<'_> {
     } = read_options(words, unbalanced)?;
 
     if member.is_some() {
-        return Err(CommandError::Other(
-            "The GROUP option is only supported by XREADGROUP. You called XREAD instead.",
-        ));
+        return Err(
+            "The GROUP option is only supported by XREADGROUP. You called XREAD instead.".into(),
+        );
     }
     if !is_tracked {
-        return Err(CommandError::Other(
-            "The NOACK option is only supported by XREADGROUP. You called XREAD instead.",
-        ));
+        return Err(
+            "The NOACK option is only supported by XREADGROUP. You called XREAD instead.".into(),
+        );
     }
 
     follow.ids.iter().try_for_each(|word| match word {
         b"$" | b"+" => Ok(()),
-        b">" => Err(CommandError::Other(
-            "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
-        )),
+        b">" => Err("The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.".into()),
         word => id(word).map(drop),
     })?;
     Ok(Command::Read(Read::Follow(follow, block)))
@@ -442,11 +436,10 @@ fn read_group(words: Words<'_>) -> Parsed<'_> {
         is_tracked,
     } = read_options(words, unbalanced)?;
 
-    let (group, consumer) =
-        member.ok_or(CommandError::Other("Missing GROUP option for XREADGROUP"))?;
+    let (group, consumer) = member.ok_or("Missing GROUP option for XREADGROUP")?;
     follow.ids.iter().try_for_each(|word| match word {
         b">" => Ok(()),
-        [sign @ (b'$' | b'+')] => Err(CommandError::GroupStart(char::from(*sign))),
+        [sign @ (b'$' | b'+')] => Err(meaningless_start(char::from(*sign))),
         word => id(word).map(drop),
     })?;
 
@@ -459,4 +452,13 @@ fn read_group(words: Words<'_>) -> Parsed<'_> {
         ids: follow.ids.into(),
     };
     Ok(Command::Write(Write::ReadGroup(read, block)))
+}
+
+/// The error for `XREADGROUP` with the id `$` or `+`, which only `XREAD` takes.
+fn meaningless_start(sign: char) -> CommandError {
+    CommandError::Quoting(format!(
+        "The {sign} ID is meaningless in the context of XREADGROUP: you want to read the history of \
+         this consumer by specifying a proper ID, or use the > ID to get new messages. The {sign} ID would \
+         just return an empty result set."
+    ))
 }

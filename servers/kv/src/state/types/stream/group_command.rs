@@ -86,9 +86,7 @@ pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
 /// Parses the argument of `ENTRIESREAD`, where -1 means unknown.
 fn entries_read(words: &mut Words<'_>) -> Result<Option<u64>, CommandError> {
     match words.integer()? {
-        ..-1 => Err(CommandError::Other(
-            "value for ENTRIESREAD must be positive or -1",
-        )),
+        ..-1 => Err("value for ENTRIESREAD must be positive or -1".into()),
         read => Ok(read.try_into().ok()),
     }
 }
@@ -104,7 +102,7 @@ pub(super) fn acknowledge(mut words: Words<'_>) -> Parsed<'_> {
 /// The next word as a number, or `None` if it is negative. Fails with `error` if it is not an
 /// integer.
 fn number(words: &mut Words<'_>, error: &'static str) -> Result<Option<u64>, CommandError> {
-    let number = integer(words.word()?).ok_or(CommandError::Other(error))?;
+    let number = integer(words.word()?).ok_or(error)?;
     Ok(number.try_into().ok())
 }
 
@@ -188,7 +186,7 @@ pub(super) fn claim_next(mut words: Words<'_>) -> Parsed<'_> {
             b"COUNT" => {
                 let wanted =
                     number(&mut words, NO_COUNT)?.filter(|wanted| (1..=COUNT_MAX).contains(wanted));
-                count = wanted.ok_or(CommandError::Other(NO_COUNT))?;
+                count = wanted.ok_or(NO_COUNT)?;
             }
             _ => return Err(CommandError::Syntax),
         }

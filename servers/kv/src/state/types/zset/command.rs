@@ -202,9 +202,7 @@ fn cut(by: By, word: &[u8], end: End) -> Checked<Cut<'_>> {
         (_, b"-") => Ok(Cut::Start),
         (_, b"+") => Ok(Cut::End),
         (_, [b'(' | b'[', name @ ..]) => Ok(Cut::Name { name, is_behind }),
-        _ => Err(CommandError::Other(
-            "min or max not valid string range item",
-        )),
+        _ => Err("min or max not valid string range item".into()),
     }
 }
 
@@ -362,7 +360,7 @@ fn counted_pop(mut words: Words<'_>) -> Checked<(&[u8], Change<'_>)> {
 }
 
 /// `ZUNION`, `ZINTER` and `ZDIFF`. `name` is the command's name, for errors.
-fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> Parsed<'a> {
+fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &str) -> Parsed<'a> {
     let (key, mut combination) = operands(&mut words, operator, name)?;
     let mut shown = Shown::Member;
     while let Some(option) = words.next() {
@@ -376,7 +374,7 @@ fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> 
 }
 
 /// `ZUNIONSTORE`, `ZINTERSTORE` and `ZDIFFSTORE`. The first key is the destination.
-fn store<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> Parsed<'a> {
+fn store<'a>(mut words: Words<'a>, operator: Operator, name: &str) -> Parsed<'a> {
     let key = words.word()?;
     let (_, mut combination) = operands(&mut words, operator, name)?;
     while let Some(option) = words.next() {
@@ -406,10 +404,12 @@ fn count_common(mut words: Words<'_>) -> Parsed<'_> {
 fn operands<'a>(
     words: &mut Words<'a>,
     operator: Operator,
-    name: &'static str,
+    name: &str,
 ) -> Checked<(&'a [u8], Combination<'a>)> {
     let count @ 1.. = usize::try_from(words.integer()?).unwrap_or(0) else {
-        return Err(CommandError::NoInput(name));
+        return Err(CommandError::Quoting(format!(
+            "at least 1 input key is needed for '{name}' command"
+        )));
     };
     let keys = words.take(count);
     let first = keys.at(0).filter(|_| keys.len() == count);
