@@ -353,21 +353,18 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             });
             bulks(&keys, encoder);
         }
-        Read::Scan {
-            cursor,
-            count,
-            pattern,
-            type_name,
-        } => {
-            let start = cursor::decode(cursor);
+        Read::Scan(scan) => {
+            let start = cursor::decode(scan.cursor);
             let mut keys = Vec::new();
-            encoder.spend(table_steps(store) + limited(count, SCAN_MAX).min(store.len()) * VISIT);
-            let next = store.scan(start, limited(count, SCAN_MAX), now, |key| {
+            encoder.spend(table_steps(store) + scan.count.min(store.len()) * VISIT);
+            let next = store.scan(start, scan.count, now, |key| {
                 let has_type = |name: &[u8]| name.eq_ignore_ascii_case(type_of(key).as_bytes());
-                let matches_pattern = matches(pattern.unwrap_or(b"*"), key, encoder);
+                let matches_pattern = matches(scan.pattern, key, encoder);
                 // Finding the type looks the key up again, which is charged by its length.
                 if matches_pattern
-                    && type_name.is_none_or(|name| encoder.spend(key.len()) && has_type(name))
+                    && scan
+                        .type_name
+                        .is_none_or(|name| encoder.spend(key.len()) && has_type(name))
                 {
                     keys.push(key);
                 }
@@ -416,6 +413,14 @@ fn range(value: &[u8], first: i64, last: i64) -> &[u8] {
 /// A count that a client gave, but no more than `max`.
 pub(crate) fn limited(count: u64, max: usize) -> usize {
     usize::try_from(count).map_or(max, |count| count.min(max))
+}
+
+/// A limit that a client gave, where 0 means that there is none.
+pub(crate) fn limit_or_all(count: u64) -> usize {
+    match count {
+        0 => usize::MAX,
+        _ => limited(count, usize::MAX),
+    }
 }
 
 /// Refuses a reply of more than [`KEYS_MAX`] items. `advice` tells the client what to do instead.

@@ -38,6 +38,7 @@ pub use crate::state::operation::integer;
 pub use client::Selection;
 pub use error::CommandError;
 pub use inspect::{Aspect, SlowLog};
+pub use keys::Scan;
 pub use pubsub::{PubSub, SubscriptionKind};
 pub use read::Read;
 pub use script::{Call, Script, Source};
@@ -189,9 +190,14 @@ pub enum Session<'a> {
 impl Session<'_> {
     /// Whether the command may change the client's name, library name or library version.
     pub fn is_about_names(&self) -> bool {
-        let is_name = matches!(self, Self::SetName(_) | Self::SetLibrary(_));
-        let is_version = matches!(self, Self::SetLibraryVersion(_) | Self::Hello { .. });
-        is_name || is_version || *self == Self::Reset
+        matches!(
+            self,
+            Self::SetName(_)
+                | Self::SetLibrary(_)
+                | Self::SetLibraryVersion(_)
+                | Self::Hello { .. }
+                | Self::Reset
+        )
     }
 }
 
@@ -334,6 +340,11 @@ pub fn find(args: Args<'_>) -> Result<&'static table::Specification, CommandErro
     })
 }
 
+/// Parses an integer.
+pub(crate) fn signed(word: &[u8]) -> Result<i64, CommandError> {
+    integer(word).ok_or(CommandError::NotAnInteger)
+}
+
 /// Parses a non-negative integer, which must consist of digits only.
 fn unsigned(word: &[u8]) -> Result<u64, CommandError> {
     let digits = Some(word).filter(|word| word.iter().all(u8::is_ascii_digit));
@@ -351,6 +362,15 @@ fn name<'a>(what: &str, name: &'a [u8]) -> Result<&'a [u8], CommandError> {
         Err(CommandError::Quoting(format!(
             "{what} cannot contain spaces, newlines or special characters."
         )))
+    }
+}
+
+/// Parses a subcommand `word` for which `command` has no parser of its own: `HELP`, or an unknown one.
+pub(crate) fn help_or_unknown(command: &'static str, word: &[u8]) -> Parsed<'static> {
+    if is(word, "HELP") {
+        Ok(Command::Describe(Describe::Help(command)))
+    } else {
+        Err(CommandError::subcommand(command, word))
     }
 }
 

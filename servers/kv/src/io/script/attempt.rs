@@ -277,8 +277,8 @@ impl<'a> Attempt<'a> {
         let mut page = *read;
         let mut next_cursor = (cursor == 0).then_some(0);
         while let Some(start) = next_cursor {
-            if let Read::Scan { cursor, .. } = &mut page {
-                *cursor = start;
+            if let Read::Scan(scan) = &mut page {
+                scan.cursor = start;
             }
             let (after, found) = list_keys(copies, &page, now, encoder).unwrap_or_default();
             let is_new = |key: &Vec<u8>| !store.contains(key, now.time);
@@ -286,7 +286,7 @@ impl<'a> Attempt<'a> {
             next_cursor = (after != 0).then_some(after);
         }
 
-        if let Read::Scan { .. } = read {
+        if let Read::Scan(_) = read {
             encoder.array(2);
             encoder.bulk(cursor.to_string().as_bytes());
         }

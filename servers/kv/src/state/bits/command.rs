@@ -6,7 +6,9 @@
 
 use super::{BitChange, BitRead, Operator, Span, field};
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{Command, CommandError, Parsed, Read, Words, Write, integer, is};
+use crate::state::command::{
+    Command, CommandError, Parsed, Read, Words, Write, integer, is, signed,
+};
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
     "setbit" 4 Bitmap Write First "" set, "Sets or clears a bit, and returns what it was.";
@@ -39,13 +41,8 @@ pub(super) fn offset(word: &[u8], width: i64) -> Result<u32, CommandError> {
 
 /// Parses `[start [end [BYTE | BIT]]]`.
 fn span(mut words: Words<'_>) -> Result<Span, CommandError> {
-    let mut position = || {
-        words
-            .next()
-            .map(|word| integer(word).ok_or(CommandError::NotAnInteger))
-    };
-    let first = position().unwrap_or(Ok(0))?;
-    let last = position().transpose()?;
+    let first = words.next().map_or(Ok(0), signed)?;
+    let last = words.next().map(signed).transpose()?;
     // The bits for each position. The default is `BYTE`.
     let unit = match words.next() {
         Some(word) if is(word, "BIT") => 1,
@@ -96,8 +93,7 @@ fn find(mut words: Words<'_>) -> Parsed<'_> {
 
 /// Parses `BITOP operator destination source…`.
 fn combine(mut words: Words<'_>) -> Parsed<'_> {
-    let name = words.word()?;
-    let key = words.word()?;
+    let [name, key] = words.array()?;
     let sources = words.rest().into();
     let operator = match name.to_ascii_uppercase().as_slice() {
         b"AND" => Operator::And,

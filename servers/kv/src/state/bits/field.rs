@@ -8,7 +8,7 @@ use core::ops::Range;
 
 use super::command::offset;
 use super::{is_set, set};
-use crate::state::command::{CommandError, integer, is};
+use crate::state::command::{CommandError, integer, is, signed};
 use crate::state::operation::Strings;
 use crate::state::store::Outcome;
 
@@ -61,12 +61,12 @@ pub(super) fn parse(words: Strings<'_>) -> Result<Vec<Field>, CommandError> {
 
         let type_name = next()?;
         let position = next()?;
-        let number = |word| integer(word).ok_or(CommandError::NotAnInteger);
+
         // An invalid number is reported last, after any error in the type or the offset.
         let action = match name.to_ascii_uppercase().as_slice() {
             b"GET" => Ok(Action::Get),
-            b"SET" => number(next()?).map(Action::Set),
-            b"INCRBY" => number(next()?).map(Action::Add),
+            b"SET" => signed(next()?).map(Action::Set),
+            b"INCRBY" => signed(next()?).map(Action::Add),
             _ => return Err(CommandError::Syntax),
         };
 

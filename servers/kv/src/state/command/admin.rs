@@ -7,7 +7,7 @@
 
 use super::{
     Backup, Cluster, Command, CommandError, Credentials, Describe, Parsed, Protocol, Raft, Session,
-    Transaction, Words, integer, is, shard, unsigned,
+    Transaction, Words, help_or_unknown, integer, is, shard, signed, unsigned,
 };
 use crate::state::operation::Strings;
 
@@ -129,8 +129,7 @@ pub(super) fn cluster(mut words: Words<'_>) -> Parsed<'_> {
         b"SETSLOT" | b"ADDSLOTS" | b"ADDSLOTSRANGE" | b"DELSLOTS" | b"DELSLOTSRANGE" => {
             return Err(shard::USE_KV_CLUSTER);
         }
-        b"HELP" => return Ok(Command::Describe(Describe::Help("CLUSTER"))),
-        _ => return Err(CommandError::subcommand("CLUSTER", word)),
+        _ => return help_or_unknown("CLUSTER", word),
     };
     words.end().map_err(|_| arity())?;
     Ok(Command::Cluster(command))
@@ -151,8 +150,7 @@ pub(super) fn describe(mut words: Words<'_>) -> Parsed<'_> {
                 return Err(CommandError::arity_of("command", word));
             }
             b"GETKEYS" => Describe::Keys(words.rest()),
-            b"HELP" => Describe::Help("COMMAND"),
-            _ => return Err(CommandError::subcommand("COMMAND", word)),
+            _ => return help_or_unknown("COMMAND", word),
         },
     ))
 }
@@ -174,7 +172,7 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
                 ))
             }
             (Some(name), Some(micros), None) if is(name, "slowlog-log-slower-than") => {
-                let micros = integer(micros).ok_or(CommandError::NotAnInteger)?;
+                let micros = signed(micros)?;
                 Ok(Command::SlowLog(super::SlowLog::SetThreshold(micros)))
             }
             (Some(name), Some(_), _) => Err(CommandError::option(
@@ -183,8 +181,7 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
             )),
             _ => Err(CommandError::arity_of("config", word)),
         },
-        b"HELP" => Ok(Command::Describe(Describe::Help("CONFIG"))),
-        _ => Err(CommandError::subcommand("CONFIG", word)),
+        _ => help_or_unknown("CONFIG", word),
     }
 }
 
@@ -203,44 +200,37 @@ pub(super) fn time(_: Words<'_>) -> Parsed<'_> {
 /// Parses `RAFT.NODE`, which adds, removes, demotes or promotes a member.
 pub(super) fn raft_node(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
-    let command = if is(word, "ADD") {
-        Raft::Add {
+    let command = match word.to_ascii_uppercase().as_slice() {
+        b"ADD" => Raft::Add {
             id: words.unsigned()?,
             incarnation: words.unsigned()?,
             peer: words.text()?,
             client: words.text()?,
-        }
-    } else if is(word, "REMOVE") {
-        Raft::Remove {
+        },
+        b"REMOVE" => Raft::Remove {
             id: words.unsigned()?,
-        }
-    } else if is(word, "DEMOTE") {
-        Raft::Demote {
+        },
+        b"DEMOTE" => Raft::Demote {
             id: words.unsigned()?,
-        }
-    } else if is(word, "PROMOTE") {
-        Raft::Promote {
+        },
+        b"PROMOTE" => Raft::Promote {
             id: words.unsigned()?,
-        }
-    } else {
-        return Err(CommandError::subcommand("RAFT.NODE", word));
+        },
+        _ => return Err(CommandError::subcommand("RAFT.NODE", word)),
     };
     words.end()?;
     Ok(Command::Raft(command))
 }
 
 pub(super) fn raft_transfer_leader(mut words: Words<'_>) -> Parsed<'_> {
-    let to = match words.next() {
-        None => None,
-        Some(word) => Some(unsigned(word)?),
-    };
+    let to = words.next().map(unsigned).transpose()?;
     words.end()?;
     Ok(Command::Raft(Raft::Transfer { to }))
 }
 
 /// Parses `RAFT.BACKUP`. The number of arguments selects the request, and `place` is a log index.
-pub(super) fn raft_backup(mut words: Words<'_>) -> Parsed<'_> {
-    let numbers = core::iter::from_fn(|| words.next()).map(unsigned);
+pub(super) fn raft_backup(words: Words<'_>) -> Parsed<'_> {
+    let numbers = words.rest().iter().map(unsigned);
     let numbers = numbers.collect::<Result<Vec<_>, _>>()?;
     let question = match *numbers.as_slice() {
         [] => Backup::Begin,

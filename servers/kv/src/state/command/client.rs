@@ -5,7 +5,7 @@
 //! and `KILL` become a `Client` command, which is answered from the node's list of clients.
 
 use super::{
-    Args, Client, Command, CommandError, Describe, Parsed, Session, Words, integer, unsigned,
+    Args, Client, Command, CommandError, Parsed, Session, Words, help_or_unknown, signed, unsigned,
 };
 
 /// The filters of `CLIENT LIST` and `CLIENT KILL`. A client must pass all of them.
@@ -78,12 +78,9 @@ pub(super) fn client(mut words: Words<'_>) -> Parsed<'_> {
                 _ => return Err(CommandError::option("Unrecognized option", attribute)),
             }
         }
+        b"no-evict" | b"no-touch" if words.rest().is_empty() => return Err(arity()),
         b"no-evict" | b"no-touch" => {
-            let word = words.next().ok_or_else(arity)?;
-            match word.to_ascii_lowercase().as_slice() {
-                b"on" | b"off" => Session::Ignored,
-                _ => return Err(CommandError::Syntax),
-            }
+            words.one_of(&[("ON", Session::Ignored), ("OFF", Session::Ignored)])?
         }
         b"info" => {
             words.end().map_err(|_| arity())?;
@@ -91,8 +88,7 @@ pub(super) fn client(mut words: Words<'_>) -> Parsed<'_> {
         }
         b"list" => return list(words),
         b"kill" => return kill(words, arity),
-        b"help" => return Ok(Command::Describe(Describe::Help("CLIENT"))),
-        _ => return Err(CommandError::subcommand("CLIENT", word)),
+        _ => return help_or_unknown("CLIENT", word),
     };
     words.end().map_err(|_| arity())?;
     Ok(Command::Session(command))
@@ -132,15 +128,15 @@ fn kill<'a>(mut words: Words<'a>, arity: impl Fn() -> CommandError) -> Parsed<'a
 
     selection.skips_self = true;
     while let Some(filter) = words.next() {
-        // The id filter holds `Args`, so keep a cursor that still includes the value.
-        let from_value = words;
+        // Some filters parse the value through a cursor, so keep one that still includes it.
+        let mut from_value = words;
         let value = words.word()?;
         match filter.to_ascii_lowercase().as_slice() {
             b"id" => {
                 if !unsigned(value).is_ok_and(|id| id > 0) {
                     return Err("client-id should be greater than 0".into());
                 }
-                selection.ids = Some(from_value.rest().first(1));
+                selection.ids = Some(from_value.take(1));
             }
             b"addr" => selection.address = Some(value),
             b"laddr" => selection.own_address = Some(value),
@@ -148,15 +144,11 @@ fn kill<'a>(mut words: Words<'a>, arity: impl Fn() -> CommandError) -> Parsed<'a
             b"user" if value == b"default" => {}
             b"user" => return Err(CommandError::option("No such user", value)),
             b"skipme" => {
-                selection.skips_self = match value.to_ascii_lowercase().as_slice() {
-                    b"yes" => true,
-                    b"no" => false,
-                    _ => return Err(CommandError::Syntax),
-                }
+                selection.skips_self = from_value.one_of(&[("YES", true), ("NO", false)])?
             }
             b"maxage" => {
-                let age = integer(value).ok_or(CommandError::NotAnInteger)?;
-                selection.age_min = u64::try_from(age).map_err(|_| CommandError::Syntax)?;
+                selection.age_min =
+                    u64::try_from(signed(value)?).map_err(|_| CommandError::Syntax)?;
             }
             _ => return Err(CommandError::Syntax),
         }

@@ -7,7 +7,7 @@
 
 use resp::encode::Encoder;
 
-use super::{Command, CommandError, Describe, Parsed, Read, Words, integer, is};
+use super::{Command, CommandError, Parsed, Read, Words, help_or_unknown, integer};
 use crate::base::timestamp::Timestamp;
 use crate::state::store::{Store, Value};
 
@@ -86,8 +86,7 @@ pub(super) fn object(mut words: Words<'_>) -> Parsed<'_> {
         b"REFCOUNT" => Aspect::References,
         b"IDLETIME" => Aspect::IdleTime,
         b"FREQ" => Aspect::Frequency,
-        b"HELP" => return Ok(Command::Describe(Describe::Help("OBJECT"))),
-        _ => return Err(CommandError::subcommand("OBJECT", word)),
+        _ => return help_or_unknown("OBJECT", word),
     };
     match (words.next(), words.next()) {
         (Some(key), None) => Ok(Command::Read(Read::Inspect(key, aspect))),
@@ -101,12 +100,11 @@ pub(super) fn memory(mut words: Words<'_>) -> Parsed<'_> {
         b"USAGE" => words
             .next()
             .ok_or_else(|| CommandError::arity_of("memory", word))?,
-        b"HELP" => return Ok(Command::Describe(Describe::Help("MEMORY"))),
-        _ => return Err(CommandError::subcommand("MEMORY", word)),
+        _ => return help_or_unknown("MEMORY", word),
     };
     // `SAMPLES` is validated and then ignored, because the size is known without sampling.
-    while let Some(option) = words.next() {
-        if !is(option, "SAMPLES") || words.integer()? < 0 {
+    while words.flag("SAMPLES")? {
+        if words.integer()? < 0 {
             return Err(CommandError::Syntax);
         }
     }
@@ -130,8 +128,7 @@ pub(super) fn slow_log(mut words: Words<'_>) -> Parsed<'_> {
             (b"LEN", 0) => SlowLog::Length,
             (b"RESET", 0) => SlowLog::Reset,
             (b"LEN" | b"RESET", _) => return Err(CommandError::arity_of("slowlog", word)),
-            (b"HELP", _) => return Ok(Command::Describe(Describe::Help("SLOWLOG"))),
-            _ => return Err(CommandError::subcommand("SLOWLOG", word)),
+            _ => return help_or_unknown("SLOWLOG", word),
         },
     ))
 }

@@ -4,6 +4,7 @@
 //! The command table (`table`) maps each command to its parser. It checks the number of arguments,
 //! and passes `Words`, a cursor over the arguments after the command's name.
 
+use crate::state::answer::{SCAN_MAX, limited};
 use crate::state::operation::{Answer, Comparison, Condition, ExpireCondition, Strings};
 
 use super::{Command, CommandError, Parsed, Read, SetExpiry, When, Words, Write, is, unsigned};
@@ -13,57 +14,28 @@ use super::{Command, CommandError, Parsed, Read, SetExpiry, When, Words, Write, 
 const MILLIS_MAX: i64 = i64::MAX - (1 << 43);
 
 /// The default `COUNT` of a scan: the number of keys or fields to visit.
-pub(crate) const SCAN_COUNT: u64 = 10;
+const SCAN_COUNT: usize = 10;
 
-/// The unit in which a client gives a time.
+/// The unit in which a client gives a time, counted from now or from 1970.
 #[derive(Clone, Copy)]
-enum Unit {
+pub(super) enum Unit {
     Seconds,
     Millis,
+    UnixSeconds,
+    UnixMillis,
 }
 
 impl Unit {
-    /// Converts an amount of this unit to milliseconds, or returns `None` on overflow.
-    fn millis(self, amount: i64) -> Option<i64> {
+    /// The time that an amount of this unit stands for, or `None` if it is too far away.
+    fn when(self, amount: i64) -> Option<When> {
+        let from_now = |millis| (millis <= MILLIS_MAX).then_some(When::In(millis));
         match self {
-            Self::Seconds => amount.checked_mul(1000),
-            Self::Millis => Some(amount),
+            Self::Seconds => from_now(amount.checked_mul(1000)?),
+            Self::Millis => from_now(amount),
+            Self::UnixSeconds => amount.checked_mul(1000).map(When::At),
+            Self::UnixMillis => Some(When::At(amount)),
         }
     }
-}
-
-/// Whether a client counts time from now or from 1970.
-#[derive(Clone, Copy)]
-enum Origin {
-    Now,
-    Epoch,
-}
-
-impl Origin {
-    const fn millis_max(self) -> i64 {
-        match self {
-            Self::Now => MILLIS_MAX,
-            Self::Epoch => i64::MAX,
-        }
-    }
-
-    fn when(self, millis: i64) -> When {
-        match self {
-            Self::Now => When::In(millis),
-            Self::Epoch => When::At(millis),
-        }
-    }
-}
-
-/// Builds an unconditional `SET` that replies `OK`.
-fn plain_set<'a>(key: &'a [u8], value: &'a [u8], expiry: SetExpiry) -> Command<'a> {
-    Command::Write(Write::Set {
-        key,
-        value,
-        condition: Condition::Always,
-        expiry,
-        answer: Answer::Status,
-    })
 }
 
 /// Parses `SET key value` and its options.
@@ -123,16 +95,16 @@ fn parse_expiry(
     option: &[u8],
     words: &mut Words<'_>,
     expiry: &mut Choice<SetExpiry>,
-    command: &'static str,
+    command: &str,
 ) -> Result<(), CommandError> {
-    let (name, unit, origin) = match option {
-        b"EX" => ("EX", Unit::Seconds, Origin::Now),
-        b"PX" => ("PX", Unit::Millis, Origin::Now),
-        b"EXAT" => ("EXAT", Unit::Seconds, Origin::Epoch),
-        b"PXAT" => ("PXAT", Unit::Millis, Origin::Epoch),
+    let (name, unit) = match option {
+        b"EX" => ("EX", Unit::Seconds),
+        b"PX" => ("PX", Unit::Millis),
+        b"EXAT" => ("EXAT", Unit::UnixSeconds),
+        b"PXAT" => ("PXAT", Unit::UnixMillis),
         _ => return Err(CommandError::Syntax),
     };
-    let parsed = parse_expiry_amount(words, unit, origin, command)?;
+    let parsed = parse_expiry_amount(words, unit, command)?;
     choose(expiry, name, parsed)
 }
 
@@ -141,50 +113,38 @@ fn parse_expiry(
 fn parse_expiry_amount(
     words: &mut Words<'_>,
     unit: Unit,
-    origin: Origin,
-    name: &'static str,
+    name: &str,
 ) -> Result<SetExpiry, CommandError> {
     let amount = words.integer()?;
-    let millis = unit.millis(amount);
-    let millis = millis.filter(|millis| (1..=origin.millis_max()).contains(millis));
-    let millis = millis.ok_or_else(|| CommandError::expire_time(name))?;
-    Ok(SetExpiry::At(origin.when(millis)))
+    let when = unit.when(amount).filter(|_| amount > 0);
+    when.map(SetExpiry::At)
+        .ok_or_else(|| CommandError::expire_time(name))
 }
 
-/// Parses `SETNX`.
-pub(super) fn set_if_absent(mut words: Words<'_>) -> Parsed<'_> {
+/// Parses `SETNX` or `GETSET`, whose names imply the options of `SET`.
+pub(super) fn set_with<'a>(
+    mut words: Words<'a>,
+    condition: Condition<'a>,
+    answer: Answer,
+) -> Parsed<'a> {
     Ok(Command::Write(Write::Set {
         key: words.word()?,
         value: words.word()?,
-        condition: Condition::IfAbsent,
+        condition,
         expiry: SetExpiry::Never,
-        answer: Answer::Count,
+        answer,
     }))
 }
 
-/// Parses `GETSET`.
-pub(super) fn get_and_set(mut words: Words<'_>) -> Parsed<'_> {
+/// Parses `SETEX` or `PSETEX`. `name` is the command's name, for the error.
+pub(super) fn set_expiring<'a>(mut words: Words<'a>, unit: Unit, name: &str) -> Parsed<'a> {
     Ok(Command::Write(Write::Set {
         key: words.word()?,
+        expiry: parse_expiry_amount(&mut words, unit, name)?,
         value: words.word()?,
         condition: Condition::Always,
-        expiry: SetExpiry::Never,
-        answer: Answer::Previous,
+        answer: Answer::Status,
     }))
-}
-
-/// Parses `SETEX`.
-pub(super) fn set_seconds(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let expiry = parse_expiry_amount(&mut words, Unit::Seconds, Origin::Now, "setex")?;
-    Ok(plain_set(key, words.word()?, expiry))
-}
-
-/// Parses `PSETEX`.
-pub(super) fn set_millis(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let expiry = parse_expiry_amount(&mut words, Unit::Millis, Origin::Now, "psetex")?;
-    Ok(plain_set(key, words.word()?, expiry))
 }
 
 /// Parses `MSET`.
@@ -267,15 +227,8 @@ pub(super) fn delete(words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Delete(words.rest().into())))
 }
 
-pub(super) fn increment(words: Words<'_>) -> Parsed<'_> {
-    add(words, 1)
-}
-
-pub(super) fn decrement(words: Words<'_>) -> Parsed<'_> {
-    add(words, -1)
-}
-
-fn add(mut words: Words<'_>, by: i64) -> Parsed<'_> {
+/// Parses `INCR` or `DECR`.
+pub(super) fn add(mut words: Words<'_>, by: i64) -> Parsed<'_> {
     let key = words.word()?;
     Ok(Command::Write(Write::Add { key, by }))
 }
@@ -293,30 +246,11 @@ pub(super) fn decrement_by(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Add { key, by }))
 }
 
-pub(super) fn expire_seconds(words: Words<'_>) -> Parsed<'_> {
-    expire(words, Unit::Seconds, Origin::Now, "expire")
-}
-
-pub(super) fn expire_millis(words: Words<'_>) -> Parsed<'_> {
-    expire(words, Unit::Millis, Origin::Now, "pexpire")
-}
-
-pub(super) fn expire_at_seconds(words: Words<'_>) -> Parsed<'_> {
-    expire(words, Unit::Seconds, Origin::Epoch, "expireat")
-}
-
-pub(super) fn expire_at_millis(words: Words<'_>) -> Parsed<'_> {
-    expire(words, Unit::Millis, Origin::Epoch, "pexpireat")
-}
-
 /// Parses `EXPIRE` and its variants. Unlike in `SET`, the amount may be zero or negative.
-fn expire<'a>(mut words: Words<'a>, unit: Unit, origin: Origin, name: &'static str) -> Parsed<'a> {
+pub(super) fn expire<'a>(mut words: Words<'a>, unit: Unit, name: &str) -> Parsed<'a> {
     let key = words.word()?;
-    let amount = words.integer()?;
-    let millis = unit
-        .millis(amount)
-        .filter(|millis| *millis <= origin.millis_max());
-    let millis = millis.ok_or_else(|| CommandError::expire_time(name))?;
+    let at = unit.when(words.integer()?);
+    let at = at.ok_or_else(|| CommandError::expire_time(name))?;
 
     let [mut nx, mut xx, mut gt, mut lt] = [false; 4];
     while let Some(option) = words.next() {
@@ -344,26 +278,27 @@ fn expire<'a>(mut words: Words<'a>, unit: Unit, origin: Origin, name: &'static s
         (_, false, _, true) => ExpireCondition::IfEarlier,
         (_, false, false, false) => ExpireCondition::Always,
     };
-    Ok(Command::Write(Write::Expire {
-        key,
-        at: origin.when(millis),
-        condition,
-    }))
+    Ok(Command::Write(Write::Expire { key, at, condition }))
 }
 
 pub(super) fn persist(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Persist(words.word()?)))
 }
 
-/// Parses `FLUSHALL [ASYNC|SYNC]`. In both modes, the keys are gone when the client gets the reply.
+/// Parses `FLUSHALL` or `FLUSHDB`.
 pub(super) fn clear(mut words: Words<'_>) -> Parsed<'_> {
-    match words.next() {
-        None => {}
-        Some(word) if is(word, "ASYNC") || is(word, "SYNC") => {}
-        Some(_) => return Err(CommandError::Syntax),
-    }
+    flush_mode(&mut words)?;
     words.end()?;
     Ok(Command::Write(Write::Clear))
+}
+
+/// Parses the optional `ASYNC` or `SYNC` of a flush. In both modes, the flush is complete when the
+/// client gets the reply.
+pub(super) fn flush_mode(words: &mut Words<'_>) -> Result<(), CommandError> {
+    match words.next() {
+        Some(mode) if !is(mode, "ASYNC") && !is(mode, "SYNC") => Err(CommandError::Syntax),
+        _ => Ok(()),
+    }
 }
 
 pub(super) fn get(mut words: Words<'_>) -> Parsed<'_> {
@@ -424,51 +359,44 @@ pub(super) fn list(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Keys { pattern }))
 }
 
-/// Parses the cursor of `SCAN` or one of its variants.
-pub(crate) fn cursor(words: &mut Words<'_>) -> Result<u64, CommandError> {
-    unsigned(words.word()?).map_err(|_| "invalid cursor".into())
+/// The arguments of `SCAN`, `HSCAN`, `SSCAN` or `ZSCAN`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Scan<'a> {
+    /// The cursor that the previous call returned, or 0 to begin.
+    pub cursor: u64,
+    /// `COUNT`: about how many items to visit. It is positive, and capped.
+    pub count: usize,
+    /// `MATCH`.
+    pub pattern: &'a [u8],
+    /// `TYPE`, which only `SCAN` takes.
+    pub type_name: Option<&'a [u8]>,
+    /// `NOVALUES`, which only `HSCAN` takes.
+    pub omits_values: bool,
 }
 
-/// Parses the number after `COUNT`, which must be positive.
-pub(crate) fn scan_count(words: &mut Words<'_>) -> Result<u64, CommandError> {
-    let wanted = u64::try_from(words.integer()?).ok();
-    wanted
-        .filter(|wanted| *wanted > 0)
-        .ok_or(CommandError::Syntax)
-}
-
-/// Parses the cursor, `COUNT` and `MATCH` of `SSCAN` or `ZSCAN`, and returns them in that order.
-pub(crate) fn member_scan(mut words: Words<'_>) -> Result<(u64, u64, &[u8]), CommandError> {
-    let cursor = cursor(&mut words)?;
-    let mut count = SCAN_COUNT;
-    let mut pattern = &b"*"[..];
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
-            b"COUNT" => count = scan_count(&mut words)?,
-            b"MATCH" => pattern = words.word()?,
-            _ => return Err(CommandError::Syntax),
+impl<'a> Scan<'a> {
+    /// Parses the cursor and the options. `extra` is the option that the command takes besides
+    /// `COUNT` and `MATCH`.
+    pub(crate) fn parse(mut words: Words<'a>, extra: Option<&str>) -> Result<Self, CommandError> {
+        let mut scan = Self {
+            cursor: unsigned(words.word()?).map_err(|_| "invalid cursor")?,
+            count: SCAN_COUNT,
+            pattern: b"*",
+            type_name: None,
+            omits_values: false,
+        };
+        while let Some(option) = words.next() {
+            match option.to_ascii_uppercase().as_slice() {
+                b"COUNT" => match words.integer()? {
+                    count @ 1.. => scan.count = limited(count.unsigned_abs(), SCAN_MAX),
+                    _ => return Err(CommandError::Syntax),
+                },
+                b"MATCH" => scan.pattern = words.word()?,
+                b"TYPE" if extra == Some("TYPE") => scan.type_name = Some(words.word()?),
+                b"NOVALUES" if extra == Some("NOVALUES") => scan.omits_values = true,
+                _ => return Err(CommandError::Syntax),
+            }
         }
+        Ok(scan)
     }
-    Ok((cursor, count, pattern))
-}
-
-pub(super) fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let cursor = cursor(&mut words)?;
-    let mut count = SCAN_COUNT;
-    let mut pattern = None;
-    let mut type_name = None;
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
-            b"COUNT" => count = scan_count(&mut words)?,
-            b"MATCH" => pattern = Some(words.word()?),
-            b"TYPE" => type_name = Some(words.word()?),
-            _ => return Err(CommandError::Syntax),
-        }
-    }
-    Ok(Command::Read(Read::Scan {
-        cursor,
-        count,
-        pattern,
-        type_name,
-    }))
 }

@@ -4,7 +4,7 @@
 //! command's name. A subscription concerns only the node that the client is connected to. `PUBLISH`
 //! is a write: it goes through the log, so that the subscribers on all nodes get the message.
 
-use super::{Args, Command, CommandError, Describe, Parsed, Words, Write};
+use super::{Args, Command, CommandError, Parsed, Words, Write, help_or_unknown};
 
 /// The three kinds of subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,10 +93,8 @@ pub(super) fn pubsub(mut words: Words<'_>) -> Parsed<'_> {
         (_, b"CHANNELS") => PubSub::Channels(kind, words.next().unwrap_or(b"*")),
         (_, b"NUMSUB") => return Ok(Command::PubSub(PubSub::Count(kind, words.rest()))),
         (SubscriptionKind::Channel, b"NUMPAT") => PubSub::CountPatterns,
-        (SubscriptionKind::Channel, b"HELP") => {
-            return Ok(Command::Describe(Describe::Help("PUBSUB")));
-        }
-        _ => return Err(CommandError::subcommand("PUBSUB", word)),
+
+        _ => return help_or_unknown("PUBSUB", word),
     };
     words
         .end()

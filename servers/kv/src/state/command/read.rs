@@ -4,7 +4,7 @@
 //! [`answer::read`](crate::state::answer::read) executes it. A read does not enter the log. Its
 //! arguments are borrowed from the connection's buffer.
 
-use super::{Args, Aspect, Block};
+use super::{Args, Aspect, Block, Scan};
 use crate::state::bits::BitRead;
 use crate::state::types::TypedRead;
 use crate::state::types::stream::Follow;
@@ -48,16 +48,7 @@ pub enum Read<'a> {
         pattern: &'a [u8],
     },
     /// `SCAN`.
-    Scan {
-        /// The cursor that the previous call returned, or 0 to begin.
-        cursor: u64,
-        /// `COUNT`.
-        count: u64,
-        /// `MATCH`.
-        pattern: Option<&'a [u8]>,
-        /// `TYPE`.
-        type_name: Option<&'a [u8]>,
-    },
+    Scan(Scan<'a>),
     /// A read of a collection, with its first key.
     Typed(&'a [u8], TypedRead<'a>),
     /// `XREAD`, with its `BLOCK` option. In a transaction or a script it does not wait.
@@ -93,7 +84,7 @@ impl<'a> Read<'a> {
             Self::Typed(key, _) | Self::Bits(key, _) | Self::Inspect(key, _) => Some(key),
             Self::Dump(key) => Some(key),
             Self::Follow(follow, _) => follow.keys.at(0),
-            Self::Size | Self::RandomKey | Self::Keys { .. } | Self::Scan { .. } => None,
+            Self::Size | Self::RandomKey | Self::Keys { .. } | Self::Scan(_) => None,
             Self::GetMany(keys) | Self::Exists(keys) => keys.at(0),
         }
     }

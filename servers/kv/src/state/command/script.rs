@@ -4,7 +4,7 @@
 //! command's name. The Lua source is not looked at here; [`io::script`](crate::io::script) compiles
 //! and runs it.
 
-use super::{Args, Command, CommandError, Describe, Parsed, Words, is};
+use super::{Args, Command, CommandError, Parsed, Words, help_or_unknown, keys};
 
 /// A command that runs or manages Lua scripts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,20 +43,12 @@ pub enum Source<'a> {
     Digest(&'a [u8]),
 }
 
-/// Parses `EVAL`, or `EVAL_RO` if `IS_READ_ONLY`.
-pub(super) fn run<const IS_READ_ONLY: bool>(mut words: Words<'_>) -> Parsed<'_> {
-    let source = Source::Text(words.word()?);
-    call::<IS_READ_ONLY>(source, words)
-}
-
-/// Parses `EVALSHA`, or `EVALSHA_RO` if `IS_READ_ONLY`.
-pub(super) fn run_known<const IS_READ_ONLY: bool>(mut words: Words<'_>) -> Parsed<'_> {
-    let source = Source::Digest(words.word()?);
-    call::<IS_READ_ONLY>(source, words)
-}
-
-/// Parses the number of keys, and splits the remaining arguments into `KEYS` and `ARGV`.
-fn call<'a, const IS_READ_ONLY: bool>(source: Source<'a>, mut words: Words<'a>) -> Parsed<'a> {
+/// Parses the rest of `EVAL` or `EVALSHA` after `source`, or of their `_RO` forms if
+/// `IS_READ_ONLY`: the number of keys, which splits the remaining arguments into `KEYS` and `ARGV`.
+pub(super) fn call<'a, const IS_READ_ONLY: bool>(
+    source: Source<'a>,
+    mut words: Words<'a>,
+) -> Parsed<'a> {
     let count = words.integer()?;
     let rest = words.rest();
     match usize::try_from(count) {
@@ -76,19 +68,14 @@ pub(super) fn script(mut words: Words<'_>) -> Parsed<'_> {
     let arity = || CommandError::arity_of("script", word);
     let command = match word.to_ascii_uppercase().as_slice() {
         b"LOAD" => Script::Load(words.next().ok_or_else(arity)?),
-        b"EXISTS" if !words.rest().is_empty() => {
-            return Ok(Command::Script(Script::Exist(words.rest())));
+        b"EXISTS" if words.rest().is_empty() => return Err(arity()),
+        b"EXISTS" => return Ok(Command::Script(Script::Exist(words.rest()))),
+        b"FLUSH" => {
+            keys::flush_mode(&mut words)?;
+            Script::Flush
         }
-        b"FLUSH" => match words.next() {
-            Some(mode) if !is(mode, "ASYNC") && !is(mode, "SYNC") => {
-                return Err(CommandError::Syntax);
-            }
-            _ => Script::Flush,
-        },
         b"KILL" => Script::Kill,
-        b"HELP" => return Ok(Command::Describe(Describe::Help("SCRIPT"))),
-        b"EXISTS" => return Err(arity()),
-        _ => return Err(CommandError::subcommand("SCRIPT", word)),
+        _ => return help_or_unknown("SCRIPT", word),
     };
     words.end().map_err(|_| arity())?;
     Ok(Command::Script(command))

@@ -4,9 +4,7 @@
 //! parser with `Words`, a cursor over the arguments after the command's name. `run::sentinel` and
 //! `run::wait` answer the commands.
 
-use core::time::Duration;
-
-use super::{Block, Command, CommandError, Describe, Parsed, Words, integer};
+use super::{Command, CommandError, Parsed, Words, help_or_unknown};
 
 /// A `SENTINEL` subcommand. Most variants hold the name of a master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,8 +34,7 @@ pub(super) fn sentinel(mut words: Words<'_>) -> Parsed<'_> {
         b"replicas" | b"slaves" => Sentinel::Replicas(name()?),
         b"sentinels" => Sentinel::Sentinels(name()?),
         b"myid" => Sentinel::MyId,
-        b"help" => return Ok(Command::Describe(Describe::Help("SENTINEL"))),
-        _ => return Err(CommandError::subcommand("SENTINEL", word)),
+        _ => return help_or_unknown("SENTINEL", word),
     };
     words.end().map_err(arity)?;
     Ok(Command::Sentinel(question))
@@ -47,11 +44,5 @@ pub(super) fn sentinel(mut words: Words<'_>) -> Parsed<'_> {
 /// number of replicas counts as 0.
 pub(super) fn wait(mut words: Words<'_>) -> Parsed<'_> {
     let replicas = usize::try_from(words.integer()?).unwrap_or(0);
-    let not_an_integer = CommandError::Other("timeout is not an integer or out of range");
-    let block = match u64::try_from(integer(words.word()?).ok_or(not_an_integer)?) {
-        Ok(0) => Block::Forever,
-        Ok(millis) => Block::For(Duration::from_millis(millis)),
-        Err(_) => return Err("timeout is negative".into()),
-    };
-    Ok(Command::Wait(replicas, block))
+    Ok(Command::Wait(replicas, words.timeout_millis()?))
 }

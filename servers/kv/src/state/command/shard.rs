@@ -7,7 +7,7 @@
 use hashring::handoff::Slots;
 use hashring::interop::redis::SLOTS;
 
-use super::{Command, CommandError, Describe, Words, is};
+use super::{Command, CommandError, Parsed, Words, help_or_unknown};
 
 /// The reply to Redis Cluster's own administration commands.
 pub(super) const USE_KV_CLUSTER: CommandError =
@@ -114,22 +114,14 @@ fn node<'a>(words: &mut Words<'a>) -> Result<(u64, &'a str), CommandError> {
     node.ok_or(CommandError::Other("a node is named as ID@HOST:PEER-PORT"))
 }
 
-/// Parses the optional keyword `name`, and returns whether it is present.
-fn flag(words: &mut Words<'_>, name: &str) -> Result<bool, CommandError> {
-    match words.next() {
-        Some(word) if !is(word, name) => Err(CommandError::Syntax),
-        word => Ok(word.is_some()),
-    }
-}
-
-pub(super) fn shard(mut words: Words<'_>) -> Result<Command<'_>, CommandError> {
+pub(super) fn shard(mut words: Words<'_>) -> Parsed<'_> {
     let words = &mut words;
     let word = words.word()?;
     let command = match word.to_ascii_uppercase().as_slice() {
         b"STATUS" => Shard::Status,
         b"SIZES" => Shard::Sizes,
         b"CREATE" => Shard::Create {
-            is_forced: flag(words, "FORCE")?,
+            is_forced: words.flag("FORCE")?,
         },
         b"JOIN" => {
             let cluster = u64::from_str_radix(words.text()?, 16);
@@ -140,7 +132,7 @@ pub(super) fn shard(mut words: Words<'_>) -> Result<Command<'_>, CommandError> {
             target: shard_id(words)?,
             slots: SlotList::new(words.text()?)?,
             rate: words.unsigned()?,
-            allows_large: flag(words, "LARGE")?,
+            allows_large: words.flag("LARGE")?,
         },
         b"STOP" => Shard::Stop,
         b"PAUSE" => Shard::Pause(words.unsigned()?),
@@ -149,8 +141,7 @@ pub(super) fn shard(mut words: Words<'_>) -> Result<Command<'_>, CommandError> {
         b"ADOPT" => Shard::Adopt(SlotList::new(words.text()?)?),
         #[cfg(feature = "trial")]
         b"HOLD" => Shard::Hold(words.text()?),
-        b"HELP" => return Ok(Command::Describe(Describe::Help("SHARD"))),
-        _ => return Err(CommandError::subcommand("SHARD", word)),
+        _ => return help_or_unknown("SHARD", word),
     };
     words.end()?;
     Ok(Command::Shard(command))

@@ -15,8 +15,7 @@ fn change<'a>(key: &'a [u8], change: ValueChange<'a>) -> Parsed<'a> {
 
 /// Parses `INCRBYFLOAT key increment`. The increment stays text until the write is applied.
 pub(super) fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let by = words.word()?;
+    let [key, by] = words.array()?;
     change(key, ValueChange::AddDecimal { by })
 }
 
@@ -39,8 +38,7 @@ pub(super) fn overwrite(mut words: Words<'_>) -> Parsed<'_> {
 
 /// Parses `RENAME key destination`, or `RENAMENX` if `REPLACES` is false.
 pub(super) fn rename<const REPLACES: bool>(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let to = words.word()?;
+    let [key, to] = words.array()?;
     change(
         key,
         ValueChange::Rename {
@@ -53,8 +51,7 @@ pub(super) fn rename<const REPLACES: bool>(mut words: Words<'_>) -> Parsed<'_> {
 /// Parses `COPY key destination [DB 0] [REPLACE]`.
 pub(super) fn copy(mut words: Words<'_>) -> Parsed<'_> {
     const ONE_DATABASE: &str = "Copying to another database is not allowed in cluster mode";
-    let key = words.word()?;
-    let to = words.word()?;
+    let [key, to] = words.array()?;
     let mut replaces = false;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {

@@ -6,8 +6,9 @@
 
 use core::time::Duration;
 
-use super::{Args, CommandError, integer, unsigned};
-use crate::state::operation::decimal;
+use super::{Args, CommandError, integer, is, signed, unsigned};
+use crate::state::answer::{limit_or_all, limited};
+use crate::state::operation::{Strings, decimal};
 
 /// How long a blocking command waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,9 +45,33 @@ impl<'a> Words<'a> {
         self.next().ok_or(CommandError::Syntax)
     }
 
+    /// The next `LEN` words.
+    pub(crate) fn array<const LEN: usize>(&mut self) -> Result<[&'a [u8]; LEN], CommandError> {
+        let mut words = [&[][..]; LEN];
+        for word in &mut words {
+            *word = self.word()?;
+        }
+        Ok(words)
+    }
+
+    /// Parses the next word as one of the keywords in `choices`, and returns that keyword's value.
+    pub(crate) fn one_of<T: Copy>(&mut self, choices: &[(&str, T)]) -> Result<T, CommandError> {
+        let word = self.word()?;
+        let choice = choices.iter().find(|(keyword, _)| is(word, keyword));
+        Ok(choice.ok_or(CommandError::Syntax)?.1)
+    }
+
+    /// Returns whether a word is left, and consumes it. It must be `keyword`.
+    pub(crate) fn flag(&mut self, keyword: &str) -> Result<bool, CommandError> {
+        match self.next() {
+            Some(word) if !is(word, keyword) => Err(CommandError::Syntax),
+            word => Ok(word.is_some()),
+        }
+    }
+
     /// Parses the next word as an integer.
     pub(crate) fn integer(&mut self) -> Result<i64, CommandError> {
-        integer(self.word()?).ok_or(CommandError::NotAnInteger)
+        signed(self.word()?)
     }
 
     /// Parses the next word as a non-negative integer.
@@ -79,10 +104,47 @@ impl<'a> Words<'a> {
         }
     }
 
+    /// Parses the arguments of `LMPOP` or `ZMPOP`. Returns the first key, the other keys, the one
+    /// of `ends` to pop from, and the most items to pop.
+    pub(crate) fn counted_pop<T: Copy>(
+        mut self,
+        ends: &[(&str, T)],
+    ) -> Result<(&'a [u8], Strings<'a>, T, u64), CommandError> {
+        let key_count = self.at_least(1, "numkeys should be greater than 0")?;
+        let key = self.word()?;
+        let others = self.take(limited(key_count - 1, usize::MAX)).into();
+        let end = self.one_of(ends)?;
+        let count = if self.flag("COUNT")? {
+            self.at_least(1, "count should be greater than 0")?
+        } else {
+            1
+        };
+        self.end().map(|()| (key, others, end, count))
+    }
+
+    /// Parses the options of `SINTERCARD` or `ZINTERCARD`, and returns the most members to count.
+    pub(crate) fn count_limit(mut self) -> Result<usize, CommandError> {
+        let mut limit = 0;
+        while self.flag("LIMIT")? {
+            limit = self.at_least(0, "LIMIT can't be negative")?;
+        }
+        Ok(limit_or_all(limit))
+    }
+
+    /// Parses the next word as a timeout in milliseconds, where 0 means no timeout.
+    pub(crate) fn timeout_millis(&mut self) -> Result<Block, CommandError> {
+        let millis = integer(self.word()?).ok_or("timeout is not an integer or out of range")?;
+        match millis.try_into() {
+            Ok(0) => Ok(Block::Forever),
+            Ok(millis) => Ok(Block::For(Duration::from_millis(millis))),
+            Err(_) => Err("timeout is negative".into()),
+        }
+    }
+
     /// Parses the next word as the timeout of a blocking pop, in seconds. It is rounded up to whole
     /// milliseconds, and 0 means no timeout.
     pub(crate) fn timeout(&mut self) -> Result<Block, CommandError> {
-        let invalid = CommandError::Other("timeout is not a float or out of range");
+        let invalid = "timeout is not a float or out of range";
         match (decimal(self.word()?).ok_or(invalid)? * 1000.0).ceil() {
             0.0 => Ok(Block::Forever),
             ..0.0 => Err("timeout is negative".into()),

@@ -48,29 +48,27 @@ pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) 
         }
         HashRead::Any => encoder.bulk_or_null(draw(hash, 1).first().map(|(field, _)| *field)),
         HashRead::Sample(count, shown) => sample(hash, count, shown, encoder),
-        HashRead::Scan {
-            cursor,
-            count,
-            pattern,
-            shown,
-        } => {
+        HashRead::Scan(scan) => {
             // `seen` counts the fields of this call, and `number` is a field's sequence number.
-            let mut fields = hash.numbered(cursor).enumerate().peekable();
+            let mut fields = hash.numbered(scan.cursor).enumerate().peekable();
 
             // A small hash has no sequence numbers to resume from, so it is returned whole.
-            let is_next = |(seen, (number, ..)): &(usize, (u64, _, _))| {
-                *number == 0 || *seen < limited(count, SCAN_MAX)
-            };
+            let is_next =
+                |(seen, (number, ..)): &(usize, (u64, _, _))| *number == 0 || *seen < scan.count;
             let visited = core::iter::from_fn(|| fields.next_if(is_next));
             let pairs = visited.map(|(_, (_, field, value))| (field, value));
-            let is_wanted =
-                |(field, _): &Pair<'_>| matches(pattern.unwrap_or(b"*"), field, encoder);
+            let is_wanted = |(field, _): &Pair<'_>| matches(scan.pattern, field, encoder);
             let pairs: Vec<_> = pairs.filter(is_wanted).collect();
 
             // The cursor is the number of the first field that was not visited, or 0 at the end.
             let next = fields.next().map_or(0, |(_, (number, ..))| number);
             encoder.array(2);
             encoder.bulk(next.to_string().as_bytes());
+            let shown = if scan.omits_values {
+                Shown::Field
+            } else {
+                Shown::Both
+            };
             write_pairs(&pairs, shown, encoder);
         }
     }

@@ -6,17 +6,17 @@
 
 use super::{Hash, HashChange};
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{CommandError, Parsed, Words, is, keys};
+use crate::state::command::{Parsed, Scan, Words, is, keys};
 use crate::state::operation::decimal;
 use crate::state::types::Registered;
 use resp::decode::Args;
 
 pub(super) const COMMANDS: &[Specification] = commands! {
     "hget" 3 Hash ReadOnly First "" get, "Returns the value of a field.";
-    "hset" -4 Hash Write First "" set, "Gives fields values.";
+    "hset" -4 Hash Write First "" set::<true>, "Gives fields values.";
     "hgetall" 2 Hash ReadOnly First "" all, "Returns all fields and their values.";
     "hmget" -3 Hash ReadOnly First "" get_many, "Returns the values of fields.";
-    "hmset" -4 Hash Write First "" set_many, "Gives fields values.";
+    "hmset" -4 Hash Write First "" set::<false>, "Gives fields values.";
     "hsetnx" 4 Hash Write First "" set_new, "Gives a field a value unless it has one.";
     "hdel" -3 Hash Write First "" delete, "Removes fields.";
     "hincrby" 4 Hash Write First "" add, "Adds to the whole number in a field.";
@@ -50,16 +50,7 @@ pub enum HashRead<'a> {
     /// `HRANDFIELD` with a count. If the count is negative, a field may be drawn more than once.
     Sample(i64, Shown),
     /// `HSCAN`.
-    Scan {
-        /// The cursor that the previous call returned, or 0 to start a scan.
-        cursor: u64,
-        /// `COUNT`.
-        count: u64,
-        /// `MATCH`.
-        pattern: Option<&'a [u8]>,
-        /// `NOVALUES`.
-        shown: Shown,
-    },
+    Scan(Scan<'a>),
 }
 
 /// Which parts of each field a reply contains.
@@ -73,27 +64,22 @@ pub enum Shown {
     Both,
 }
 
-/// `HSET`.
-fn set(mut words: Words<'_>) -> Parsed<'_> {
+/// `HSET`, or, without `IS_COUNTED`, `HMSET`, which differs only in its reply.
+fn set<const IS_COUNTED: bool>(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let pairs = keys::pairs(words, "hset")?;
-    let is_counted = true;
-    Hash::write(key, HashChange::Set { pairs, is_counted })
-}
-
-/// `HMSET`, which differs from `HSET` only in its reply.
-fn set_many(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let pairs = keys::pairs(words, "hmset")?;
-    let is_counted = false;
-    Hash::write(key, HashChange::Set { pairs, is_counted })
+    let pairs = keys::pairs(words, if IS_COUNTED { "hset" } else { "hmset" })?;
+    Hash::write(
+        key,
+        HashChange::Set {
+            pairs,
+            is_counted: IS_COUNTED,
+        },
+    )
 }
 
 /// `HSETNX`.
 fn set_new(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let field = words.word()?;
-    let value = words.word()?;
+    let [key, field, value] = words.array()?;
     Hash::write(key, HashChange::SetNew { field, value })
 }
 
@@ -105,17 +91,14 @@ fn delete(mut words: Words<'_>) -> Parsed<'_> {
 
 /// `HINCRBY`.
 fn add(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let field = words.word()?;
+    let [key, field] = words.array()?;
     let by = words.integer()?;
     Hash::write(key, HashChange::Add { field, by })
 }
 
 /// `HINCRBYFLOAT`.
 fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let field = words.word()?;
-    let by = words.word()?;
+    let [key, field, by] = words.array()?;
 
     // The log stores the increment as text, so it is only validated here.
     match decimal(by).map(f64::is_finite) {
@@ -167,10 +150,10 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     }
 
     let count = words.integer()?;
-    let shown = match words.next() {
-        None => Shown::Field,
-        Some(word) if is(word, "WITHVALUES") => Shown::Both,
-        Some(_) => return Err(CommandError::Syntax),
+    let shown = if words.flag("WITHVALUES")? {
+        Shown::Both
+    } else {
+        Shown::Field
     };
     words.end()?;
 
@@ -179,26 +162,8 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 
 /// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let cursor = keys::cursor(&mut words)?;
-
-    let mut count = keys::SCAN_COUNT;
-    let mut pattern = None;
-    let mut shown = Shown::Both;
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
-            b"COUNT" => count = keys::scan_count(&mut words)?,
-            b"MATCH" => pattern = Some(words.word()?),
-            b"NOVALUES" => shown = Shown::Field,
-            _ => return Err(CommandError::Syntax),
-        }
-    }
-
-    let scan = HashRead::Scan {
-        cursor,
-        count,
-        pattern,
-        shown,
-    };
-    Hash::read(key, scan)
+    Hash::read(
+        words.word()?,
+        HashRead::Scan(Scan::parse(words, Some("NOVALUES"))?),
+    )
 }

@@ -9,7 +9,7 @@ use resp::encode::Encoder;
 use super::cost::compare_steps;
 use super::{End, List};
 use crate::base::budget::VISIT;
-use crate::state::answer::limited;
+use crate::state::answer::limit_or_all;
 
 /// A read of one list. A negative index counts from the right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,25 +61,17 @@ pub(super) fn read(list: &List, read: &ListRead<'_>, encoder: &mut Encoder<'_>) 
 
 /// Answers `LPOS`, paying for each comparison as it goes.
 fn search(list: &List, search: &Search<'_>, encoder: &mut Encoder<'_>) {
-    // For `COUNT` and `MAXLEN`, 0 means no limit.
-    let limit = |count| {
-        if count == 0 {
-            usize::MAX
-        } else {
-            limited(count, usize::MAX)
-        }
-    };
     let budget = encoder.left();
-    let count = limit(search.count.unwrap_or(1));
+    let count = limit_or_all(search.count.unwrap_or(1));
 
     // Collect at most one match more than the budget can pay for. That is enough to fail the
     // request, and bounds the memory.
     let ranks: Vec<usize> = list
         .walk(End::by_sign(search.rank), 0)
-        .take(limit(search.len_max))
+        .take(limit_or_all(search.len_max))
         .take_while(|(_, item)| encoder.spend(compare_steps(item, search.item)))
         .filter_map(|(rank, item)| (**item == *search.item).then_some(rank))
-        .skip(limit(search.rank.unsigned_abs()) - 1)
+        .skip(limit_or_all(search.rank.unsigned_abs()) - 1)
         .take(count.min(budget / VISIT + 1))
         .collect();
     encoder.spend(ranks.len() * VISIT);

@@ -5,7 +5,7 @@
 //! *rank* is a position from the left, starting at 0.
 
 use super::{End, List, ListChange};
-use crate::state::answer::limited;
+use crate::state::answer::{limit_or_all, limited};
 use crate::state::operation::Strings;
 use crate::state::store::{Audience, Effect, Outcome, Store, WrongType, count};
 
@@ -82,14 +82,6 @@ fn move_item(
     Ok(store.edit::<List>(key, |list| list.pop(from, None, Audience::Client)))
 }
 
-/// The most items that `LREM` removes. A `count` of 0 means all.
-pub(super) fn removal_max(count: i64) -> usize {
-    match count {
-        0 => usize::MAX,
-        _ => limited(count.unsigned_abs(), usize::MAX),
-    }
-}
-
 impl List {
     /// Pushes the items one after the other. The outcome is the new length.
     fn push(&mut self, end: End, items: Strings<'_>) -> (Outcome, Effect) {
@@ -145,7 +137,7 @@ impl List {
     /// Applies `LREM` with the count `wanted`. The outcome is the number of items removed.
     fn remove_equal(&mut self, wanted: i64, item: &[u8]) -> (Outcome, Effect) {
         let found = self.find(End::by_sign(wanted), item);
-        let mut ranks: Vec<usize> = found.take(removal_max(wanted)).collect();
+        let mut ranks: Vec<usize> = found.take(limit_or_all(wanted.unsigned_abs())).collect();
 
         // A search from the right finds descending ranks, but `remove_each` needs ascending ones.
         ranks.sort_unstable();

@@ -5,9 +5,8 @@
 //! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use super::{End, List, ListChange, ListRead, Search};
-use crate::state::answer::limited;
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{CommandError, Parsed, Words, is};
+use crate::state::command::{CommandError, Parsed, Words};
 use crate::state::types::Registered;
 use End::{Left, Right};
 
@@ -20,8 +19,8 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "rpop" -2 List Write First "" |words| pop(words, Right), "Removes and returns items at the right.";
     "blpop" -3 List Write AllButLast "" |words| pop_waiting(words, Left), "Pops an item at the left, or waits for one.";
     "brpop" -3 List Write AllButLast "" |words| pop_waiting(words, Right), "Pops an item at the right, or waits for one.";
-    "lmpop" -4 List Write Counted "LEFT RIGHT COUNT" pop_many, "Pops items from the first list that has some.";
-    "blmpop" -5 List Write Counted "LEFT RIGHT COUNT" pop_many_waiting, "Pops items from the first list that has some, or waits.";
+    "lmpop" -4 List Write Counted "LEFT RIGHT COUNT" pop_many::<false>, "Pops items from the first list that has some.";
+    "blmpop" -5 List Write Counted "LEFT RIGHT COUNT" pop_many::<true>, "Pops items from the first list that has some, or waits.";
     "lmove" 5 List Write FirstTwo "LEFT RIGHT" |words| move_item(words, None), "Moves an item to another list.";
     "blmove" 6 List Write FirstTwo "LEFT RIGHT" |words| move_item(words, None), "Moves an item to another list, or waits for one.";
     "rpoplpush" 3 List Write FirstTwo "" |words| move_item(words, Some((Right, Left))), "Moves the last item to the left of another list.";
@@ -37,18 +36,9 @@ pub(super) const COMMANDS: &[Specification] = commands! {
 };
 
 /// The keywords for the left and the right end.
-const ENDS: [&str; 2] = ["LEFT", "RIGHT"];
+const ENDS: &[(&str, End)] = &[("LEFT", Left), ("RIGHT", Right)];
 const RANK_ZERO: &str = "RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
     or use negative to start from the end of the list";
-
-/// Parses the next word as an end of a list, given the keywords for the two ends.
-fn end(words: &mut Words<'_>, [left, right]: [&str; 2]) -> Result<End, CommandError> {
-    match words.word()? {
-        word if is(word, left) => Ok(Left),
-        word if is(word, right) => Ok(Right),
-        _ => Err(CommandError::Syntax),
-    }
-}
 
 /// `LPUSH` and `RPUSH`, or, without `CREATES`, `LPUSHX` and `RPUSHX`.
 fn push<const CREATES: bool>(mut words: Words<'_>, end: End) -> Parsed<'_> {
@@ -84,44 +74,29 @@ fn pop_waiting(mut words: Words<'_>, end: End) -> Parsed<'_> {
     List::blocking(key, change, words.timeout()?)
 }
 
-/// Parses the arguments that `LMPOP` and `BLMPOP` share. Returns the first key and the change.
-fn counted_pop(mut words: Words<'_>) -> Result<(&[u8], ListChange<'_>), CommandError> {
-    let key_count = words.at_least(1, "numkeys should be greater than 0")?;
-    let key = words.word()?;
-    let others = words.take(limited(key_count - 1, usize::MAX)).into();
-
-    let end = end(&mut words, ENDS)?;
-    let count = Some(match words.next() {
-        None => 1,
-        Some(word) if is(word, "COUNT") => words.at_least(1, "count should be greater than 0")?,
-        Some(_) => return Err(CommandError::Syntax),
-    });
-    words.end()?;
-
-    Ok((key, ListChange::PopFirst { others, end, count }))
-}
-
-/// `LMPOP`.
-fn pop_many(words: Words<'_>) -> Parsed<'_> {
-    counted_pop(words).and_then(|(key, change)| List::write(key, change))
-}
-
-/// `BLMPOP`.
-fn pop_many_waiting(mut words: Words<'_>) -> Parsed<'_> {
+/// `LMPOP`, or, with `WAITS`, `BLMPOP`.
+fn pop_many<const WAITS: bool>(mut words: Words<'_>) -> Parsed<'_> {
     // The timeout comes first, but an error in the other arguments takes precedence.
-    let block = words.timeout();
-    let (key, change) = counted_pop(words)?;
-    List::blocking(key, change, block?)
+    let timeout = WAITS.then(|| words.timeout());
+    let (key, others, end, count) = words.counted_pop(ENDS)?;
+    let change = ListChange::PopFirst {
+        others,
+        end,
+        count: Some(count),
+    };
+    match timeout {
+        None => List::write(key, change),
+        Some(timeout) => List::blocking(key, change, timeout?),
+    }
 }
 
 /// `LMOVE`, `RPOPLPUSH` and their blocking forms. `ends` is given if the command's name implies the
 /// ends of the source and the destination.
 fn move_item(mut words: Words<'_>, ends: Option<(End, End)>) -> Parsed<'_> {
-    let key = words.word()?;
-    let to = words.word()?;
+    let [key, to] = words.array()?;
     let (from, onto) = match ends {
         Some(ends) => ends,
-        None => (end(&mut words, ENDS)?, end(&mut words, ENDS)?),
+        None => (words.one_of(ENDS)?, words.one_of(ENDS)?),
     };
     let change = ListChange::Move { to, from, onto };
 
@@ -152,8 +127,7 @@ fn range(mut words: Words<'_>) -> Parsed<'_> {
 
 /// `LPOS key item [RANK rank] [COUNT count] [MAXLEN len]`.
 fn search(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let item = words.word()?;
+    let [key, item] = words.array()?;
     let mut search = Search {
         item,
         rank: 1,
@@ -186,9 +160,8 @@ fn set(mut words: Words<'_>) -> Parsed<'_> {
 /// `LINSERT key BEFORE|AFTER pivot item`.
 fn insert(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let side = end(&mut words, ["BEFORE", "AFTER"])?;
-    let pivot = words.word()?;
-    let item = words.word()?;
+    let side = words.one_of(&[("BEFORE", Left), ("AFTER", Right)])?;
+    let [pivot, item] = words.array()?;
     List::write(key, ListChange::Insert { side, pivot, item })
 }
 

@@ -7,10 +7,9 @@
 //! Work is counted in the *steps* of the request [budget](crate::base::budget): one step is one
 //! byte of a reply, or work that takes about as long.
 
-use super::changes::removal_max;
 use super::{End, List, ListChange, OVERHEAD};
 use crate::base::budget::{ITEM, STEPS_MAX, VISIT};
-use crate::state::answer::limited;
+use crate::state::answer::{limit_or_all, limited};
 use crate::state::store::{DELETED_MAX, Estimate, VALUE_BYTES_MAX, total_len};
 
 /// The steps for passing over an item in a search, which mostly compares only lengths.
@@ -82,7 +81,7 @@ fn search(
     let steps_limit = estimate.cost.steps.saturating_add(steps_max);
     let list = estimate.held::<List>(key);
     let added = estimate.added(key);
-    let max = removal_max(count);
+    let max = limit_or_all(count.unsigned_abs());
 
     // Items that earlier changes added cannot be inspected, so assume that all are compared.
     let compared = added.items.saturating_mul(sought.len()).min(added.bytes);

@@ -11,7 +11,8 @@ use super::algebra::{Size, candidates, is_common, operands};
 use super::{Operator, Set};
 use crate::base::budget::{ITEM, VISIT};
 use crate::base::timestamp::Timestamp;
-use crate::state::answer::{SCAN_MAX, bulks, limited, matches};
+use crate::state::answer::{bulks, limited, matches};
+use crate::state::command::Scan;
 use crate::state::operation::integer;
 use crate::state::store::{Store, WrongType};
 use crate::state::types::sample::ranks;
@@ -32,12 +33,12 @@ pub enum SetRead<'a> {
     All,
     /// `SRANDMEMBER`. If the count is negative, a member may be drawn more than once.
     Sample(Option<i64>),
-    /// `SSCAN`: the cursor, `COUNT` and `MATCH`.
-    Scan(u64, u64, &'a [u8]),
+    /// `SSCAN`.
+    Scan(Scan<'a>),
     /// `SUNION`, `SINTER`, `SDIFF`, with all their keys.
     Combine(Operator, Args<'a>),
     /// `SINTERCARD`, with all its keys and its `LIMIT`.
-    CountCommon(Args<'a>, u64),
+    CountCommon(Args<'a>, usize),
 }
 
 /// Writes the reply to a read whose first key is `key`. A missing key counts as an empty set.
@@ -71,7 +72,7 @@ pub(super) fn read(
         SetRead::All => encode_set(set.iter().collect(), encoder),
         SetRead::Sample(None) => encoder.bulk_or_null(draw(1).next()),
         SetRead::Sample(Some(count)) => bulks(&draw(count).collect::<Vec<_>>(), encoder),
-        SetRead::Scan(cursor, count, pattern) => scan(set, cursor, count, pattern, encoder),
+        SetRead::Scan(options) => scan(set, options, encoder),
         SetRead::Combine(operator, keys) => {
             let sets = operands(store, keys.into(), now)?;
             let sizes: Vec<Size> = sets.iter().map(Size::of).collect();
@@ -88,7 +89,7 @@ pub(super) fn read(
             let affordable =
                 candidates(&sets).take_while(|key| encoder.spend(steps(key.member.len())));
             let common = affordable.filter(|key| is_common(key, &sets));
-            let count = common.take(limited(limit, usize::MAX)).count();
+            let count = common.take(limit).count();
             encoder.count(count);
         }
     }
@@ -114,18 +115,18 @@ fn upfront_steps(set: &Set, read: &SetRead<'_>) -> usize {
     items.saturating_mul(ITEM)
 }
 
-/// Answers `SSCAN`: the next cursor, and the visited members that match `pattern`.
-fn scan(set: &Set, cursor: u64, count: u64, pattern: &[u8], encoder: &mut Encoder<'_>) {
+/// Answers `SSCAN`: the next cursor, and the visited members that match the pattern.
+fn scan(set: &Set, scan: Scan<'_>, encoder: &mut Encoder<'_>) {
     // As in Redis, a small set of integers is returned whole, whatever the `COUNT`.
     let count = if is_intset(set.iter()) {
         INTSET_LEN_MAX
     } else {
-        limited(count, SCAN_MAX)
+        scan.count
     };
-    let (next, seen) = set.members.scan(cursor, count);
+    let (next, seen) = set.members.scan(scan.cursor, count);
     let seen = seen.map(|(key, ())| &*key.member);
     let mut found: Vec<_> = seen
-        .filter(|member| matches(pattern, member, encoder))
+        .filter(|member| matches(scan.pattern, member, encoder))
         .collect();
     sort_if_intset(&mut found);
 

@@ -10,7 +10,7 @@ use super::Operator::{self, Difference, Intersection, Union};
 use super::{Set, SetChange, SetRead};
 use crate::state::answer::limited;
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{CommandError, Parsed, Words, is, keys};
+use crate::state::command::{CommandError, Parsed, Scan, Words};
 use crate::state::types::Registered;
 
 pub(super) const COMMANDS: &[Specification] = commands! {
@@ -56,9 +56,7 @@ fn pop(mut words: Words<'_>) -> Parsed<'_> {
 
 /// `SMOVE source destination member`.
 fn move_member(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let to = words.word()?;
-    let member = words.word()?;
+    let [key, to, member] = words.array()?;
     Set::write(key, SetChange::Move { to, member })
 }
 
@@ -88,9 +86,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let (cursor, count, pattern) = keys::member_scan(words)?;
-    Set::read(key, SetRead::Scan(cursor, count, pattern))
+    Set::read(words.word()?, SetRead::Scan(Scan::parse(words, None)?))
 }
 
 /// `SUNION`, `SINTER` and `SDIFF`.
@@ -109,17 +105,7 @@ fn count_common(mut words: Words<'_>) -> Parsed<'_> {
     let key = keys.at(0).filter(|_| keys.len() == count);
     let key = key.ok_or(CommandError::TOO_MANY_KEYS)?;
 
-    let mut limit = 0;
-    while let Some(option) = words.next() {
-        if !is(option, "LIMIT") {
-            return Err(CommandError::Syntax);
-        }
-        limit = words.at_least(0, "LIMIT can't be negative")?;
-    }
-
-    // A limit of 0 means no limit.
-    let limit = if limit == 0 { u64::MAX } else { limit };
-    Set::read(key, SetRead::CountCommon(keys, limit))
+    Set::read(key, SetRead::CountCommon(keys, words.count_limit()?))
 }
 
 /// `SUNIONSTORE`, `SINTERSTORE` and `SDIFFSTORE`. The first key is the destination.

@@ -5,13 +5,9 @@
 //! parser and summary. The arity includes the name, and a negative one is a minimum. The command
 //! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
-use core::time::Duration;
-
 use super::{GroupRead, Id, Keep, Stream, StreamChange, Trim, group_command};
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{
-    Block, Command, CommandError, Parsed, Read, Words, Write, integer, is, keys,
-};
+use crate::state::command::{Block, Command, CommandError, Parsed, Read, Words, Write, is, keys};
 use crate::state::types::Registered;
 use resp::decode::Args;
 
@@ -312,17 +308,13 @@ fn size(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn range(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let lower = words.word()?;
-    let upper = words.word()?;
+    let [key, lower, upper] = words.array()?;
     Stream::read(key, StreamRead::Range(span(lower, upper, words)?))
 }
 
 /// `XREVRANGE`, which names the upper bound first.
 fn reversed(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let upper = words.word()?;
-    let lower = words.word()?;
+    let [key, upper, lower] = words.array()?;
     Stream::read(key, StreamRead::Reversed(span(lower, upper, words)?))
 }
 
@@ -331,10 +323,7 @@ fn span(lower: &[u8], upper: &[u8], mut words: Words<'_>) -> Result<Span, Comman
     let start = start(lower)?;
     let end = end(upper)?;
     let mut count = u64::MAX;
-    while let Some(option) = words.next() {
-        if !is(option, "COUNT") {
-            return Err(CommandError::Syntax);
-        }
+    while words.flag("COUNT")? {
         count = at_least_zero(&mut words)?;
     }
     Ok(Span { start, end, count })
@@ -363,7 +352,7 @@ fn read_options<'a>(
     loop {
         match words.word()?.to_ascii_uppercase().as_slice() {
             b"COUNT" => count = or_all(at_least_zero(&mut words)?),
-            b"BLOCK" => block = Some(timeout(words.word()?)?),
+            b"BLOCK" => block = Some(words.timeout_millis()?),
             b"GROUP" => member = Some((words.word()?, words.word()?)),
             b"NOACK" => is_tracked = false,
             b"STREAMS" if !words.rest().is_empty() => break,
@@ -387,32 +376,18 @@ fn read_options<'a>(
     })
 }
 
-/// Parses the milliseconds of `BLOCK`, where 0 means forever.
-fn timeout(word: &[u8]) -> Result<Block, CommandError> {
-    match integer(word).map(u64::try_from) {
-        Some(Ok(0)) => Ok(Block::Forever),
-        Some(Ok(millis)) => Ok(Block::For(Duration::from_millis(millis))),
-        Some(Err(_)) => Err("timeout is negative".into()),
-        None => Err("timeout is not an integer or out of range".into()),
-    }
-}
-
 /// `XREAD`.
 fn follow(words: Words<'_>) -> Parsed<'_> {
     let unbalanced = "Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.";
-    let ReadOptions {
-        follow,
-        block,
-        member,
-        is_tracked,
-    } = read_options(words, unbalanced)?;
+    let options = read_options(words, unbalanced)?;
+    let follow = options.follow;
 
-    if member.is_some() {
+    if options.member.is_some() {
         return Err(
             "The GROUP option is only supported by XREADGROUP. You called XREAD instead.".into(),
         );
     }
-    if !is_tracked {
+    if !options.is_tracked {
         return Err(
             "The NOACK option is only supported by XREADGROUP. You called XREAD instead.".into(),
         );
@@ -423,20 +398,18 @@ fn follow(words: Words<'_>) -> Parsed<'_> {
         b">" => Err("The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.".into()),
         word => id(word).map(drop),
     })?;
-    Ok(Command::Read(Read::Follow(follow, block)))
+    Ok(Command::Read(Read::Follow(follow, options.block)))
 }
 
 /// `XREADGROUP`. It is a write, because the group records its deliveries.
 fn read_group(words: Words<'_>) -> Parsed<'_> {
     let unbalanced = "Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.";
-    let ReadOptions {
-        follow,
-        block,
-        member,
-        is_tracked,
-    } = read_options(words, unbalanced)?;
+    let options = read_options(words, unbalanced)?;
+    let follow = options.follow;
 
-    let (group, consumer) = member.ok_or("Missing GROUP option for XREADGROUP")?;
+    let (group, consumer) = options
+        .member
+        .ok_or("Missing GROUP option for XREADGROUP")?;
     follow.ids.iter().try_for_each(|word| match word {
         b">" => Ok(()),
         [sign @ (b'$' | b'+')] => Err(meaningless_start(char::from(*sign))),
@@ -447,11 +420,11 @@ fn read_group(words: Words<'_>) -> Parsed<'_> {
         group,
         consumer,
         count: follow.count,
-        is_tracked,
+        is_tracked: options.is_tracked,
         keys: follow.keys.into(),
         ids: follow.ids.into(),
     };
-    Ok(Command::Write(Write::ReadGroup(read, block)))
+    Ok(Command::Write(Write::ReadGroup(read, options.block)))
 }
 
 /// The error for `XREADGROUP` with the id `$` or `+`, which only `XREAD` takes.

@@ -7,7 +7,7 @@
 use super::command::{self, Span, StreamRead, any_id, at_least_zero, id, or_all};
 use super::{Claim, Delivered, GroupChange, Id, Position, Stream, StreamChange};
 use crate::base::timestamp::Timestamp;
-use crate::state::command::{Command, CommandError, Describe, Parsed, Words, integer, is};
+use crate::state::command::{CommandError, Parsed, Words, help_or_unknown, integer, is};
 use crate::state::types::Registered;
 
 /// The default `COUNT` of `XAUTOCLAIM`.
@@ -27,17 +27,16 @@ pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
 
     // Check the subcommand and its number of arguments first, so that the rest can rely on both.
     match (name.as_slice(), words.rest().len()) {
-        (b"HELP", 0) => return Ok(Command::Describe(Describe::Help("XGROUP"))),
         (b"CREATE" | b"SETID", 3..) | (b"DESTROY", 2) | (b"CREATECONSUMER" | b"DELCONSUMER", 3) => {
         }
-        (b"HELP" | b"CREATE" | b"SETID" | b"DESTROY" | b"CREATECONSUMER" | b"DELCONSUMER", _) => {
+        (b"HELP", 1..)
+        | (b"CREATE" | b"SETID" | b"DESTROY" | b"CREATECONSUMER" | b"DELCONSUMER", _) => {
             return Err(CommandError::arity_of("xgroup", word));
         }
-        _ => return Err(CommandError::subcommand("XGROUP", word)),
+        _ => return help_or_unknown("XGROUP", word),
     }
 
-    let key = words.word()?;
-    let group = words.word()?;
+    let [key, group] = words.array()?;
     // Only `DESTROY` has no third argument.
     let Some(third) = words.next() else {
         return change(key, group, GroupChange::Destroy);
@@ -93,8 +92,7 @@ fn entries_read(words: &mut Words<'_>) -> Result<Option<u64>, CommandError> {
 
 /// `XACK key group id...`.
 pub(super) fn acknowledge(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let group = words.word()?;
+    let [key, group] = words.array()?;
     let ids = command::ids(words)?.into();
     change(key, group, GroupChange::Acknowledge { ids })
 }
@@ -118,8 +116,7 @@ fn claimant<'a>(words: &mut Words<'a>, error: &'static str) -> Result<Claim<'a>,
 /// `XCLAIM key group consumer min-idle-time id... [options]`.
 pub(super) fn claim(mut words: Words<'_>) -> Parsed<'_> {
     const NOW: Delivered = Delivered::Ago { millis: 0 };
-    let key = words.word()?;
-    let group = words.word()?;
+    let [key, group] = words.array()?;
     let mut claim = claimant(&mut words, "Invalid min-idle-time argument for XCLAIM")?;
 
     // The ids end at the first word that is not an id, where the options begin.
@@ -174,8 +171,7 @@ pub(super) fn claim_next(mut words: Words<'_>) -> Parsed<'_> {
     /// The largest `COUNT` that Redis accepts.
     const COUNT_MAX: u64 = i64::MAX as u64 / 16;
 
-    let key = words.word()?;
-    let group = words.word()?;
+    let [key, group] = words.array()?;
     let mut claim = claimant(&mut words, "Invalid min-idle-time argument for XAUTOCLAIM")?;
 
     let start = command::start(words.word()?)?;
@@ -204,8 +200,7 @@ pub(super) fn claim_next(mut words: Words<'_>) -> Parsed<'_> {
 
 /// `XPENDING key group [[IDLE millis] start end count [consumer]]`.
 pub(super) fn pending(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let group = words.word()?;
+    let [key, group] = words.array()?;
     let Some(mut lower) = words.next() else {
         return Stream::read(key, StreamRead::PendingSummary(group));
     };
@@ -236,7 +231,6 @@ pub(super) fn pending(mut words: Words<'_>) -> Parsed<'_> {
 pub(super) fn info(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     match (word.to_ascii_uppercase().as_slice(), words.rest().len()) {
-        (b"HELP", 0) => Ok(Command::Describe(Describe::Help("XINFO"))),
         (b"GROUPS", 1) => Stream::read(words.word()?, StreamRead::Groups),
         (b"CONSUMERS", 2) => Stream::read(words.word()?, StreamRead::Consumers(words.word()?)),
         (b"STREAM", 1) => Stream::read(words.word()?, StreamRead::Info),
@@ -253,9 +247,9 @@ pub(super) fn info(mut words: Words<'_>) -> Parsed<'_> {
             };
             Stream::read(key, StreamRead::FullInfo(count))
         }
-        (b"HELP" | b"GROUPS" | b"CONSUMERS" | b"STREAM", _) => {
+        (b"HELP", 1..) | (b"GROUPS" | b"CONSUMERS" | b"STREAM", _) => {
             Err(CommandError::arity_of("xinfo", word))
         }
-        _ => Err(CommandError::subcommand("XINFO", word)),
+        _ => help_or_unknown("XINFO", word),
     }
 }

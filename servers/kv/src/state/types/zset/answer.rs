@@ -18,7 +18,8 @@ use super::size::Size;
 use super::sort::Sort;
 use crate::base::budget::{ITEM, VISIT};
 use crate::base::timestamp::Timestamp;
-use crate::state::answer::{KEYS_MAX, SCAN_MAX, limited, matches, too_many};
+use crate::state::answer::{KEYS_MAX, limited, matches, too_many};
+use crate::state::command::Scan;
 use crate::state::store::{Store, WrongType};
 use crate::state::types::sample;
 
@@ -41,12 +42,12 @@ pub enum SortedSetRead<'a> {
     Any,
     /// `ZRANDMEMBER` with a count. If the count is negative, a member may be drawn more than once.
     Sample(i64, Shown),
-    /// `ZSCAN` with its cursor, `COUNT` and `MATCH`.
-    Scan(u64, u64, &'a [u8]),
+    /// `ZSCAN`.
+    Scan(Scan<'a>),
     /// `ZUNION`, `ZINTER`, `ZDIFF`.
     Combine(Combination<'a>, Shown),
     /// `ZINTERCARD` with its limit.
-    CountCommon(Combination<'a>, Option<u64>),
+    CountCommon(Combination<'a>, usize),
     /// `SORT` without `STORE`.
     Sort(Sort),
     /// `GEOPOS`, `GEOHASH`, `GEODIST`, `GEOSEARCH`.
@@ -98,7 +99,7 @@ pub(super) fn read(
         }
         SortedSetRead::Any => encoder.bulk_or_null(draw(set?, 1).next().map(|(_, member)| member)),
         SortedSetRead::Sample(count, shown) => sample(set?, count, shown, encoder),
-        SortedSetRead::Scan(cursor, count, pattern) => scan(set?, cursor, count, pattern, encoder),
+        SortedSetRead::Scan(options) => scan(set?, options, encoder),
         SortedSetRead::Combine(combination, shown) => {
             let operands = combination.open(store, now)?;
             let (steps, _) = combination.bounds(|key| Size::of(store.held(key, now)));
@@ -185,10 +186,10 @@ fn sample(set: &SortedSet, count: i64, shown: Shown, encoder: &mut Encoder<'_>) 
     }
 }
 
-/// Answers `ZSCAN`: the next cursor, and the visited members that match `pattern`.
-fn scan(set: &SortedSet, cursor: u64, count: u64, pattern: &[u8], encoder: &mut Encoder<'_>) {
-    let (next, mut pairs) = set.scan(cursor, limited(count, SCAN_MAX));
-    pairs.retain(|(_, member)| matches(pattern, member, encoder) && encoder.spend(ITEM));
+/// Answers `ZSCAN`: the next cursor, and the visited members that match the pattern.
+fn scan(set: &SortedSet, scan: Scan<'_>, encoder: &mut Encoder<'_>) {
+    let (next, mut pairs) = set.scan(scan.cursor, scan.count);
+    pairs.retain(|(_, member)| matches(scan.pattern, member, encoder) && encoder.spend(ITEM));
 
     encoder.array(2);
     encoder.bulk(next.to_string().as_bytes());
@@ -205,7 +206,7 @@ fn scan(set: &SortedSet, cursor: u64, count: u64, pattern: &[u8], encoder: &mut 
 fn count_common(
     operands: &Operands<'_>,
     key_count: usize,
-    limit: Option<u64>,
+    limit: usize,
     encoder: &mut Encoder<'_>,
 ) {
     let is_affordable =
@@ -214,8 +215,6 @@ fn count_common(
         .candidates()
         .take_while(is_affordable)
         .filter_map(|member| operands.common_score(member));
-    let count = common
-        .take(limited(limit.unwrap_or(u64::MAX), usize::MAX))
-        .count();
+    let count = common.take(limit).count();
     encoder.count(count);
 }

@@ -10,9 +10,8 @@ use super::combine::{Aggregate, Combination, Operator};
 use super::interval::{Cut, End, Interval, Selection};
 use super::operation::{Rule, Shape};
 use super::{Score, SortedSet, SortedSetChange as Change, SortedSetRead as Read, sort};
-use crate::state::answer::limited;
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{CommandError, Parsed, Words, integer, is, keys};
+use crate::state::command::{CommandError, Parsed, Scan, Words, is, signed};
 use crate::state::operation::Strings;
 use crate::state::types::Registered;
 
@@ -42,8 +41,8 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "zpopmax" -2 SortedSet Write First "" |words| pop(words, End::Max), "Takes the members with the highest scores.";
     "bzpopmin" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Min), "Takes the lowest member, or waits for one.";
     "bzpopmax" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Max), "Takes the highest member, or waits for one.";
-    "zmpop" -4 SortedSet Write Counted "MIN MAX COUNT" pop_many, "Takes members from the first key that has any.";
-    "bzmpop" -5 SortedSet Write Counted "MIN MAX COUNT" pop_many_or_wait, "Takes members from the first key that has any, or waits.";
+    "zmpop" -4 SortedSet Write Counted "MIN MAX COUNT" pop_many::<false>, "Takes members from the first key that has any.";
+    "bzmpop" -5 SortedSet Write Counted "MIN MAX COUNT" pop_many::<true>, "Takes members from the first key that has any, or waits.";
     "zunion" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES"
         |words| combine(words, Operator::Union, "zunion"), "Returns a union.";
     "zinter" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES"
@@ -181,10 +180,10 @@ fn remove_range(mut words: Words<'_>, by: By) -> Parsed<'_> {
 /// Parses the two ends of a range.
 fn interval<'a>(by: By, min: &'a [u8], max: &'a [u8]) -> Checked<Interval<'a>> {
     if by == By::Rank {
-        let (first, last) = integer(min)
-            .zip(integer(max))
-            .ok_or(CommandError::NotAnInteger)?;
-        return Ok(Interval::Ranks { first, last });
+        return Ok(Interval::Ranks {
+            first: signed(min)?,
+            last: signed(max)?,
+        });
     }
     let min = cut(by, min, End::Min)?;
     let max = cut(by, max, End::Max)?;
@@ -215,8 +214,7 @@ fn range(mut words: Words<'_>, fixed: Option<(By, End)>) -> Parsed<'_> {
 }
 
 fn store_range(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let source = words.word()?;
+    let [key, source] = words.array()?;
     let (selection, _) = selection(words, None, Shown::Member)?;
     SortedSet::write(key, Change::StoreRange { source, selection })
 }
@@ -227,8 +225,7 @@ fn selection(
     fixed: Option<(By, End)>,
     allowed: Shown,
 ) -> Checked<(Selection<'_>, Shown)> {
-    let start = words.word()?;
-    let stop = words.word()?;
+    let [start, stop] = words.array()?;
 
     let (mut by, mut from) = fixed.unzip();
     let mut shown = Shown::Member;
@@ -287,20 +284,12 @@ fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
     let key = words.word()?;
     // These commands have a single key, so the list of other keys is empty.
     let others = words.take(0).into();
-    let (count, shape) = match words.rest().len() {
-        0 => (1, Shape::Pair),
-        1 => (
-            words.at_least(0, "value is out of range, must be positive")?,
-            Shape::Pairs,
-        ),
-        _ => return Err(CommandError::Syntax),
-    };
-
+    let count = words.pop_count()?;
     let change = Change::Pop {
         others,
         from,
-        count,
-        shape,
+        count: count.unwrap_or(1),
+        shape: count.map_or(Shape::Pair, |_| Shape::Pairs),
     };
     SortedSet::write(key, change)
 }
@@ -318,45 +307,21 @@ fn pop_or_wait(mut words: Words<'_>, from: End) -> Parsed<'_> {
     SortedSet::blocking(key, change, words.timeout()?)
 }
 
-/// `ZMPOP`.
-fn pop_many(words: Words<'_>) -> Parsed<'_> {
-    let (key, change) = counted_pop(words)?;
-    SortedSet::write(key, change)
-}
-
-/// `BZMPOP`.
-fn pop_many_or_wait(mut words: Words<'_>) -> Parsed<'_> {
+/// `ZMPOP`, or, with `WAITS`, `BZMPOP`.
+fn pop_many<const WAITS: bool>(mut words: Words<'_>) -> Parsed<'_> {
     // The timeout comes first, but an error in the other arguments takes precedence.
-    let timeout = words.timeout();
-    let (key, change) = counted_pop(words)?;
-    SortedSet::blocking(key, change, timeout?)
-}
-
-/// Parses the arguments that `ZMPOP` and `BZMPOP` share. Returns the first key and the change.
-fn counted_pop(mut words: Words<'_>) -> Checked<(&[u8], Change<'_>)> {
-    let key_count = words.at_least(1, "numkeys should be greater than 0")?;
-    let key = words.word()?;
-    let others = words.take(limited(key_count - 1, usize::MAX)).into();
-
-    let from = match words.word()? {
-        word if is(word, "MIN") => End::Min,
-        word if is(word, "MAX") => End::Max,
-        _ => return Err(CommandError::Syntax),
-    };
-    let count = match words.next() {
-        None => 1,
-        Some(word) if is(word, "COUNT") => words.at_least(1, "count should be greater than 0")?,
-        Some(_) => return Err(CommandError::Syntax),
-    };
-    words.end()?;
-
+    let timeout = WAITS.then(|| words.timeout());
+    let (key, others, from, count) = words.counted_pop(&[("MIN", End::Min), ("MAX", End::Max)])?;
     let change = Change::Pop {
         others,
         from,
         count,
         shape: Shape::KeyAndPairs,
     };
-    Ok((key, change))
+    match timeout {
+        None => SortedSet::write(key, change),
+        Some(timeout) => SortedSet::blocking(key, change, timeout?),
+    }
 }
 
 /// `ZUNION`, `ZINTER` and `ZDIFF`. `name` is the command's name, for errors.
@@ -386,17 +351,7 @@ fn store<'a>(mut words: Words<'a>, operator: Operator, name: &str) -> Parsed<'a>
 /// `ZINTERCARD`.
 fn count_common(mut words: Words<'_>) -> Parsed<'_> {
     let (key, combination) = operands(&mut words, Operator::Intersection, "zintercard")?;
-    let mut limit = 0;
-    while let Some(option) = words.next() {
-        if !is(option, "LIMIT") {
-            return Err(CommandError::Syntax);
-        }
-        limit = words.at_least(0, "LIMIT can't be negative")?;
-    }
-
-    // A limit of 0 means no limit.
-    let limit = (limit > 0).then_some(limit);
-    SortedSet::read(key, Read::CountCommon(combination, limit))
+    SortedSet::read(key, Read::CountCommon(combination, words.count_limit()?))
 }
 
 /// Parses a number of keys, and then the keys. Returns the first key, and their combination with
@@ -438,12 +393,11 @@ fn score_option<'a>(
             refuse_if(is_wrong, "weight value is not a float")
         }
         b"AGGREGATE" => {
-            combination.aggregate = match words.word()?.to_ascii_uppercase().as_slice() {
-                b"SUM" => Aggregate::Sum,
-                b"MIN" => Aggregate::Min,
-                b"MAX" => Aggregate::Max,
-                _ => return Err(CommandError::Syntax),
-            };
+            combination.aggregate = words.one_of(&[
+                ("SUM", Aggregate::Sum),
+                ("MIN", Aggregate::Min),
+                ("MAX", Aggregate::Max),
+            ])?;
             Ok(())
         }
         _ => Err(CommandError::Syntax),
@@ -459,10 +413,10 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 
     let count = words.integer()?;
     // With scores the reply has twice as many items, so the count may be only half as large.
-    let (shown, count_max) = match words.next() {
-        None => (Shown::Member, i64::MAX),
-        Some(word) if is(word, "WITHSCORES") => (Shown::Both, i64::MAX / 2),
-        Some(_) => return Err(CommandError::Syntax),
+    let (shown, count_max) = if words.flag("WITHSCORES")? {
+        (Shown::Both, i64::MAX / 2)
+    } else {
+        (Shown::Member, i64::MAX)
     };
     words.end()?;
     refuse_if(
@@ -473,7 +427,5 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let (cursor, count, pattern) = keys::member_scan(words)?;
-    SortedSet::read(key, Read::Scan(cursor, count, pattern))
+    SortedSet::read(words.word()?, Read::Scan(Scan::parse(words, None)?))
 }

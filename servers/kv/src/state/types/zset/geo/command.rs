@@ -80,7 +80,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
 /// `GEODIST key member member [unit]`.
 fn distance(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let members = [words.word()?, words.word()?];
+    let members = words.array()?;
     let name = words.next().unwrap_or(b"M");
     words.end()?;
     read(key, GeoRead::Distance(members, unit(name)?))
