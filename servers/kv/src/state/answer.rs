@@ -338,11 +338,11 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             let key = store.random_key(now, |_| true, |steps| encoder.spend(steps));
             encoder.bulk_or_null(key);
         }
-        Read::Keys { .. } if store.len() > KEYS_MAX => encoder.error(&format!(
+        Read::Keys(_) if store.len() > KEYS_MAX => encoder.error(&format!(
             "ERR there are more than {KEYS_MAX} keys, and KEYS would stop this node \
              for too long: use SCAN"
         )),
-        Read::Keys { pattern } => {
+        Read::Keys(pattern) => {
             let mut keys = Vec::new();
             // The walk also visits empty parts of the table and expired keys.
             encoder.spend(table_steps(store) + store.len() * VISIT);

@@ -12,14 +12,14 @@ use crate::state::command::{
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
     "setbit" 4 Bitmap Write First "" set, "Sets or clears a bit, and returns what it was.";
-    "getbit" 3 Bitmap ReadOnly First "" get, "Returns a bit.";
+    "getbit" 3 Bitmap ReadOnly First "" |mut words| read(words.word()?, BitRead::Get(offset(words.word()?, 1)?)), "Returns a bit.";
     "bitcount" -2 Bitmap ReadOnly First "BYTE BIT" count, "Counts the bits that are set.";
     "bitpos" -3 Bitmap ReadOnly First "BYTE BIT" find, "Finds the first bit that is set or clear.";
     "bitop" -4 Bitmap Write AllButFirst "AND OR XOR NOT" combine, "Combines strings bit by bit, and stores the result.";
     "bitfield" -2 Bitmap Write First "GET SET INCRBY OVERFLOW" fields::<true>, "Reads and changes whole numbers of any width in a string.";
     "bitfield_ro" -2 Bitmap ReadOnly First "GET" fields::<false>, "Reads whole numbers of any width in a string.";
     "pfadd" -2 HyperLogLog Write First "" observe, "Counts elements in a HyperLogLog.";
-    "pfcount" -2 HyperLogLog ReadOnly All "" distinct, "Estimates how many distinct elements HyperLogLogs have counted.";
+    "pfcount" -2 HyperLogLog ReadOnly All "" |mut words| read(words.word()?, BitRead::Distinct(words.rest())), "Estimates how many distinct elements HyperLogLogs have counted.";
     "pfmerge" -2 HyperLogLog Write All "" merge, "Adds to a HyperLogLog what others have counted.";
 };
 
@@ -66,11 +66,6 @@ fn set(mut words: Words<'_>) -> Parsed<'_> {
         ),
         _ => Err("bit is not an integer or out of range".into()),
     }
-}
-
-/// Parses `GETBIT key offset`.
-fn get(mut words: Words<'_>) -> Parsed<'_> {
-    read(words.word()?, BitRead::Get(offset(words.word()?, 1)?))
 }
 
 /// Parses `BITCOUNT key [start end [BYTE | BIT]]`.
@@ -128,11 +123,6 @@ fn observe(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let elements = words.rest().into();
     write(key, BitChange::Observe { elements })
-}
-
-/// Parses `PFCOUNT key…`.
-fn distinct(mut words: Words<'_>) -> Parsed<'_> {
-    read(words.word()?, BitRead::Distinct(words.rest()))
 }
 
 /// Parses `PFMERGE destination source…`.

@@ -7,7 +7,7 @@
 
 use super::{
     Backup, Cluster, Command, CommandError, Credentials, Describe, Parsed, Protocol, Raft, Session,
-    Transaction, Words, help_or_unknown, integer, is, shard, signed, unsigned,
+    Words, help_or_unknown, integer, is, shard, signed, unsigned,
 };
 use crate::state::operation::Strings;
 
@@ -15,10 +15,6 @@ pub(super) fn ping(mut words: Words<'_>) -> Parsed<'_> {
     let echoed = words.next();
     words.end().map_err(|_| CommandError::arity("ping"))?;
     Ok(Command::Session(Session::Ping(echoed)))
-}
-
-pub(super) fn echo(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Echo(words.word()?)))
 }
 
 /// Parses `HELLO [version [AUTH user password] [SETNAME name]]`.
@@ -67,51 +63,11 @@ pub(super) fn auth(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Session(Session::Auth(credentials)))
 }
 
-pub(super) fn multi(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Multi))
-}
-
-pub(super) fn exec(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Exec))
-}
-
-pub(super) fn discard(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Discard))
-}
-
-pub(super) fn watch(words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Watch(words.rest())))
-}
-
-pub(super) fn unwatch(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Unwatch))
-}
-
 pub(super) fn select(mut words: Words<'_>) -> Parsed<'_> {
     match words.integer()? {
         0 => Ok(Command::Session(Session::Select)),
         _ => Err("SELECT is not allowed in cluster mode".into()),
     }
-}
-
-pub(super) fn read_only(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::ReadOnly))
-}
-
-pub(super) fn read_write(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::ReadWrite))
-}
-
-pub(super) fn asking(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Asking))
-}
-
-pub(super) fn quit(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Quit))
-}
-
-pub(super) fn reset(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Reset))
 }
 
 pub(super) fn cluster(mut words: Words<'_>) -> Parsed<'_> {
@@ -185,18 +141,6 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
     }
 }
 
-pub(super) fn info(words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Info(words.rest()))
-}
-
-pub(super) fn role(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Role)
-}
-
-pub(super) fn time(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Time)
-}
-
 /// Parses `RAFT.NODE`, which adds, removes, demotes or promotes a member.
 pub(super) fn raft_node(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
@@ -243,14 +187,6 @@ pub(super) fn raft_backup(words: Words<'_>) -> Parsed<'_> {
         _ => return Err(CommandError::Syntax),
     };
     Ok(Command::Raft(Raft::Backup(question)))
-}
-
-pub(super) fn raft_info(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Raft(Raft::Info))
-}
-
-pub(super) fn raft_status(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Raft(Raft::Status))
 }
 
 /// `RAFT.NOOP` deletes no keys: a write that goes through the log and changes nothing.

@@ -301,62 +301,8 @@ pub(super) fn flush_mode(words: &mut Words<'_>) -> Result<(), CommandError> {
     }
 }
 
-pub(super) fn get(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::Get(words.word()?)))
-}
-
-pub(super) fn get_many(words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::GetMany(words.rest())))
-}
-
 pub(super) fn exists(words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Exists(words.rest())))
-}
-
-/// Parses `STRLEN`.
-pub(super) fn length(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::Length(words.word()?)))
-}
-
-/// Parses `TYPE`.
-pub(super) fn kind(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::Type(words.word()?)))
-}
-
-/// Parses `TTL`.
-pub(super) fn lifetime_seconds(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::LifetimeSeconds(words.word()?)))
-}
-
-/// Parses `PTTL`.
-pub(super) fn lifetime_millis(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::LifetimeMillis(words.word()?)))
-}
-
-/// Parses `EXPIRETIME`.
-pub(super) fn expiry_seconds(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::ExpirySeconds(words.word()?)))
-}
-
-/// Parses `PEXPIRETIME`.
-pub(super) fn expiry_millis(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::ExpiryMillis(words.word()?)))
-}
-
-/// Parses `DBSIZE`.
-pub(super) fn size(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::Size))
-}
-
-/// Parses `RANDOMKEY`.
-pub(super) fn random(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::RandomKey))
-}
-
-/// Parses `KEYS`.
-pub(super) fn list(mut words: Words<'_>) -> Parsed<'_> {
-    let pattern = words.word()?;
-    Ok(Command::Read(Read::Keys { pattern }))
 }
 
 /// The arguments of `SCAN`, `HSCAN`, `SSCAN` or `ZSCAN`.

@@ -33,43 +33,26 @@ pub enum PubSub<'a> {
     CountPatterns,
 }
 
-/// Defines one parser per row: its name, the variant of `PubSub`, and the kind of subscription.
-macro_rules! subscriptions {
-    ($($name:ident $verb:ident $kind:ident;)*) => {$(
-        pub(super) fn $name(words: Words<'_>) -> Parsed<'_> {
-            Ok(Command::PubSub(PubSub::$verb(SubscriptionKind::$kind, words.rest())))
-        }
-    )*};
+/// Parses `UNSUBSCRIBE`, `PUNSUBSCRIBE` or `SUNSUBSCRIBE`.
+pub(super) fn unsubscribe(words: Words<'_>, kind: SubscriptionKind) -> Parsed<'_> {
+    Ok(Command::PubSub(PubSub::Unsubscribe(kind, words.rest())))
 }
 
-subscriptions! {
-    subscribe Subscribe Channel;
-    subscribe_shards Subscribe Shard;
-    unsubscribe Unsubscribe Channel;
-    unsubscribe_patterns Unsubscribe Pattern;
-    unsubscribe_shards Unsubscribe Shard;
-}
-
-/// Parses `PSUBSCRIBE`, and refuses patterns that would be too costly to match.
-pub(super) fn subscribe_patterns(words: Words<'_>) -> Parsed<'_> {
+/// Parses `SUBSCRIBE`, `PSUBSCRIBE` or `SSUBSCRIBE`. Refuses patterns that would be too costly to
+/// match.
+pub(super) fn subscribe(words: Words<'_>, kind: SubscriptionKind) -> Parsed<'_> {
     // Patterns are matched while an entry is applied, so their cost must be bounded. The tail, from
     // the first `*` on, is tried at each byte of a channel's name.
     const TAIL_BYTES_MAX: usize = 256;
     const TOO_LONG: &str = "a pattern may have at most 256 bytes from its first * on";
 
-    let tail_len =
-        |pattern: &[u8]| memchr::memchr(b'*', pattern).map_or(0, |star| pattern.len() - star);
-    let patterns = words.rest();
-    if patterns
-        .iter()
-        .any(|pattern| tail_len(pattern) > TAIL_BYTES_MAX)
-    {
+    let is_costly = |pattern: &[u8]| {
+        memchr::memchr(b'*', pattern).is_some_and(|star| pattern.len() - star > TAIL_BYTES_MAX)
+    };
+    if kind == SubscriptionKind::Pattern && words.rest().iter().any(is_costly) {
         return Err(TOO_LONG.into());
     }
-    Ok(Command::PubSub(PubSub::Subscribe(
-        SubscriptionKind::Pattern,
-        patterns,
-    )))
+    Ok(Command::PubSub(PubSub::Subscribe(kind, words.rest())))
 }
 
 /// Parses `PUBLISH`, or `SPUBLISH` if `IS_SHARDED`.
@@ -93,7 +76,6 @@ pub(super) fn pubsub(mut words: Words<'_>) -> Parsed<'_> {
         (_, b"CHANNELS") => PubSub::Channels(kind, words.next().unwrap_or(b"*")),
         (_, b"NUMSUB") => return Ok(Command::PubSub(PubSub::Count(kind, words.rest()))),
         (SubscriptionKind::Channel, b"NUMPAT") => PubSub::CountPatterns,
-
         _ => return help_or_unknown("PUBSUB", word),
     };
     words

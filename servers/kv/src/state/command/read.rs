@@ -9,7 +9,8 @@ use crate::state::bits::BitRead;
 use crate::state::types::TypedRead;
 use crate::state::types::stream::Follow;
 
-/// A command that reads the map. Where a variant begins with a byte string, that is its key.
+/// A command that reads the map. Where a variant other than `Keys` begins with a byte string, that
+/// is its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Read<'a> {
     /// `GET`.
@@ -42,11 +43,8 @@ pub enum Read<'a> {
     Size,
     /// `RANDOMKEY`.
     RandomKey,
-    /// `KEYS`.
-    Keys {
-        /// The glob pattern that keys must match.
-        pattern: &'a [u8],
-    },
+    /// `KEYS`: the glob pattern that keys must match.
+    Keys(&'a [u8]),
     /// `SCAN`.
     Scan(Scan<'a>),
     /// A read of a collection, with its first key.
@@ -76,15 +74,20 @@ impl<'a> Read<'a> {
     /// The first key, whose slot a `MOVED` redirection names.
     pub fn first_key(&self) -> Option<&'a [u8]> {
         match *self {
-            Self::Get(key) | Self::Length(key) | Self::Type(key) | Self::Range(key, ..) => {
-                Some(key)
-            }
-            Self::LifetimeSeconds(key) | Self::LifetimeMillis(key) => Some(key),
-            Self::ExpirySeconds(key) | Self::ExpiryMillis(key) => Some(key),
-            Self::Typed(key, _) | Self::Bits(key, _) | Self::Inspect(key, _) => Some(key),
-            Self::Dump(key) => Some(key),
+            Self::Get(key)
+            | Self::Length(key)
+            | Self::Type(key)
+            | Self::Range(key, ..)
+            | Self::LifetimeSeconds(key)
+            | Self::LifetimeMillis(key)
+            | Self::ExpirySeconds(key)
+            | Self::ExpiryMillis(key)
+            | Self::Typed(key, _)
+            | Self::Bits(key, _)
+            | Self::Inspect(key, _)
+            | Self::Dump(key) => Some(key),
             Self::Follow(follow, _) => follow.keys.at(0),
-            Self::Size | Self::RandomKey | Self::Keys { .. } | Self::Scan(_) => None,
+            Self::Size | Self::RandomKey | Self::Keys(_) | Self::Scan(_) => None,
             Self::GetMany(keys) | Self::Exists(keys) => keys.at(0),
         }
     }

@@ -64,10 +64,6 @@ pub(super) fn copy(mut words: Words<'_>) -> Parsed<'_> {
     change(key, ValueChange::Copy { to, replaces })
 }
 
-pub(super) fn dump(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::Dump(words.word()?)))
-}
-
 /// Parses `RESTORE key ttl payload` and its options. The TTL is in milliseconds, and is a Unix time
 /// with `ABSTTL`.
 pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {

@@ -25,8 +25,8 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "blmove" 6 List Write FirstTwo "LEFT RIGHT" |words| move_item(words, None), "Moves an item to another list, or waits for one.";
     "rpoplpush" 3 List Write FirstTwo "" |words| move_item(words, Some((Right, Left))), "Moves the last item to the left of another list.";
     "brpoplpush" 4 List Write FirstTwo "" |words| move_item(words, Some((Right, Left))), "Moves the last item to another list, or waits for one.";
-    "llen" 2 List ReadOnly First "" size, "Counts the items.";
-    "lindex" 3 List ReadOnly First "" get, "Returns the item at an index.";
+    "llen" 2 List ReadOnly First "" |mut words| List::read(words.word()?, ListRead::Size), "Counts the items.";
+    "lindex" 3 List ReadOnly First "" |mut words| List::read(words.word()?, ListRead::Get(words.integer()?)), "Returns the item at an index.";
     "lrange" 4 List ReadOnly First "" range, "Returns the items between two indexes.";
     "lpos" -3 List ReadOnly First "RANK COUNT MAXLEN" search, "Returns the indexes of an item.";
     "lset" 4 List Write First "" set, "Replaces the item at an index.";
@@ -106,16 +106,6 @@ fn move_item(mut words: Words<'_>, ends: Option<(End, End)>) -> Parsed<'_> {
     } else {
         List::blocking(key, change, words.timeout()?)
     }
-}
-
-/// `LLEN`.
-fn size(mut words: Words<'_>) -> Parsed<'_> {
-    List::read(words.word()?, ListRead::Size)
-}
-
-/// `LINDEX`.
-fn get(mut words: Words<'_>) -> Parsed<'_> {
-    List::read(words.word()?, ListRead::Get(words.integer()?))
 }
 
 fn range(mut words: Words<'_>) -> Parsed<'_> {

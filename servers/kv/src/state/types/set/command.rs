@@ -20,8 +20,8 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "smove" 4 Set Write FirstTwo "" move_member, "Moves a member to another set.";
     "scard" 2 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::Size), "Counts the members.";
     "smembers" 2 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::All), "Returns all members.";
-    "sismember" 3 Set ReadOnly First "" has, "Returns whether there is such a member.";
-    "smismember" -3 Set ReadOnly First "" has_each, "Returns for each member whether it is there.";
+    "sismember" 3 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::Has(words.word()?)), "Returns whether there is such a member.";
+    "smismember" -3 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::HasEach(words.rest())), "Returns for each member whether it is there.";
     "srandmember" -2 Set ReadOnly First "" sample, "Returns random members.";
     "sscan" -3 Set ReadOnly First "MATCH COUNT" scan, "Returns some members, and where to go on.";
     "sunion" -2 Set ReadOnly All "" |words| combine(words, Union), "Returns the union of sets.";
@@ -58,16 +58,6 @@ fn pop(mut words: Words<'_>) -> Parsed<'_> {
 fn move_member(mut words: Words<'_>) -> Parsed<'_> {
     let [key, to, member] = words.array()?;
     Set::write(key, SetChange::Move { to, member })
-}
-
-/// `SISMEMBER`.
-fn has(mut words: Words<'_>) -> Parsed<'_> {
-    Set::read(words.word()?, SetRead::Has(words.word()?))
-}
-
-/// `SMISMEMBER`.
-fn has_each(mut words: Words<'_>) -> Parsed<'_> {
-    Set::read(words.word()?, SetRead::HasEach(words.rest()))
 }
 
 /// `SRANDMEMBER key [count]`.

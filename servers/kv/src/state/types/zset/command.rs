@@ -19,9 +19,9 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "zadd" -4 SortedSet Write First "NX XX GT LT CH INCR" add, "Gives members scores.";
     "zincrby" 4 SortedSet Write First "" increment, "Adds to the score of a member.";
     "zrem" -3 SortedSet Write First "" remove, "Removes members.";
-    "zcard" 2 SortedSet ReadOnly First "" size, "Counts the members.";
-    "zscore" 3 SortedSet ReadOnly First "" score, "Returns the score of a member.";
-    "zmscore" -3 SortedSet ReadOnly First "" scores, "Returns the scores of members.";
+    "zcard" 2 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Size), "Counts the members.";
+    "zscore" 3 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Score(words.word()?)), "Returns the score of a member.";
+    "zmscore" -3 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Scores(words.rest())), "Returns the scores of members.";
     "zrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Min), "Counts the members before one.";
     "zrevrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Max), "Counts the members after one.";
     "zcount" 4 SortedSet ReadOnly First "" |words| count(words, By::Score), "Counts the members between two scores.";
@@ -146,18 +146,6 @@ fn remove(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let members = words.rest().into();
     SortedSet::write(key, Change::Remove { members })
-}
-
-fn size(mut words: Words<'_>) -> Parsed<'_> {
-    SortedSet::read(words.word()?, Read::Size)
-}
-
-fn score(mut words: Words<'_>) -> Parsed<'_> {
-    SortedSet::read(words.word()?, Read::Score(words.word()?))
-}
-
-fn scores(mut words: Words<'_>) -> Parsed<'_> {
-    SortedSet::read(words.word()?, Read::Scores(words.rest()))
 }
 
 fn rank(mut words: Words<'_>, from: End) -> Parsed<'_> {
