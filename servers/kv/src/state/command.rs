@@ -46,6 +46,7 @@ pub use sentinel::Sentinel;
 pub use shard::{Shard, SlotList};
 pub use words::Block;
 pub(crate) use words::Words;
+pub(crate) use write::untimed;
 pub use write::{SetExpiry, When, Write};
 
 /// The result of parsing a request.
@@ -365,7 +366,8 @@ fn name<'a>(what: &str, name: &'a [u8]) -> Result<&'a [u8], CommandError> {
     }
 }
 
-/// Parses a subcommand `word` for which `command` has no parser of its own: `HELP`, or an unknown one.
+/// Parses a subcommand `word` for which `command` has no parser of its own: `HELP`, or an unknown
+/// one.
 pub(crate) fn help_or_unknown(command: &'static str, word: &[u8]) -> Parsed<'static> {
     if is(word, "HELP") {
         Ok(Command::Describe(Describe::Help(command)))

@@ -7,8 +7,9 @@
 use super::{BitChange, BitRead, Operator, Span, field};
 use crate::state::command::table::{Specification, commands};
 use crate::state::command::{
-    Command, CommandError, Parsed, Read, Words, Write, integer, is, signed,
+    Command, CommandError, Parsed, Read, Words, integer, is, signed, untimed,
 };
+use crate::state::operation::Change;
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
     "setbit" 4 Bitmap Write First "" set, "Sets or clears a bit, and returns what it was.";
@@ -28,7 +29,7 @@ fn read<'a>(key: &'a [u8], read: BitRead<'a>) -> Parsed<'a> {
 }
 
 fn write<'a>(key: &'a [u8], change: BitChange<'a>) -> Parsed<'a> {
-    Ok(Command::Write(Write::Bits(key, change)))
+    untimed(Change::Bits(key, change))
 }
 
 /// Parses an offset in units of `width` bits, and returns it in bits.

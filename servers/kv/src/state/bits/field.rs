@@ -61,7 +61,6 @@ pub(super) fn parse(words: Strings<'_>) -> Result<Vec<Field>, CommandError> {
 
         let type_name = next()?;
         let position = next()?;
-
         // An invalid number is reported last, after any error in the type or the offset.
         let action = match name.to_ascii_uppercase().as_slice() {
             b"GET" => Ok(Action::Get),

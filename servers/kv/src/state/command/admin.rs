@@ -198,9 +198,3 @@ pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
 pub(super) fn raft_upgrade(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::RaiseBounds))
 }
-
-/// `RAFT.TRIAL` writes an entry that builds without the feature cannot decode, to test upgrades.
-#[cfg(feature = "trial")]
-pub(super) fn raft_trial(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Write(super::Write::Trial))
-}

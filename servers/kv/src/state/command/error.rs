@@ -20,12 +20,10 @@ pub enum CommandError {
     Unknown(Box<str>, Box<str>),
     /// The command has no such subcommand. Holds the names of both.
     Subcommand(&'static str, Box<str>),
-
     /// Options that do not exist or contradict each other.
     Syntax,
     /// A number was expected.
     NotAnInteger,
-
     /// `HELLO` with a version other than 2 and 3.
     Protocol,
     /// Any other invalid argument; holds the message.

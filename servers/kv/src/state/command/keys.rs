@@ -5,9 +5,11 @@
 //! and passes `Words`, a cursor over the arguments after the command's name.
 
 use crate::state::answer::{SCAN_MAX, limited};
-use crate::state::operation::{Answer, Comparison, Condition, ExpireCondition, Strings};
+use crate::state::operation::{Answer, Change, Comparison, Condition, ExpireCondition, Strings};
 
-use super::{Command, CommandError, Parsed, Read, SetExpiry, When, Words, Write, is, unsigned};
+use super::{
+    Command, CommandError, Parsed, Read, SetExpiry, When, Words, Write, is, unsigned, untimed,
+};
 
 /// The longest relative expiry. Added to a Unix time below 2^43 milliseconds (the year 2248), it
 /// still fits an `i64`.
@@ -147,16 +149,6 @@ pub(super) fn set_expiring<'a>(mut words: Words<'a>, unit: Unit, name: &str) -> 
     }))
 }
 
-/// Parses `MSET`.
-pub(super) fn set_many(words: Words<'_>) -> Parsed<'_> {
-    pairs(words, "mset").map(|pairs| Command::Write(Write::SetMany(pairs)))
-}
-
-/// Parses `MSETNX`.
-pub(super) fn set_many_new(words: Words<'_>) -> Parsed<'_> {
-    pairs(words, "msetnx").map(|pairs| Command::Write(Write::SetManyNew(pairs)))
-}
-
 /// The remaining arguments, whose number must be even. `name` is the command's name, for the error.
 pub(crate) fn pairs<'a>(words: Words<'a>, name: &str) -> Result<Strings<'a>, CommandError> {
     let pairs = words.rest();
@@ -169,12 +161,7 @@ pub(crate) fn pairs<'a>(words: Words<'a>, name: &str) -> Result<Strings<'a>, Com
 pub(super) fn append(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let value = words.word()?;
-    Ok(Command::Write(Write::Append { key, value }))
-}
-
-/// Parses `GETDEL`.
-pub(super) fn take(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Write(Write::Take(words.word()?)))
+    untimed(Change::Append { key, value })
 }
 
 /// Parses `GETEX`.
@@ -213,14 +200,14 @@ pub(super) fn delete_if(mut words: Words<'_>) -> Parsed<'_> {
         b"IFNE" => Comparison::Different(value),
         _ => return Err("Invalid condition. Use IFEQ or IFNE".into()),
     };
-    Ok(Command::Write(Write::DeleteIf { key, comparison }))
+    untimed(Change::DeleteIf { key, comparison })
 }
 
 /// Parses `DELIFEQ key value`.
 pub(super) fn delete_if_equal(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let comparison = Comparison::Equal(words.word()?);
-    Ok(Command::Write(Write::DeleteIf { key, comparison }))
+    untimed(Change::DeleteIf { key, comparison })
 }
 
 pub(super) fn delete(words: Words<'_>) -> Parsed<'_> {
@@ -230,20 +217,20 @@ pub(super) fn delete(words: Words<'_>) -> Parsed<'_> {
 /// Parses `INCR` or `DECR`.
 pub(super) fn add(mut words: Words<'_>, by: i64) -> Parsed<'_> {
     let key = words.word()?;
-    Ok(Command::Write(Write::Add { key, by }))
+    untimed(Change::Add { key, by })
 }
 
 pub(super) fn increment_by(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let by = words.integer()?;
-    Ok(Command::Write(Write::Add { key, by }))
+    untimed(Change::Add { key, by })
 }
 
 pub(super) fn decrement_by(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let by = words.integer()?;
     let by = by.checked_neg().ok_or("decrement would overflow")?;
-    Ok(Command::Write(Write::Add { key, by }))
+    untimed(Change::Add { key, by })
 }
 
 /// Parses `EXPIRE` and its variants. Unlike in `SET`, the amount may be zero or negative.
@@ -279,10 +266,6 @@ pub(super) fn expire<'a>(mut words: Words<'a>, unit: Unit, name: &str) -> Parsed
         (_, false, false, false) => ExpireCondition::Always,
     };
     Ok(Command::Write(Write::Expire { key, at, condition }))
-}
-
-pub(super) fn persist(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Write(Write::Persist(words.word()?)))
 }
 
 /// Parses `FLUSHALL` or `FLUSHDB`.

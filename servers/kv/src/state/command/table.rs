@@ -13,12 +13,12 @@ use super::SubscriptionKind::{Channel, Pattern, Shard};
 use super::keys::Unit;
 use super::{
     Command, CommandError, Describe, Parsed, Raft, Read, Scan, Script, Session, Source,
-    Transaction, Words,
+    Transaction, Words, untimed,
 };
 use super::{admin, client, inspect, keys, pubsub, script, sentinel, value};
 use crate::base::timestamp::Now;
 use crate::state::answer::bulks;
-use crate::state::operation::{Answer, Condition};
+use crate::state::operation::{Answer, Change, Condition};
 use crate::state::{bits, types};
 use resp::decode::Args;
 use resp::encode::Encoder;
@@ -295,14 +295,14 @@ static GENERAL: &[Specification] = rows! {
     "exec" 1 Transactions Fast None "" |_| Ok(Command::Transaction(Transaction::Exec)), "Lets the commands of a transaction take place, all or none.";
     "del" -2 Generic Write All "" keys::delete, "Removes keys.";
     "mget" -2 String ReadOnly All "" |words| Ok(Command::Read(Read::GetMany(words.rest()))), "Returns the values of keys.";
-    "mset" -3 String Write EveryOther "" keys::set_many, "Gives keys values, all at once.";
+    "mset" -3 String Write EveryOther "" |words| untimed(Change::SetMany(keys::pairs(words, "mset")?)), "Gives keys values, all at once.";
     "ping" -1 Connection Fast None "" admin::ping, "Answers PONG, or the argument.";
     "exists" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
     "expire" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::Seconds, "expire"), "Lets a key go away after seconds.";
     "pexpire" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::Millis, "pexpire"), "Lets a key go away after milliseconds.";
     "expireat" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::UnixSeconds, "expireat"), "Lets a key go away at a Unix time in seconds.";
     "pexpireat" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::UnixMillis, "pexpireat"), "Lets a key go away at a Unix time in milliseconds.";
-    "persist" 2 Generic Write First "" keys::persist, "Lets a key stay.";
+    "persist" 2 Generic Write First "" |mut words| untimed(Change::Persist { key: words.word()? }), "Lets a key stay.";
     "ttl" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::LifetimeSeconds(words.word()?))), "Returns how many seconds a key stays.";
     "pttl" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::LifetimeMillis(words.word()?))), "Returns how many milliseconds a key stays.";
     "decr" 2 String Write First "" |words| keys::add(words, -1), "Subtracts one from the number a key holds.";
@@ -311,9 +311,9 @@ static GENERAL: &[Specification] = rows! {
     "setnx" 3 String Write First "" |words| keys::set_with(words, Condition::IfAbsent, Answer::Count), "Gives a key a value unless it has one.";
     "setex" 4 String Write First "" |words| keys::set_expiring(words, Unit::Seconds, "setex"), "Gives a key a value for seconds.";
     "psetex" 4 String Write First "" |words| keys::set_expiring(words, Unit::Millis, "psetex"), "Gives a key a value for milliseconds.";
-    "msetnx" -3 String Write EveryOther "" keys::set_many_new, "Gives keys values, unless one of them has one.";
+    "msetnx" -3 String Write EveryOther "" |words| untimed(Change::SetManyNew(keys::pairs(words, "msetnx")?)), "Gives keys values, unless one of them has one.";
     "append" 3 String Write First "" keys::append, "Adds to the value of a key.";
-    "getdel" 2 String Write First "" keys::take, "Removes a key and returns its value.";
+    "getdel" 2 String Write First "" |mut words| untimed(Change::Take { key: words.word()? }), "Removes a key and returns its value.";
     "getex" -2 String Write First "EX PX EXAT PXAT PERSIST" keys::get_and_expire, "Returns the value of a key and sets how long it stays.";
     "delex" -2 String Write First "IFEQ IFNE" keys::delete_if, "Removes a key if its value is equal or different.";
     "delifeq" 3 String Write First "" keys::delete_if_equal, "Removes a key if its value is equal.";
@@ -383,8 +383,9 @@ static GENERAL: &[Specification] = rows! {
     "raft.status" 1 Raft Admin None "" |_| Ok(Command::Raft(Raft::Status)), "Returns what this node knows of the group.";
     "raft.noop" 1 Raft Write None "" admin::raft_noop, "Commits an entry that changes nothing.";
     "raft.upgrade" 1 Raft Write None "" admin::raft_upgrade, "Raises the log to the latest version, which older nodes cannot read.";
+    // For tests of upgrades: builds without the feature cannot decode this entry.
     #[cfg(feature = "trial")]
-    "raft.trial" 1 Raft Write None "" admin::raft_trial, "Writes an entry that only a later release reads.";
+    "raft.trial" 1 Raft Write None "" |_| untimed(Change::Trial), "Writes an entry that only a later release reads.";
 };
 
 /// Every command.

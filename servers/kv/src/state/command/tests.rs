@@ -204,7 +204,7 @@ fn numbers_are_read_as_strictly_as_redis_does() {
 
 #[test]
 fn counters_name_their_amount() {
-    let add = |by| Command::Write(Write::Add { key: b"k", by });
+    let add = |by| Command::Write(Write::Untimed(Change::Add { key: b"k", by }));
     ok("INCR k", add(1));
     ok("DECR k", add(-1));
     ok("INCRBY k -7", add(-7));

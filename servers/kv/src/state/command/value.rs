@@ -5,12 +5,12 @@
 //! over the arguments after the command's name. Most of these commands become a `ValueChange`,
 //! which every replica applies to the key's current value.
 
-use super::{Command, CommandError, Parsed, Read, When, Words, Write};
-use crate::state::operation::ValueChange;
+use super::{Command, CommandError, Parsed, Read, When, Words, Write, untimed};
+use crate::state::operation::{Change, ValueChange};
 use crate::state::store::Dump;
 
 fn change<'a>(key: &'a [u8], change: ValueChange<'a>) -> Parsed<'a> {
-    Ok(Command::Write(Write::Value(key, change)))
+    untimed(Change::Value(key, change))
 }
 
 /// Parses `INCRBYFLOAT key increment`. The increment stays text until the write is applied.

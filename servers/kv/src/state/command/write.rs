@@ -7,17 +7,15 @@
 //!
 //! A few variants are not client commands: the leader proposes them for its own purposes.
 
-use super::Block;
+use super::{Block, Command, Parsed};
 use crate::base::timestamp::{Now, Timestamp};
-use crate::state::bits::BitChange;
 use crate::state::operation::{
-    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation, Part, ShardChange,
-    Strings, Transaction, ValueChange,
+    Answer, Change, Condition, ExpireCondition, Expiry, Operation, Part, ShardChange, Strings,
+    Transaction,
 };
 use crate::state::store::Dump;
 use crate::state::types::TypedChange;
 use crate::state::types::stream::GroupRead;
-use crate::state::types::zset::Places;
 
 /// A command that changes the map, with times as the client gave them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,41 +33,14 @@ pub enum Write<'a> {
         /// `GET`.
         answer: Answer,
     },
-    /// `MSET`: key, value, key, value.
-    SetMany(Strings<'a>),
-    /// `MSETNX`.
-    SetManyNew(Strings<'a>),
-    /// `APPEND`.
-    Append {
-        /// The key.
-        key: &'a [u8],
-        /// The bytes to append.
-        value: &'a [u8],
-    },
     /// `DEL`, `UNLINK`.
     Delete(Strings<'a>),
-    /// `DELEX` with `IFEQ` or `IFNE`, `DELIFEQ`.
-    DeleteIf {
-        /// The key.
-        key: &'a [u8],
-        /// The comparison that the value must satisfy.
-        comparison: Comparison<'a>,
-    },
-    /// `GETDEL`.
-    Take(&'a [u8]),
     /// `GETEX` with an option.
     GetAndExpire {
         /// The key.
         key: &'a [u8],
         /// The new expiry, or `None` for `PERSIST`.
         at: Option<When>,
-    },
-    /// `INCR`, `DECR`, `INCRBY`, `DECRBY`.
-    Add {
-        /// The key.
-        key: &'a [u8],
-        /// The amount to add.
-        by: i64,
     },
     /// `EXPIRE`, `PEXPIRE`, `EXPIREAT`, `PEXPIREAT`.
     Expire {
@@ -80,8 +51,6 @@ pub enum Write<'a> {
         /// `NX`, `XX`, `GT`, `LT`.
         condition: ExpireCondition,
     },
-    /// `PERSIST`.
-    Persist(&'a [u8]),
     /// A change to a collection, with its first key.
     Typed(&'a [u8], TypedChange<'a>),
     /// A pop that waits for an item: its first key, the pop, and the timeout. In a transaction or a
@@ -89,12 +58,6 @@ pub enum Write<'a> {
     Blocking(&'a [u8], TypedChange<'a>, Block),
     /// `XREADGROUP`, with its `BLOCK` timeout. In a transaction or a script it does not wait.
     ReadGroup(GroupRead<'a>, Option<Block>),
-    /// `INCRBYFLOAT`, `SETRANGE`, `RENAME`, `RENAMENX`, `COPY`.
-    Value(&'a [u8], ValueChange<'a>),
-    /// A change to a bitmap or a HyperLogLog.
-    Bits(&'a [u8], BitChange<'a>),
-    /// `GEOADD`.
-    Places(&'a [u8], Places<'a>),
     /// `RESTORE`: the key, its expiry, and the serialized value.
     Restore(&'a [u8], Option<When>, Dump<'a>),
     /// Makes every replica check later entries against the work [budget](crate::base::budget). The
@@ -120,9 +83,8 @@ pub enum Write<'a> {
     },
     /// `EXEC`.
     Transaction(Transaction<'a>),
-    /// `RAFT.TRIAL`: a write that only a later release can decode, for tests of upgrades.
-    #[cfg(feature = "trial")]
-    Trial,
+    /// Any other write. It has no time in it, and so enters the log as it is.
+    Untimed(Change<'a>),
 }
 
 /// The expiry option of `SET`.
@@ -164,7 +126,10 @@ impl<'a> Write<'a> {
     pub fn only_deletes(&self) -> bool {
         match self {
             Self::Typed(_, change) | Self::Blocking(_, change, _) => change.only_deletes(),
-            Self::Delete(_) | Self::DeleteIf { .. } | Self::Take(_) | Self::Clear => true,
+            Self::Delete(_) | Self::Clear => true,
+            Self::Untimed(change) => {
+                matches!(change, Change::DeleteIf { .. } | Change::Take { .. })
+            }
             // A large deletion may have to wait for this entry, so the entry counts as a deletion.
             Self::RaiseBounds => true,
             _ => false,
@@ -206,30 +171,21 @@ impl<'a> Write<'a> {
                 },
                 answer,
             },
-            Self::SetMany(strings) => Change::SetMany(strings),
-            Self::SetManyNew(strings) => Change::SetManyNew(strings),
-            Self::Append { key, value } => Change::Append { key, value },
+            Self::Untimed(change) => change,
             Self::Delete(keys) => Change::Delete(keys),
-            Self::Take(key) => Change::Take { key },
-            Self::DeleteIf { key, comparison } => Change::DeleteIf { key, comparison },
             Self::GetAndExpire { key, at } => {
                 let at = at.map(|at| at.since(now));
                 Change::GetAndExpire { key, at }
             }
-            Self::Add { key, by } => Change::Add { key, by },
             Self::Expire { key, at, condition } => {
                 let at = at.since(now);
                 Change::Expire { key, at, condition }
             }
-            Self::Persist(key) => Change::Persist { key },
             Self::Typed(key, change) | Self::Blocking(key, change, _) => {
                 let time = change.is_timed().then_some(now.time);
                 Change::Typed(key, time.unwrap_or_default(), change)
             }
             Self::ReadGroup(read, _) => Change::ReadGroup(now.time, read),
-            Self::Value(key, change) => Change::Value(key, change),
-            Self::Bits(key, change) => Change::Bits(key, change),
-            Self::Places(key, places) => Change::Places(key, places),
             Self::Restore(key, at, dump) => Change::Restore(key, at.map(|at| at.since(now)), dump),
             Self::EnforceBudget => Change::EnforceBudget,
             Self::RaiseBounds => Change::RaiseBounds,
@@ -246,8 +202,6 @@ impl<'a> Write<'a> {
                 is_sharded,
             },
             Self::Transaction(transaction) => Change::Transaction(transaction),
-            #[cfg(feature = "trial")]
-            Self::Trial => Change::Trial,
         }
     }
 
@@ -271,24 +225,13 @@ impl<'a> Write<'a> {
     /// node serves all slots of a group.
     pub fn first_key(&self) -> Option<&'a [u8]> {
         match *self {
-            Self::Set { key, .. } | Self::Add { key, .. } | Self::Value(key, _) => Some(key),
-            Self::Append { key, .. } | Self::DeleteIf { key, .. } => Some(key),
-            Self::Expire { key, .. } | Self::GetAndExpire { key, .. } => Some(key),
-            Self::Take(key)
-            | Self::Persist(key)
-            | Self::Bits(key, _)
-            | Self::Places(key, _)
-            | Self::Restore(key, ..)
-            | Self::Typed(key, _)
-            | Self::Blocking(key, ..) => Some(key),
-            Self::ReadGroup(read, _) => read.keys.iter().next(),
-            Self::Publish { channel, .. } => Some(channel),
-            Self::SetMany(strings) | Self::SetManyNew(strings) => strings.iter().next(),
-            Self::Delete(strings) => strings.iter().next(),
-            Self::Clear | Self::Transaction(_) | Self::Shard(_) => None,
-            Self::EnforceBudget | Self::RaiseBounds | Self::Part(..) => None,
-            #[cfg(feature = "trial")]
-            Self::Trial => None,
+            Self::Set { key, .. } | Self::Publish { channel: key, .. } => Some(key),
+            _ => self.change(Now::default()).own_keys().next(),
         }
     }
+}
+
+/// Builds the parsed command for a change that has no time in it.
+pub(crate) fn untimed(change: Change<'_>) -> Parsed<'_> {
+    Ok(Command::Write(Write::Untimed(change)))
 }

@@ -10,7 +10,8 @@ use resp::decode::Args;
 use super::{GeoRead, LIMITS, Places, Point, Search};
 use crate::state::answer::limited;
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{Command, CommandError, Parsed, Words, Write, is};
+use crate::state::command::{CommandError, Parsed, Words, is, untimed};
+use crate::state::operation::Change;
 use crate::state::types::Registered;
 use crate::state::types::zset::command::{Checked, flags, float, refuse_if};
 use crate::state::types::zset::operation::Rule;
@@ -74,7 +75,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
         rule,
         counts_changes,
     };
-    Ok(Command::Write(Write::Places(key, places)))
+    untimed(Change::Places(key, places))
 }
 
 /// `GEODIST key member member [unit]`.
