@@ -4,9 +4,10 @@
 //! A type defines its commands, its *changes* (the writes that go into the log), its reads, the
 //! cost of each under the request [budget](crate::base::budget), and its form in a snapshot.
 //!
-//! To add a type, implement the trait and add a row to `value_types!` below. Transactions, `WATCH`,
-//! scripts, notifications, snapshots, backups, the quota and the commands about keys then work
-//! with it. Its kind of log entry needs a new [`Version`](crate::base::version::Version).
+//! To add a type, implement that trait, and `CollectionChange` and `CollectionRead` for its changes
+//! and reads. Then add a row to `value_types!` below. Transactions, `WATCH`, scripts,
+//! notifications, snapshots, backups, the quota and the commands about keys then work with it. Its
+//! kind of log entry needs a new [`Version`](crate::base::version::Version).
 
 pub mod hash;
 pub mod list;
@@ -66,7 +67,7 @@ pub(crate) struct Context {
     pub(crate) audience: Audience,
 }
 
-/// The commands, costs and stored form of one type of value.
+/// The commands and the stored form of one type of value.
 ///
 /// Scripts and snapshots clone a value before it changes, so clones must share their memory.
 pub(crate) trait ValueType: Clone + Default + Footprint {
@@ -77,51 +78,8 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
     /// Whether its changes carry a time of their own in the log.
     const IS_TIMED: bool = false;
 
-    /// A write as it is stored in the log, without its first key.
-    type Change<'a>: Layout<'a>;
-    /// A read, without its first key.
-    type Read<'a>;
-
-    /// The name of a change in keyspace notifications.
-    fn event(change: &Self::Change<'_>) -> &'static str;
-
-    /// Whether a change can only make the map smaller.
-    fn only_deletes(change: &Self::Change<'_>) -> bool;
-
-    /// Visits every key that a change reads or writes, except the first.
-    fn other_keys<'a>(_: &Self::Change<'a>, _visit: &mut dyn FnMut(&'a [u8])) {}
-
-    /// Visits every key of a read, except the first.
-    fn other_keys_read<'a>(_: &Self::Read<'a>, _visit: &mut dyn FnMut(&'a [u8])) {}
-
-    /// Counts the work and the memory of a change before it is applied.
-    fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Self::Change<'a>);
-
-    /// Applies a change. The result may depend only on the change and on the values of its keys.
-    fn apply(
-        store: &mut Store,
-        key: &[u8],
-        change: &Self::Change<'_>,
-        context: Context,
-    ) -> Result<Outcome, WrongType>;
-
-    /// Answers a read, and spends its work from the encoder's budget. An error writes nothing.
-    fn answer(
-        store: &Store,
-        key: &[u8],
-        read: &Self::Read<'_>,
-        now: Timestamp,
-        encoder: &mut Encoder<'_>,
-    ) -> Result<(), WrongType>;
-
-    /// For a pop that can block, returns its source keys after the first, and the number of items
-    /// that it wants. `None` for any other change.
-    fn demand<'a>(_: &Self::Change<'a>) -> Option<(Strings<'a>, u64)> {
-        None
-    }
-
-    /// Restricts a blocking pop to its first key.
-    fn drop_other_sources(_: &mut Self::Change<'_>) {}
+    type Change<'a>: CollectionChange<'a>;
+    type Read<'a>: CollectionRead<'a>;
 
     /// The number of items that blocking pops can take from this value.
     fn supply(&self) -> usize {
@@ -143,6 +101,48 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
 
     /// Passes to `emit` the commands that recreate the value under a missing key.
     fn export(&self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()>;
+}
+
+/// A write to one type of value as it is stored in the log, without its first key.
+pub(crate) trait CollectionChange<'a>: Layout<'a> {
+    /// The name of the change in keyspace notifications.
+    fn event(&self) -> &'static str;
+
+    /// Whether the change can only make the map smaller.
+    fn only_deletes(&self) -> bool;
+
+    /// Visits every key that the change reads or writes, except the first.
+    fn other_keys(&self, _visit: &mut dyn FnMut(&'a [u8])) {}
+
+    /// Counts the work and the memory of the change before it is applied.
+    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]);
+
+    /// Applies the change. The result may depend only on the change and on the values of its keys.
+    fn apply(&self, store: &mut Store, key: &[u8], context: Context) -> Result<Outcome, WrongType>;
+
+    /// For a pop that can block, returns its source keys after the first, and the number of items
+    /// that it wants. `None` for any other change.
+    fn demand(&self) -> Option<(Strings<'a>, u64)> {
+        None
+    }
+
+    /// Restricts a blocking pop to its first key.
+    fn drop_other_sources(&mut self) {}
+}
+
+/// A read of one type of value, without its first key.
+pub(crate) trait CollectionRead<'a> {
+    /// Visits every key of the read, except the first.
+    fn other_keys(&self, _visit: &mut dyn FnMut(&'a [u8])) {}
+
+    /// Answers the read, and spends its work from the encoder's budget. An error writes nothing.
+    fn answer(
+        &self,
+        store: &Store,
+        key: &[u8],
+        now: Timestamp,
+        encoder: &mut Encoder<'_>,
+    ) -> Result<(), WrongType>;
 }
 
 /// Conversions between one type and the enums of all types. `value_types!` implements it.
@@ -167,7 +167,10 @@ pub(crate) trait Registered: ValueType {
 
     /// Builds the parsed command for a pop that waits while its reply would be null.
     fn blocking<'a>(key: &'a [u8], change: Self::Change<'a>, block: Block) -> Parsed<'a> {
-        if Self::demand(&change).is_some_and(|(others, _)| others.len() >= BLOCKED_KEYS_MAX) {
+        if change
+            .demand()
+            .is_some_and(|(others, _)| others.len() >= BLOCKED_KEYS_MAX)
+        {
             return Err("a client may block on at most 4096 keys".into());
         }
         Ok(Command::Write(Write::Blocking(

@@ -13,8 +13,8 @@
 //! counted: each byte is freed only once, and a delete must not be refused.
 //!
 //! **These numbers are part of the log's format**, and change only with a new version. A new kind
-//! of change needs an arm in `Estimate::add` or in `ValueType::estimate`, which subjects it to the
-//! budget and to `--max-memory`.
+//! of change needs an arm in `Estimate::add` or in `CollectionChange::estimate`, which subjects it
+//! to the budget and to `--max-memory`.
 
 use std::collections::HashMap;
 

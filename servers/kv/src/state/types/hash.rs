@@ -18,11 +18,9 @@ use std::io;
 use std::sync::Arc;
 
 use hashring::hash::xx64;
-use resp::encode::Encoder;
 
-use super::{Context, EmitCommand, Flush, ValueType};
+use super::{CollectionChange, Context, EmitCommand, Flush, ValueType};
 use crate::base::budget;
-use crate::base::timestamp::Timestamp;
 use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout, decimal, decimal_sum, integer};
 use crate::state::store::{
@@ -278,44 +276,6 @@ impl ValueType for Hash {
     type Change<'a> = HashChange<'a>;
     type Read<'a> = HashRead<'a>;
 
-    fn event(change: &HashChange<'_>) -> &'static str {
-        match change {
-            HashChange::Set { .. } | HashChange::SetNew { .. } => "hset",
-            HashChange::Delete { .. } => "hdel",
-            HashChange::Add { .. } => "hincrby",
-            HashChange::AddDecimal { .. } => "hincrbyfloat",
-        }
-    }
-
-    fn only_deletes(change: &HashChange<'_>) -> bool {
-        matches!(change, HashChange::Delete { .. })
-    }
-
-    fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Self::Change<'a>) {
-        estimate.hash(key, change);
-    }
-
-    fn apply(
-        store: &mut Store,
-        key: &[u8],
-        change: &HashChange<'_>,
-        _: Context,
-    ) -> Result<Outcome, WrongType> {
-        Ok(store.edit::<Self>(key, |hash| hash.change(change)))
-    }
-
-    fn answer(
-        store: &Store,
-        key: &[u8],
-        read: &HashRead<'_>,
-        now: Timestamp,
-        encoder: &mut Encoder<'_>,
-    ) -> Result<(), WrongType> {
-        let current = store.get(key, now)?;
-        answer::read(current.unwrap_or(&Self::default()), read, encoder);
-        Ok(())
-    }
-
     fn digest(&self) -> u64 {
         match &self.0 {
             Form::Small(bytes) => xx64(0, bytes),
@@ -369,6 +329,29 @@ impl ValueType for Hash {
     fn export(&self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()> {
         self.iter()
             .try_for_each(|(field, value)| emit(&[b"HSET", key, field, value]))
+    }
+}
+
+impl<'a> CollectionChange<'a> for HashChange<'a> {
+    fn event(&self) -> &'static str {
+        match self {
+            Self::Set { .. } | Self::SetNew { .. } => "hset",
+            Self::Delete { .. } => "hdel",
+            Self::Add { .. } => "hincrby",
+            Self::AddDecimal { .. } => "hincrbyfloat",
+        }
+    }
+
+    fn only_deletes(&self) -> bool {
+        matches!(self, Self::Delete { .. })
+    }
+
+    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        estimate.hash(key, self);
+    }
+
+    fn apply(&self, store: &mut Store, key: &[u8], _: Context) -> Result<Outcome, WrongType> {
+        Ok(store.edit::<Hash>(key, |hash| hash.change(self)))
     }
 }
 

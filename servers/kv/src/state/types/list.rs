@@ -18,15 +18,13 @@ use core::ops::Range;
 use std::io;
 
 use hashring::hash::xx64;
-use resp::encode::Encoder;
 
-use super::{Context, EmitCommand, Flush, ValueType, members};
-use crate::base::timestamp::Timestamp;
+use super::{EmitCommand, Flush, ValueType, members};
 use crate::state::answer::limited;
 use crate::state::command::table::Specification;
-use crate::state::operation::{DecodeError, Layout, Strings};
+use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::member::Member;
-use crate::state::store::{Estimate, Footprint, Input, Outcome, Sorted, Store, WrongType};
+use crate::state::store::{Footprint, Input, Sorted};
 
 pub use answer::{ListRead, Search};
 pub use operation::{End, ListChange};
@@ -152,72 +150,6 @@ impl ValueType for List {
 
     type Change<'a> = ListChange<'a>;
     type Read<'a> = ListRead<'a>;
-
-    fn event(change: &ListChange<'_>) -> &'static str {
-        match *change {
-            ListChange::Push { end, .. } | ListChange::Move { onto: end, .. } => end.push_event(),
-            ListChange::Pop { end, .. } | ListChange::PopFirst { end, .. } => end.pop_event(),
-            ListChange::Set { .. } => "lset",
-            ListChange::Insert { .. } => "linsert",
-            ListChange::Remove { .. } => "lrem",
-            ListChange::Trim { .. } => "ltrim",
-        }
-    }
-
-    fn only_deletes(change: &ListChange<'_>) -> bool {
-        use ListChange::{Pop, PopFirst, Remove, Trim};
-        matches!(
-            change,
-            Pop { .. } | PopFirst { .. } | Remove { .. } | Trim { .. }
-        )
-    }
-
-    fn other_keys<'a>(change: &Self::Change<'a>, visit: &mut dyn FnMut(&'a [u8])) {
-        match *change {
-            ListChange::PopFirst { others, .. } => others.iter().for_each(visit),
-            ListChange::Move { to, .. } => visit(to),
-            _ => {}
-        }
-    }
-
-    fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Self::Change<'a>) {
-        cost::add(estimate, key, change);
-    }
-
-    fn apply(
-        store: &mut Store,
-        key: &[u8],
-        change: &ListChange<'_>,
-        context: Context,
-    ) -> Result<Outcome, WrongType> {
-        changes::apply(store, key, change, context.audience)
-    }
-
-    fn answer(
-        store: &Store,
-        key: &[u8],
-        read: &ListRead<'_>,
-        now: Timestamp,
-        encoder: &mut Encoder<'_>,
-    ) -> Result<(), WrongType> {
-        let held = store.get(key, now)?;
-        answer::read(held.unwrap_or(&Self::default()), read, encoder);
-        Ok(())
-    }
-
-    fn demand<'a>(change: &Self::Change<'a>) -> Option<(Strings<'a>, u64)> {
-        match *change {
-            ListChange::PopFirst { others, count, .. } => Some((others, count.unwrap_or(1))),
-            ListChange::Move { .. } => Some((Strings::from(&[][..]), 1)),
-            _ => None,
-        }
-    }
-
-    fn drop_other_sources(change: &mut Self::Change<'_>) {
-        if let ListChange::PopFirst { others, .. } = change {
-            *others = Strings::from(&[][..]);
-        }
-    }
 
     fn supply(&self) -> usize {
         self.len()

@@ -2,7 +2,8 @@
 //!
 //! The store, the log and the parser handle every type through these enums: `Value` (borrowed),
 //! `Collection` (owned), `TypedChange` (a write) and `TypedRead`. Their methods dispatch to the
-//! [`ValueType`](super::ValueType) implementation of each variant, where they are documented.
+//! implementations of [`ValueType`](super::ValueType), `CollectionChange` and `CollectionRead` for
+//! each variant, and are documented in those traits.
 
 /// Takes one row for each type:
 ///
@@ -155,31 +156,31 @@ macro_rules! value_types {
             }
 
             pub(crate) fn event(&self) -> &'static str {
-                match self { $(Self::$type(change) => $type::event(change),)* }
+                match self { $(Self::$type(change) => change.event(),)* }
             }
 
             pub(crate) fn only_deletes(&self) -> bool {
-                match self { $(Self::$type(change) => $type::only_deletes(change),)* }
+                match self { $(Self::$type(change) => change.only_deletes(),)* }
             }
 
             pub(crate) fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
-                match self { $(Self::$type(change) => $type::other_keys(change, visit),)* }
+                match self { $(Self::$type(change) => change.other_keys(visit),)* }
             }
 
             pub(crate) fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
-                match self { $(Self::$type(change) => $type::estimate(estimate, key, change),)* }
+                match self { $(Self::$type(change) => change.estimate(estimate, key),)* }
             }
 
             pub(crate) fn apply(&self, store: &mut Store, key: &[u8], context: Context) -> Result<Outcome, WrongType> {
-                match self { $(Self::$type(change) => $type::apply(store, key, change, context),)* }
+                match self { $(Self::$type(change) => change.apply(store, key, context),)* }
             }
 
             pub(crate) fn demand(&self) -> Option<(Strings<'a>, u64)> {
-                match self { $(Self::$type(change) => $type::demand(change),)* }
+                match self { $(Self::$type(change) => change.demand(),)* }
             }
 
             pub(crate) fn drop_other_sources(&mut self) {
-                match self { $(Self::$type(change) => $type::drop_other_sources(change),)* }
+                match self { $(Self::$type(change) => change.drop_other_sources(),)* }
             }
 
             /// The number of items that this pop could take from `value`. It is 0 if the value has
@@ -191,11 +192,11 @@ macro_rules! value_types {
 
         impl<'a> TypedRead<'a> {
             pub(crate) fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
-                match self { $(Self::$type(read) => $type::other_keys_read(read, visit),)* }
+                match self { $(Self::$type(read) => read.other_keys(visit),)* }
             }
 
             pub(crate) fn answer(&self, store: &Store, key: &[u8], now: Timestamp, encoder: &mut Encoder<'_>) -> Result<(), WrongType> {
-                match self { $(Self::$type(read) => $type::answer(store, key, read, now, encoder),)* }
+                match self { $(Self::$type(read) => read.answer(store, key, now, encoder),)* }
             }
         }
     };

@@ -15,14 +15,12 @@ mod command;
 use std::io;
 
 use hashring::hash::xx64;
-use resp::encode::Encoder;
 
-use super::{Context, EmitCommand, Flush, ValueType, members};
-use crate::base::timestamp::Timestamp;
+use super::{EmitCommand, Flush, ValueType, members};
 use crate::state::command::table::Specification;
 use crate::state::operation::DecodeError;
 use crate::state::store::member::{Hashed, Member};
-use crate::state::store::{Estimate, Footprint, Input, Outcome, Sorted, Store, WrongType};
+use crate::state::store::{Footprint, Input, Sorted};
 
 pub use algebra::Operator;
 pub use answer::SetRead;
@@ -95,60 +93,6 @@ impl ValueType for Set {
 
     type Change<'a> = SetChange<'a>;
     type Read<'a> = SetRead<'a>;
-
-    fn event(change: &SetChange<'_>) -> &'static str {
-        match change {
-            SetChange::Add { .. } => "sadd",
-            SetChange::Remove { .. } | SetChange::Move { .. } => "srem",
-            SetChange::Pop { .. } => "spop",
-            SetChange::Store { operator, .. } => match operator {
-                Operator::Union => "sunionstore",
-                Operator::Intersection => "sinterstore",
-                Operator::Difference => "sdiffstore",
-            },
-        }
-    }
-
-    fn only_deletes(change: &SetChange<'_>) -> bool {
-        matches!(change, SetChange::Remove { .. } | SetChange::Pop { .. })
-    }
-
-    fn other_keys<'a>(change: &Self::Change<'a>, visit: &mut dyn FnMut(&'a [u8])) {
-        match *change {
-            SetChange::Move { to, .. } => visit(to),
-            SetChange::Store { sources, .. } => sources.iter().for_each(visit),
-            SetChange::Add { .. } | SetChange::Remove { .. } | SetChange::Pop { .. } => {}
-        }
-    }
-
-    fn other_keys_read<'a>(read: &Self::Read<'a>, visit: &mut dyn FnMut(&'a [u8])) {
-        if let SetRead::Combine(_, keys) | SetRead::CountCommon(keys, _) = read {
-            keys.iter().skip(1).for_each(visit);
-        }
-    }
-
-    fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Self::Change<'a>) {
-        changes::estimate(estimate, key, change);
-    }
-
-    fn apply(
-        store: &mut Store,
-        key: &[u8],
-        change: &SetChange<'_>,
-        _: Context,
-    ) -> Result<Outcome, WrongType> {
-        changes::apply(store, key, change)
-    }
-
-    fn answer(
-        store: &Store,
-        key: &[u8],
-        read: &SetRead<'_>,
-        now: Timestamp,
-        encoder: &mut Encoder<'_>,
-    ) -> Result<(), WrongType> {
-        answer::read(store, key, read, now, encoder)
-    }
 
     fn digest(&self) -> u64 {
         self.digest

@@ -23,13 +23,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use resp::encode::Encoder;
-
-use super::{Context, EmitCommand, Flush, ValueType};
-use crate::base::timestamp::Timestamp;
+use super::{EmitCommand, Flush, ValueType};
 use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout, Strings};
-use crate::state::store::{Estimate, Footprint, Input, Outcome, Sorted, Store, WrongType};
+use crate::state::store::{Footprint, Input, Sorted};
 
 pub use answer::Following;
 pub use command::{Follow, Span, StreamRead};
@@ -164,57 +161,6 @@ impl ValueType for Stream {
         self.groups
             .values_mut()
             .for_each(|group| group.shift_times(millis));
-    }
-
-    fn event(change: &StreamChange<'_>) -> &'static str {
-        match change {
-            StreamChange::Add { .. } => "xadd",
-            StreamChange::Trim { .. } => "xtrim",
-            StreamChange::Delete { .. } => "xdel",
-            StreamChange::SetId { .. } => "xsetid",
-            StreamChange::CreateGroup { .. } => "xgroup-create",
-            StreamChange::Group { change, .. } => match change {
-                GroupChange::Move { .. } => "xgroup-setid",
-                GroupChange::Destroy => "xgroup-destroy",
-                GroupChange::CreateConsumer { .. } => "xgroup-createconsumer",
-                GroupChange::DeleteConsumer { .. } => "xgroup-delconsumer",
-                // These changes cause no keyspace notification.
-                GroupChange::Acknowledge { .. }
-                | GroupChange::Claim { .. }
-                | GroupChange::ClaimNext { .. } => "",
-            },
-        }
-    }
-
-    fn only_deletes(change: &StreamChange<'_>) -> bool {
-        matches!(
-            change,
-            StreamChange::Trim { .. } | StreamChange::Delete { .. }
-        )
-    }
-
-    fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Self::Change<'a>) {
-        estimate.stream(key, change);
-    }
-
-    fn apply(
-        store: &mut Store,
-        key: &[u8],
-        change: &StreamChange<'_>,
-        context: Context,
-    ) -> Result<Outcome, WrongType> {
-        Ok(store.change_stream(key, context.time, change))
-    }
-
-    fn answer(
-        store: &Store,
-        key: &[u8],
-        read: &StreamRead<'_>,
-        now: Timestamp,
-        encoder: &mut Encoder<'_>,
-    ) -> Result<(), WrongType> {
-        answer::read(key, store.get(key, now)?, read, now, encoder);
-        Ok(())
     }
 
     fn digest(&self) -> u64 {

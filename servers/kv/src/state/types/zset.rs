@@ -24,13 +24,10 @@ mod tests;
 
 use std::io;
 
-use resp::encode::Encoder;
-
-use super::{Context, EmitCommand, Flush, ValueType};
-use crate::base::timestamp::Timestamp;
+use super::{EmitCommand, Flush, ValueType};
 use crate::state::command::table::Specification;
-use crate::state::operation::{DecodeError, Layout, Strings};
-use crate::state::store::{Estimate, Input, Outcome, Store, WrongType};
+use crate::state::operation::{DecodeError, Layout};
+use crate::state::store::Input;
 pub use answer::SortedSetRead;
 pub use changes::Popped;
 pub(crate) use geo::COMMANDS as GEO_COMMANDS;
@@ -45,63 +42,6 @@ impl ValueType for SortedSet {
 
     type Change<'a> = SortedSetChange<'a>;
     type Read<'a> = SortedSetRead<'a>;
-
-    fn event(change: &SortedSetChange<'_>) -> &'static str {
-        change.event()
-    }
-
-    fn only_deletes(change: &SortedSetChange<'_>) -> bool {
-        use SortedSetChange::{Pop, Remove, RemoveRange};
-        matches!(change, Remove { .. } | RemoveRange { .. } | Pop { .. })
-    }
-
-    fn other_keys<'a>(change: &Self::Change<'a>, visit: &mut dyn FnMut(&'a [u8])) {
-        change.other_keys(visit);
-    }
-
-    fn other_keys_read<'a>(read: &Self::Read<'a>, visit: &mut dyn FnMut(&'a [u8])) {
-        if let SortedSetRead::Combine(combination, _) | SortedSetRead::CountCommon(combination, _) =
-            read
-        {
-            combination.keys.iter().skip(1).for_each(visit);
-        }
-    }
-
-    fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Self::Change<'a>) {
-        cost::add(estimate, key, change);
-    }
-
-    fn apply(
-        store: &mut Store,
-        key: &[u8],
-        change: &SortedSetChange<'_>,
-        context: Context,
-    ) -> Result<Outcome, WrongType> {
-        changes::apply(store, key, change, context.audience)
-    }
-
-    fn answer(
-        store: &Store,
-        key: &[u8],
-        read: &SortedSetRead<'_>,
-        now: Timestamp,
-        encoder: &mut Encoder<'_>,
-    ) -> Result<(), WrongType> {
-        answer::read(store, key, read, now, encoder)
-    }
-
-    fn demand<'a>(change: &Self::Change<'a>) -> Option<(Strings<'a>, u64)> {
-        match *change {
-            SortedSetChange::Pop { others, count, .. } => Some((others, count)),
-            _ => None,
-        }
-    }
-
-    fn drop_other_sources(change: &mut Self::Change<'_>) {
-        if let SortedSetChange::Pop { others, .. } = change {
-            *others = Strings::from(&[][..]);
-        }
-    }
 
     fn supply(&self) -> usize {
         self.len()

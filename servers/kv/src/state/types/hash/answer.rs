@@ -6,7 +6,10 @@
 
 use super::{Hash, HashRead, Shown};
 use crate::base::budget::VISIT;
+use crate::base::timestamp::Timestamp;
 use crate::state::answer::{KEYS_MAX, SCAN_MAX, limited, matches, too_many};
+use crate::state::store::{Store, WrongType};
+use crate::state::types::CollectionRead;
 use crate::state::types::sample::ranks;
 use resp::Protocol;
 use resp::encode::Encoder;
@@ -14,63 +17,76 @@ use resp::encode::Encoder;
 /// A field and its value.
 type Pair<'a> = (&'a [u8], &'a [u8]);
 
-/// Charges a read to the encoder's budget, and writes its reply if it fits.
-pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) {
-    let steps = match *read {
-        HashRead::GetMany(fields) => fields.len() * hash.search_steps(),
-        HashRead::All(_) => hash.len().min(KEYS_MAX) * VISIT,
-        HashRead::Any => draw_steps(hash),
-        _ => hash.search_steps(),
-    };
-    if !encoder.spend(steps) {
-        return;
-    }
-
-    match *read {
-        HashRead::Get(field) => encoder.bulk_or_null(hash.get(field)),
-        HashRead::GetMany(fields) => {
-            encoder.array(fields.len());
-            fields
-                .iter()
-                .for_each(|field| encoder.bulk_or_null(hash.get(field)));
+impl CollectionRead<'_> for HashRead<'_> {
+    /// A missing key counts as an empty hash.
+    fn answer(
+        &self,
+        store: &Store,
+        key: &[u8],
+        now: Timestamp,
+        encoder: &mut Encoder<'_>,
+    ) -> Result<(), WrongType> {
+        let empty = Hash::default();
+        let hash = store.get(key, now)?.unwrap_or(&empty);
+        let steps = match *self {
+            Self::GetMany(fields) => fields.len() * hash.search_steps(),
+            Self::All(_) => hash.len().min(KEYS_MAX) * VISIT,
+            Self::Any => draw_steps(hash),
+            _ => hash.search_steps(),
+        };
+        if !encoder.spend(steps) {
+            return Ok(());
         }
-        HashRead::Exists(field) => encoder.count(hash.get(field).is_some().into()),
-        HashRead::Length(field) => encoder.count(hash.get(field).map_or(0, <[u8]>::len)),
-        HashRead::Size => encoder.count(hash.len()),
-        HashRead::All(_) if hash.len() > KEYS_MAX => too_many("use HSCAN", encoder),
-        HashRead::All(shown) => {
-            match shown {
-                Shown::Both => encoder.map(hash.len()),
-                Shown::Field | Shown::Value => encoder.array(hash.len()),
+
+        match *self {
+            Self::Get(field) => encoder.bulk_or_null(hash.get(field)),
+            Self::GetMany(fields) => {
+                encoder.array(fields.len());
+                fields
+                    .iter()
+                    .for_each(|field| encoder.bulk_or_null(hash.get(field)));
             }
-            hash.iter()
-                .for_each(|pair| write_pair(pair, shown, encoder));
-        }
-        HashRead::Any => encoder.bulk_or_null(draw(hash, 1).first().map(|(field, _)| *field)),
-        HashRead::Sample(count, shown) => sample(hash, count, shown, encoder),
-        HashRead::Scan(scan) => {
-            // `seen` counts the fields of this call, and `number` is a field's sequence number.
-            let mut fields = hash.numbered(scan.cursor).enumerate().peekable();
+            Self::Exists(field) => encoder.count(hash.get(field).is_some().into()),
+            Self::Length(field) => encoder.count(hash.get(field).map_or(0, <[u8]>::len)),
+            Self::Size => encoder.count(hash.len()),
+            Self::All(_) if hash.len() > KEYS_MAX => too_many("use HSCAN", encoder),
+            Self::All(shown) => {
+                match shown {
+                    Shown::Both => encoder.map(hash.len()),
+                    Shown::Field | Shown::Value => encoder.array(hash.len()),
+                }
+                hash.iter()
+                    .for_each(|pair| write_pair(pair, shown, encoder));
+            }
+            Self::Any => encoder.bulk_or_null(draw(hash, 1).first().map(|(field, _)| *field)),
+            Self::Sample(count, shown) => sample(hash, count, shown, encoder),
+            Self::Scan(scan) => {
+                // `seen` counts the fields of this call, and `number` is a field's sequence number.
+                let mut fields = hash.numbered(scan.cursor).enumerate().peekable();
 
-            // A small hash has no sequence numbers to resume from, so it is returned whole.
-            let is_next =
-                |(seen, (number, ..)): &(usize, (u64, _, _))| *number == 0 || *seen < scan.count;
-            let visited = core::iter::from_fn(|| fields.next_if(is_next));
-            let pairs = visited.map(|(_, (_, field, value))| (field, value));
-            let is_wanted = |(field, _): &Pair<'_>| matches(scan.pattern, field, encoder);
-            let pairs: Vec<_> = pairs.filter(is_wanted).collect();
+                // A small hash has no sequence numbers to resume from, so it is returned whole.
+                let is_next = |(seen, (number, ..)): &(usize, (u64, _, _))| {
+                    *number == 0 || *seen < scan.count
+                };
+                let visited = core::iter::from_fn(|| fields.next_if(is_next));
+                let pairs = visited.map(|(_, (_, field, value))| (field, value));
+                let is_wanted = |(field, _): &Pair<'_>| matches(scan.pattern, field, encoder);
+                let pairs: Vec<_> = pairs.filter(is_wanted).collect();
 
-            // The cursor is the number of the first field that was not visited, or 0 at the end.
-            let next = fields.next().map_or(0, |(_, (number, ..))| number);
-            encoder.array(2);
-            encoder.bulk(next.to_string().as_bytes());
-            let shown = if scan.omits_values {
-                Shown::Field
-            } else {
-                Shown::Both
-            };
-            write_pairs(&pairs, shown, encoder);
+                // The cursor is the number of the first field that was not visited, or 0 at the
+                // end.
+                let next = fields.next().map_or(0, |(_, (number, ..))| number);
+                encoder.array(2);
+                encoder.bulk(next.to_string().as_bytes());
+                let shown = if scan.omits_values {
+                    Shown::Field
+                } else {
+                    Shown::Both
+                };
+                write_pairs(&pairs, shown, encoder);
+            }
         }
+        Ok(())
     }
 }
 

@@ -9,7 +9,10 @@ use resp::encode::Encoder;
 use super::cost::compare_steps;
 use super::{End, List};
 use crate::base::budget::VISIT;
+use crate::base::timestamp::Timestamp;
 use crate::state::answer::limit_or_all;
+use crate::state::store::{Store, WrongType};
+use crate::state::types::CollectionRead;
 
 /// A read of one list. A negative index counts from the right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,25 +40,36 @@ pub struct Search<'a> {
     pub(super) len_max: u64,
 }
 
-/// Writes the reply to a read. A missing key is passed as an empty list.
-pub(super) fn read(list: &List, read: &ListRead<'_>, encoder: &mut Encoder<'_>) {
-    let range = |first, last| {
-        list.items
-            .range(list.ranks(first, last))
-            .map(|(_, item)| &**item)
-    };
+impl CollectionRead<'_> for ListRead<'_> {
+    /// A missing key counts as an empty list.
+    fn answer(
+        &self,
+        store: &Store,
+        key: &[u8],
+        now: Timestamp,
+        encoder: &mut Encoder<'_>,
+    ) -> Result<(), WrongType> {
+        let empty = List::default();
+        let list = store.get(key, now)?.unwrap_or(&empty);
+        let range = |first, last| {
+            list.items
+                .range(list.ranks(first, last))
+                .map(|(_, item)| &**item)
+        };
 
-    match *read {
-        ListRead::Size => encoder.count(list.len()),
-        ListRead::Get(index) => encoder.bulk_or_null(range(index, index).next()),
-        ListRead::Range(first, last) => {
-            let items = range(first, last);
-            if encoder.spend(items.len().saturating_mul(VISIT)) {
-                encoder.array(items.len());
-                items.for_each(|item| encoder.bulk(item));
+        match *self {
+            Self::Size => encoder.count(list.len()),
+            Self::Get(index) => encoder.bulk_or_null(range(index, index).next()),
+            Self::Range(first, last) => {
+                let items = range(first, last);
+                if encoder.spend(items.len().saturating_mul(VISIT)) {
+                    encoder.array(items.len());
+                    items.for_each(|item| encoder.bulk(item));
+                }
             }
+            Self::Search(ref wanted) => search(list, wanted, encoder),
         }
-        ListRead::Search(ref wanted) => search(list, wanted, encoder),
+        Ok(())
     }
 }
 

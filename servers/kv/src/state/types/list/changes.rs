@@ -4,49 +4,95 @@
 //! `Effect`, which tells the store whether to notify watchers and whether to remove the key. A
 //! *rank* is a position from the left, starting at 0.
 
-use super::{End, List, ListChange};
+use super::{End, List, ListChange, cost};
 use crate::state::answer::{limit_or_all, limited};
 use crate::state::operation::Strings;
-use crate::state::store::{Audience, Effect, Outcome, Store, WrongType, count};
+use crate::state::store::{Audience, Effect, Estimate, Outcome, Store, WrongType, count};
+use crate::state::types::{CollectionChange, Context};
 
-/// Applies a change whose first key is `key`. `audience` says whether a client of this node waits
-/// for the reply.
-pub(super) fn apply(
-    store: &mut Store,
-    key: &[u8],
-    change: &ListChange<'_>,
-    audience: Audience,
-) -> Result<Outcome, WrongType> {
-    let mut edit = |change: &dyn Fn(&mut List) -> (Outcome, Effect)| Ok(store.edit(key, change));
-    match *change {
-        ListChange::Push {
-            end,
-            creates,
-            items,
-        } => edit(&|list| {
-            if creates || list.len() > 0 {
-                list.push(end, items)
-            } else {
-                (count(0), Effect::None)
-            }
-        }),
-        ListChange::Pop { end, count } => edit(&|list| list.pop(end, count, audience)),
-        ListChange::Set { index, item } => edit(&|list| list.replace(index, item)),
-        ListChange::Insert { side, pivot, item } => {
-            edit(&|list| list.insert_beside(side, pivot, item))
+impl<'a> CollectionChange<'a> for ListChange<'a> {
+    fn event(&self) -> &'static str {
+        match *self {
+            Self::Push { end, .. } | Self::Move { onto: end, .. } => end.push_event(),
+            Self::Pop { end, .. } | Self::PopFirst { end, .. } => end.pop_event(),
+            Self::Set { .. } => "lset",
+            Self::Insert { .. } => "linsert",
+            Self::Remove { .. } => "lrem",
+            Self::Trim { .. } => "ltrim",
         }
-        ListChange::Remove { count, item } => edit(&|list| list.remove_equal(count, item)),
-        ListChange::Trim { first, last } => edit(&|list| list.trim(first, last)),
-        ListChange::Move { to, from, onto } => move_item(store, (key, from), (to, onto)),
-        ListChange::PopFirst { others, end, count } => {
-            // No key holds an empty list, so the first list that exists has an item.
-            for key in [key].into_iter().chain(others.iter()) {
-                if store.get::<List>(key, store.clock())?.is_some() {
-                    let popped = store.edit::<List>(key, |list| list.pop(end, count, audience));
-                    return Ok(Outcome::Array(vec![Outcome::Shared(key.into()), popped]));
+    }
+
+    fn only_deletes(&self) -> bool {
+        matches!(
+            self,
+            Self::Pop { .. } | Self::PopFirst { .. } | Self::Remove { .. } | Self::Trim { .. }
+        )
+    }
+
+    fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
+        match *self {
+            Self::PopFirst { others, .. } => others.iter().for_each(visit),
+            Self::Move { to, .. } => visit(to),
+            _ => {}
+        }
+    }
+
+    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        cost::add(estimate, key, self);
+    }
+
+    fn apply(
+        &self,
+        store: &mut Store,
+        key: &[u8],
+        Context { audience, .. }: Context,
+    ) -> Result<Outcome, WrongType> {
+        let mut edit =
+            |change: &dyn Fn(&mut List) -> (Outcome, Effect)| Ok(store.edit(key, change));
+        match *self {
+            Self::Push {
+                end,
+                creates,
+                items,
+            } => edit(&|list| {
+                if creates || list.len() > 0 {
+                    list.push(end, items)
+                } else {
+                    (count(0), Effect::None)
                 }
+            }),
+            Self::Pop { end, count } => edit(&|list| list.pop(end, count, audience)),
+            Self::Set { index, item } => edit(&|list| list.replace(index, item)),
+            Self::Insert { side, pivot, item } => {
+                edit(&|list| list.insert_beside(side, pivot, item))
             }
-            Ok(Outcome::NullArray)
+            Self::Remove { count, item } => edit(&|list| list.remove_equal(count, item)),
+            Self::Trim { first, last } => edit(&|list| list.trim(first, last)),
+            Self::Move { to, from, onto } => move_item(store, (key, from), (to, onto)),
+            Self::PopFirst { others, end, count } => {
+                // No key holds an empty list, so the first list that exists has an item.
+                for key in [key].into_iter().chain(others.iter()) {
+                    if store.get::<List>(key, store.clock())?.is_some() {
+                        let popped = store.edit::<List>(key, |list| list.pop(end, count, audience));
+                        return Ok(Outcome::Array(vec![Outcome::Shared(key.into()), popped]));
+                    }
+                }
+                Ok(Outcome::NullArray)
+            }
+        }
+    }
+
+    fn demand(&self) -> Option<(Strings<'a>, u64)> {
+        match *self {
+            Self::PopFirst { others, count, .. } => Some((others, count.unwrap_or(1))),
+            Self::Move { .. } => Some((Strings::from(&[][..]), 1)),
+            _ => None,
+        }
+    }
+
+    fn drop_other_sources(&mut self) {
+        if let Self::PopFirst { others, .. } = self {
+            *others = Strings::from(&[][..]);
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::state::answer::{bulks, limited, matches};
 use crate::state::command::Scan;
 use crate::state::operation::integer;
 use crate::state::store::{Store, WrongType};
+use crate::state::types::CollectionRead;
 use crate::state::types::sample::ranks;
 
 /// Redis keeps integer sets up to this size in ascending order, and some programs rely on it.
@@ -41,78 +42,87 @@ pub enum SetRead<'a> {
     CountCommon(Args<'a>, usize),
 }
 
-/// Writes the reply to a read whose first key is `key`. A missing key counts as an empty set.
-pub(super) fn read(
-    store: &Store,
-    key: &[u8],
-    read: &SetRead<'_>,
-    now: Timestamp,
-    encoder: &mut Encoder<'_>,
-) -> Result<(), WrongType> {
-    let empty = Set::default();
-    let set = store.get(key, now)?.unwrap_or(&empty);
-    if !encoder.spend(upfront_steps(set, read)) {
-        return Ok(());
-    }
-
-    let draw = |count| {
-        ranks(set.len(), count)
-            .into_iter()
-            .filter_map(|rank| Some(&*set.members.nth(rank)?.0.member))
-    };
-    match *read {
-        SetRead::Size => encoder.count(set.len()),
-        SetRead::Has(member) => encoder.count(set.contains(member).into()),
-        SetRead::HasEach(members) => {
-            encoder.array(members.len());
-            for member in members.iter() {
-                encoder.count(set.contains(member).into());
-            }
-        }
-        SetRead::All => encode_set(set.iter().collect(), encoder),
-        SetRead::Sample(None) => encoder.bulk_or_null(draw(1).next()),
-        SetRead::Sample(Some(count)) => bulks(&draw(count).collect::<Vec<_>>(), encoder),
-        SetRead::Scan(options) => scan(set, options, encoder),
-        SetRead::Combine(operator, keys) => {
-            let sets = operands(store, keys.into(), now)?;
-            let sizes: Vec<Size> = sets.iter().map(Size::of).collect();
-            if encoder.spend(operator.bound(&sizes).1) {
-                let result = operator.combine(&sets);
-                encode_set(result.iter().map(|key| &*key.member).collect(), encoder);
-            }
-        }
-        SetRead::CountCommon(keys, limit) => {
-            let sets = operands(store, keys.into(), now)?;
-
-            // Pay for each candidate as it is checked, so that a low limit is cheap on large sets.
-            let steps = |bytes| Size { len: 1, bytes }.steps().saturating_mul(sets.len());
-            let affordable =
-                candidates(&sets).take_while(|key| encoder.spend(steps(key.member.len())));
-            let common = affordable.filter(|key| is_common(key, &sets));
-            let count = common.take(limit).count();
-            encoder.count(count);
+impl<'a> CollectionRead<'a> for SetRead<'a> {
+    fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
+        if let Self::Combine(_, keys) | Self::CountCommon(keys, _) = self {
+            keys.iter().skip(1).for_each(visit);
         }
     }
-    Ok(())
+
+    /// A missing key counts as an empty set.
+    fn answer(
+        &self,
+        store: &Store,
+        key: &[u8],
+        now: Timestamp,
+        encoder: &mut Encoder<'_>,
+    ) -> Result<(), WrongType> {
+        let empty = Set::default();
+        let set = store.get(key, now)?.unwrap_or(&empty);
+        if !encoder.spend(self.upfront_steps(set)) {
+            return Ok(());
+        }
+
+        let draw = |count| {
+            ranks(set.len(), count)
+                .into_iter()
+                .filter_map(|rank| Some(&*set.members.nth(rank)?.0.member))
+        };
+        match *self {
+            Self::Size => encoder.count(set.len()),
+            Self::Has(member) => encoder.count(set.contains(member).into()),
+            Self::HasEach(members) => {
+                encoder.array(members.len());
+                for member in members.iter() {
+                    encoder.count(set.contains(member).into());
+                }
+            }
+            Self::All => encode_set(set.iter().collect(), encoder),
+            Self::Sample(None) => encoder.bulk_or_null(draw(1).next()),
+            Self::Sample(Some(count)) => bulks(&draw(count).collect::<Vec<_>>(), encoder),
+            Self::Scan(options) => scan(set, options, encoder),
+            Self::Combine(operator, keys) => {
+                let sets = operands(store, keys.into(), now)?;
+                let sizes: Vec<Size> = sets.iter().map(Size::of).collect();
+                if encoder.spend(operator.bound(&sizes).1) {
+                    let result = operator.combine(&sets);
+                    encode_set(result.iter().map(|key| &*key.member).collect(), encoder);
+                }
+            }
+            Self::CountCommon(keys, limit) => {
+                let sets = operands(store, keys.into(), now)?;
+
+                // Pay for each candidate as it is checked, so that a low limit is cheap on large
+                // sets.
+                let steps = |bytes| Size { len: 1, bytes }.steps().saturating_mul(sets.len());
+                let affordable =
+                    candidates(&sets).take_while(|key| encoder.spend(steps(key.member.len())));
+                let common = affordable.filter(|key| is_common(key, &sets));
+                let count = common.take(limit).count();
+                encoder.count(count);
+            }
+        }
+        Ok(())
+    }
 }
 
-/// The part of a read's cost that is known before it begins, in steps.
-fn upfront_steps(set: &Set, read: &SetRead<'_>) -> usize {
-    let items = match *read {
-        SetRead::All => return set.len().saturating_mul(VISIT),
-        // A scan first checks whether the set is a small set of integers.
-        SetRead::Scan(..) => return set.len().min(INTSET_LEN_MAX) * VISIT,
-        // With a negative count members repeat, so the set's size does not bound the reply.
-        SetRead::Sample(Some(count @ ..0)) if set.len() > 0 => {
-            limited(count.unsigned_abs(), usize::MAX)
-        }
-        SetRead::Sample(Some(count)) => limited(count.unsigned_abs(), set.len()),
-        SetRead::HasEach(all) | SetRead::Combine(_, all) | SetRead::CountCommon(all, _) => {
-            all.len()
-        }
-        SetRead::Size | SetRead::Has(_) | SetRead::Sample(None) => 1,
-    };
-    items.saturating_mul(ITEM)
+impl SetRead<'_> {
+    /// The part of a read's cost that is known before it begins, in steps.
+    fn upfront_steps(&self, set: &Set) -> usize {
+        let items = match *self {
+            Self::All => return set.len().saturating_mul(VISIT),
+            // A scan first checks whether the set is a small set of integers.
+            Self::Scan(..) => return set.len().min(INTSET_LEN_MAX) * VISIT,
+            // With a negative count members repeat, so the set's size does not bound the reply.
+            Self::Sample(Some(count @ ..0)) if set.len() > 0 => {
+                limited(count.unsigned_abs(), usize::MAX)
+            }
+            Self::Sample(Some(count)) => limited(count.unsigned_abs(), set.len()),
+            Self::HasEach(all) | Self::Combine(_, all) | Self::CountCommon(all, _) => all.len(),
+            Self::Size | Self::Has(_) | Self::Sample(None) => 1,
+        };
+        items.saturating_mul(ITEM)
+    }
 }
 
 /// Answers `SSCAN`: the next cursor, and the visited members that match the pattern.

@@ -14,6 +14,7 @@ use crate::state::answer::limited;
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 use crate::state::store::member::Hashed;
 use crate::state::store::{Effect, Estimate, Outcome, Store, WrongType, count, total_len};
+use crate::state::types::{CollectionChange, Context};
 
 /// A change to a set. A missing key counts as an empty set, and an empty set is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,54 +62,130 @@ layout!(enum SetChange<'a> {
     5 Store { operator, sources }
 });
 
-/// Applies a change whose first key is `key`. For `Store` that is the destination.
-pub(super) fn apply(
-    store: &mut Store,
-    key: &[u8],
-    change: &SetChange<'_>,
-) -> Result<Outcome, WrongType> {
-    Ok(match *change {
-        SetChange::Add { members } => add(store, key, members),
-        SetChange::Remove { members } => remove(store, key, members),
-        SetChange::Pop { seed, count } => store.edit::<Set>(key, |set| {
-            let taken = limited(count.unwrap_or(1), set.len());
-            let mut drawn = (0..taken)
-                .filter_map(|_| set.draw(seed))
-                .map(Outcome::Shared);
-            let outcome = match count {
-                None => drawn.next().unwrap_or(Outcome::Value(None)),
-                Some(_) => Outcome::Set(drawn.collect()),
-            };
-            (outcome, Effect::of_removal(taken, set.len()))
-        }),
-        SetChange::Move { to, member } => {
-            let Some(source) = store.get::<Set>(key, store.clock())? else {
-                return Ok(count(0));
-            };
-            // Fail before anything changes if the destination has another type.
-            store.get::<Set>(to, store.clock())?;
-
-            let is_member = source.contains(member);
-            let members = &[member][..];
-            if is_member && key != to {
-                remove(store, key, members.into());
-                store.set_event("sadd");
-                add(store, to, members.into());
-            }
-            count(is_member.into())
+impl<'a> CollectionChange<'a> for SetChange<'a> {
+    fn event(&self) -> &'static str {
+        match self {
+            Self::Add { .. } => "sadd",
+            Self::Remove { .. } | Self::Move { .. } => "srem",
+            Self::Pop { .. } => "spop",
+            Self::Store { operator, .. } => match operator {
+                Operator::Union => "sunionstore",
+                Operator::Intersection => "sinterstore",
+                Operator::Difference => "sdiffstore",
+            },
         }
-        SetChange::Store { operator, sources } => {
-            let mut result = Set::default();
-            for member in operator.combine(&operands(store, sources, store.clock())?) {
-                result.insert(member.clone());
-            }
+    }
 
-            // An empty result removes the destination.
-            let len = result.len();
-            store.put_collection(key, (len > 0).then_some(result));
-            count(len)
+    fn only_deletes(&self) -> bool {
+        matches!(self, Self::Remove { .. } | Self::Pop { .. })
+    }
+
+    fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
+        match *self {
+            Self::Move { to, .. } => visit(to),
+            Self::Store { sources, .. } => sources.iter().for_each(visit),
+            Self::Add { .. } | Self::Remove { .. } | Self::Pop { .. } => {}
         }
-    })
+    }
+
+    /// Replicas must agree on which log entries exceed the budget, so these numbers are part of the
+    /// log's format.
+    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        // An upper bound on a set's size, including the members that earlier changes of the entry
+        // added.
+        let size = |key| {
+            let held = estimate.held(key).map(Size::of).unwrap_or_default();
+            let added = estimate.added(key);
+            Size {
+                len: held.len + added.items,
+                bytes: held.bytes + added.bytes,
+            }
+        };
+
+        match self {
+            Self::Add { members } => {
+                estimate.spend(members.len() * ITEM);
+                estimate.grow_collection(key, total_len(members), members.len());
+            }
+            Self::Remove { members } => estimate.spend(members.len() * ITEM),
+            Self::Pop { count, .. } => {
+                // `popped` has a count for each end of a list. A set has no ends, so `popped[0]` counts
+                // all earlier pops of the entry. Each member is charged at the average size.
+                let Size { len, bytes } = size(key);
+                let taken = limited(
+                    count.unwrap_or(1),
+                    len.saturating_sub(estimate.added(key).popped[0]),
+                );
+                estimate.note(key, |added| added.popped[0] += taken);
+                estimate.spend_on_key(taken.saturating_mul(ITEM + bytes / len.max(1)));
+            }
+            Self::Move { to, member } => {
+                estimate.spend(2 * ITEM);
+                estimate.move_item(to, member.len(), OVERHEAD);
+            }
+            Self::Store { operator, sources } => {
+                let sizes: Vec<Size> = sources.iter().map(size).collect();
+                let (result, steps) = operator.bound(&sizes);
+                estimate.spend(sizes.len() * ITEM);
+                estimate.spend_on_key(steps.saturating_add(result.steps()));
+                estimate.cost.copies += 1;
+                estimate.grow(key, result.bytes);
+
+                // The result replaces the key's value, so earlier pops no longer count.
+                estimate.note(key, |added| {
+                    added.popped = [0; 2];
+                    added.bytes = added.bytes.max(result.bytes);
+                    added.items = added.items.max(result.len);
+                });
+            }
+        }
+    }
+
+    /// For `Store`, `key` is the destination.
+    fn apply(&self, store: &mut Store, key: &[u8], _: Context) -> Result<Outcome, WrongType> {
+        Ok(match *self {
+            Self::Add { members } => add(store, key, members),
+            Self::Remove { members } => remove(store, key, members),
+            Self::Pop { seed, count } => store.edit::<Set>(key, |set| {
+                let taken = limited(count.unwrap_or(1), set.len());
+                let mut drawn = (0..taken)
+                    .filter_map(|_| set.draw(seed))
+                    .map(Outcome::Shared);
+                let outcome = match count {
+                    None => drawn.next().unwrap_or(Outcome::Value(None)),
+                    Some(_) => Outcome::Set(drawn.collect()),
+                };
+                (outcome, Effect::of_removal(taken, set.len()))
+            }),
+            Self::Move { to, member } => {
+                let Some(source) = store.get::<Set>(key, store.clock())? else {
+                    return Ok(count(0));
+                };
+                // Fail before anything changes if the destination has another type.
+                store.get::<Set>(to, store.clock())?;
+
+                let is_member = source.contains(member);
+                let members = &[member][..];
+                if is_member && key != to {
+                    remove(store, key, members.into());
+                    store.set_event("sadd");
+                    add(store, to, members.into());
+                }
+                count(is_member.into())
+            }
+            Self::Store { operator, sources } => {
+                let mut result = Set::default();
+                for member in operator.combine(&operands(store, sources, store.clock())?) {
+                    result.insert(member.clone());
+                }
+
+                // An empty result removes the destination.
+                let len = result.len();
+                store.put_collection(key, (len > 0).then_some(result));
+                count(len)
+            }
+        })
+    }
 }
 
 /// Applies `SADD`. The outcome is the number of new members.
@@ -131,57 +208,4 @@ fn remove(store: &mut Store, key: &[u8], members: Strings<'_>) -> Outcome {
             .count();
         (count(removed), Effect::of_removal(removed, set.len()))
     })
-}
-
-/// Adds the work and the memory of one change to the set at `key`. Replicas must agree on which log
-/// entries exceed the budget, so these numbers are part of the log's format.
-pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: SetChange<'a>) {
-    // An upper bound on a set's size, including the members that earlier changes of the entry
-    // added.
-    let size = |key| {
-        let held = estimate.held(key).map(Size::of).unwrap_or_default();
-        let added = estimate.added(key);
-        Size {
-            len: held.len + added.items,
-            bytes: held.bytes + added.bytes,
-        }
-    };
-
-    match change {
-        SetChange::Add { members } => {
-            estimate.spend(members.len() * ITEM);
-            estimate.grow_collection(key, total_len(members), members.len());
-        }
-        SetChange::Remove { members } => estimate.spend(members.len() * ITEM),
-        SetChange::Pop { count, .. } => {
-            // `popped` has a count for each end of a list. A set has no ends, so `popped[0]` counts
-            // all earlier pops of the entry. Each member is charged at the average size.
-            let Size { len, bytes } = size(key);
-            let taken = limited(
-                count.unwrap_or(1),
-                len.saturating_sub(estimate.added(key).popped[0]),
-            );
-            estimate.note(key, |added| added.popped[0] += taken);
-            estimate.spend_on_key(taken.saturating_mul(ITEM + bytes / len.max(1)));
-        }
-        SetChange::Move { to, member } => {
-            estimate.spend(2 * ITEM);
-            estimate.move_item(to, member.len(), OVERHEAD);
-        }
-        SetChange::Store { operator, sources } => {
-            let sizes: Vec<Size> = sources.iter().map(size).collect();
-            let (result, steps) = operator.bound(&sizes);
-            estimate.spend(sizes.len() * ITEM);
-            estimate.spend_on_key(steps.saturating_add(result.steps()));
-            estimate.cost.copies += 1;
-            estimate.grow(key, result.bytes);
-
-            // The result replaces the key's value, so earlier pops no longer count.
-            estimate.note(key, |added| {
-                added.popped = [0; 2];
-                added.bytes = added.bytes.max(result.bytes);
-                added.items = added.items.max(result.len);
-            });
-        }
-    }
 }

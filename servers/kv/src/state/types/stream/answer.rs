@@ -13,7 +13,8 @@ use super::{info, no_group, no_stream_or_group};
 use crate::base::budget::{ITEM, STEPS_MAX, VISIT};
 use crate::base::timestamp::Timestamp;
 use crate::state::answer::{KEYS_MAX, WRONG_TYPE, limited, too_many};
-use crate::state::store::Store;
+use crate::state::store::{Store, WrongType};
+use crate::state::types::CollectionRead;
 use resp::Protocol;
 use resp::encode::Encoder;
 
@@ -118,52 +119,55 @@ impl Following {
     }
 }
 
-/// Writes the reply to a read of one stream. `stream` is `None` if the key is missing.
-pub(super) fn read(
-    key: &[u8],
-    stream: Option<&Stream>,
-    read: &StreamRead<'_>,
-    now: Timestamp,
-    encoder: &mut Encoder<'_>,
-) {
-    let group = |name| stream.and_then(|stream| stream.group(name));
-    match (*read, stream) {
-        (StreamRead::Size, _) => encoder.count(stream.map_or(0, |stream| stream.entries().len())),
-        (StreamRead::Range(_) | StreamRead::Reversed(_), None) => encoder.array(0),
-        (StreamRead::Range(span), Some(stream)) => {
-            range(&mut stream.entries().up_from(span.start), span, encoder)
-        }
-        (StreamRead::Reversed(span), Some(stream)) => {
-            range(&mut stream.entries().down_from(span.end), span, encoder)
-        }
-        (StreamRead::PendingSummary(name), _) => match group(name) {
-            Some(group) => pending_summary(group, encoder),
-            None => encoder.error(&no_stream_or_group(key, name)),
-        },
-        (
-            StreamRead::Pending {
-                group: name,
-                span,
-                idle_min,
-                consumer,
+impl CollectionRead<'_> for StreamRead<'_> {
+    fn answer(
+        &self,
+        store: &Store,
+        key: &[u8],
+        now: Timestamp,
+        encoder: &mut Encoder<'_>,
+    ) -> Result<(), WrongType> {
+        let stream = store.get::<Stream>(key, now)?;
+        let group = |name| stream.and_then(|stream| stream.group(name));
+        match (*self, stream) {
+            (Self::Size, _) => encoder.count(stream.map_or(0, |stream| stream.entries().len())),
+            (Self::Range(_) | Self::Reversed(_), None) => encoder.array(0),
+            (Self::Range(span), Some(stream)) => {
+                range(&mut stream.entries().up_from(span.start), span, encoder)
+            }
+            (Self::Reversed(span), Some(stream)) => {
+                range(&mut stream.entries().down_from(span.end), span, encoder)
+            }
+            (Self::PendingSummary(name), _) => match group(name) {
+                Some(group) => pending_summary(group, encoder),
+                None => encoder.error(&no_stream_or_group(key, name)),
             },
-            _,
-        ) => match group(name) {
-            Some(group) => pending(group, consumer, span, (idle_min, now), encoder),
-            None => encoder.error(&no_stream_or_group(key, name)),
-        },
+            (
+                Self::Pending {
+                    group: name,
+                    span,
+                    idle_min,
+                    consumer,
+                },
+                _,
+            ) => match group(name) {
+                Some(group) => pending(group, consumer, span, (idle_min, now), encoder),
+                None => encoder.error(&no_stream_or_group(key, name)),
+            },
 
-        // The remaining reads are forms of `XINFO`, which needs the key to exist.
-        (_, None) => encoder.error("ERR no such key"),
-        (StreamRead::Info, Some(stream)) => info::stream(stream, encoder),
-        (StreamRead::FullInfo(count), Some(stream)) => {
-            info::full(stream, limited(count, KEYS_MAX), encoder)
+            // The remaining reads are forms of `XINFO`, which needs the key to exist.
+            (_, None) => encoder.error("ERR no such key"),
+            (Self::Info, Some(stream)) => info::stream(stream, encoder),
+            (Self::FullInfo(count), Some(stream)) => {
+                info::full(stream, limited(count, KEYS_MAX), encoder)
+            }
+            (Self::Groups, Some(stream)) => info::groups(stream, encoder),
+            (Self::Consumers(name), Some(_)) => match group(name) {
+                Some(group) => info::consumers(group, now, encoder),
+                None => encoder.error(&no_group(key, name)),
+            },
         }
-        (StreamRead::Groups, Some(stream)) => info::groups(stream, encoder),
-        (StreamRead::Consumers(name), Some(_)) => match group(name) {
-            Some(group) => info::consumers(group, now, encoder),
-            None => encoder.error(&no_group(key, name)),
-        },
+        Ok(())
     }
 }
 

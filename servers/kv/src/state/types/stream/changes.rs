@@ -12,7 +12,8 @@ use super::{GroupChange, GroupRead, Id, Keep, StreamChange, Trim};
 use crate::base::budget::{ITEM, REPLY_DROPPED, STEPS_MAX};
 use crate::base::timestamp::Timestamp;
 use crate::state::operation::Layout;
-use crate::state::store::{Audience, Effect, Outcome, Store, count};
+use crate::state::store::{Audience, Effect, Estimate, Outcome, Store, WrongType, count};
+use crate::state::types::{CollectionChange, Context};
 
 /// Approximate trimming (`~`) removes entries only in whole blocks of this many.
 const TRIM_BLOCK_LEN: usize = 100;
@@ -20,23 +21,49 @@ const TRIM_BLOCK_LEN: usize = 100;
 const KEY_REQUIRED: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the \
      MKSTREAM option to create an empty stream automatically.";
 
-impl Store {
-    /// Applies a change to the stream at `key`. `now` is the time that the change has in the log.
-    pub(super) fn change_stream(
-        &mut self,
+impl<'a> CollectionChange<'a> for StreamChange<'a> {
+    fn event(&self) -> &'static str {
+        match self {
+            Self::Add { .. } => "xadd",
+            Self::Trim { .. } => "xtrim",
+            Self::Delete { .. } => "xdel",
+            Self::SetId { .. } => "xsetid",
+            Self::CreateGroup { .. } => "xgroup-create",
+            Self::Group { change, .. } => match change {
+                GroupChange::Move { .. } => "xgroup-setid",
+                GroupChange::Destroy => "xgroup-destroy",
+                GroupChange::CreateConsumer { .. } => "xgroup-createconsumer",
+                GroupChange::DeleteConsumer { .. } => "xgroup-delconsumer",
+                // These changes cause no keyspace notification.
+                GroupChange::Acknowledge { .. }
+                | GroupChange::Claim { .. }
+                | GroupChange::ClaimNext { .. } => "",
+            },
+        }
+    }
+
+    fn only_deletes(&self) -> bool {
+        matches!(self, Self::Trim { .. } | Self::Delete { .. })
+    }
+
+    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        estimate.stream(key, self);
+    }
+
+    fn apply(
+        &self,
+        store: &mut Store,
         key: &[u8],
-        now: Timestamp,
-        change: &StreamChange<'_>,
-    ) -> Outcome {
+        Context { time: now, .. }: Context,
+    ) -> Result<Outcome, WrongType> {
         // `Ok` if the change creates a missing stream, and otherwise its outcome for a missing key.
-        let if_missing = || match *change {
-            StreamChange::Add { creates: true, .. }
-            | StreamChange::CreateGroup { creates: true, .. } => Ok(()),
-            StreamChange::Add { .. } => Err(Outcome::Refused),
-            StreamChange::Trim { .. } | StreamChange::Delete { .. } => Err(count(0)),
-            StreamChange::SetId { .. } => Err(Outcome::Failed("ERR no such key".into())),
-            StreamChange::CreateGroup { .. } => Err(Outcome::Failed(KEY_REQUIRED.into())),
-            StreamChange::Group { group, change } => Err(match change {
+        let if_missing = || match *self {
+            Self::Add { creates: true, .. } | Self::CreateGroup { creates: true, .. } => Ok(()),
+            Self::Add { .. } => Err(Outcome::Refused),
+            Self::Trim { .. } | Self::Delete { .. } => Err(count(0)),
+            Self::SetId { .. } => Err(Outcome::Failed("ERR no such key".into())),
+            Self::CreateGroup { .. } => Err(Outcome::Failed(KEY_REQUIRED.into())),
+            Self::Group { group, change } => Err(match change {
                 GroupChange::Acknowledge { .. } => count(0),
                 GroupChange::Claim { .. } | GroupChange::ClaimNext { .. } => {
                     Outcome::Failed(no_stream_or_group(key, group).into())
@@ -44,30 +71,32 @@ impl Store {
                 _ => Outcome::Failed(KEY_REQUIRED.into()),
             }),
         };
-        if !self.contains(key, self.clock())
+        if !store.contains(key, store.clock())
             && let Err(outcome) = if_missing()
         {
-            return outcome;
+            return Ok(outcome);
         }
 
         let mut is_trimmed = false;
-        let outcome = self.edit::<Stream>(key, |stream| {
+        let outcome = store.edit::<Stream>(key, |stream| {
             let len = stream.entries.len();
-            let (outcome, effect) = stream.change(key, now, change);
+            let (outcome, effect) = stream.change(key, now, self);
             // If an entry was added and the stream did not grow, `XADD` has also trimmed it.
             // Subscribers get a second notification for that.
             is_trimmed = matches!(outcome, Outcome::Added(_)) && stream.entries.len() <= len;
             if effect != Effect::None {
-                stream.update_digest(&digest_record(now, change));
+                stream.update_digest(&digest_record(now, self));
             }
             (outcome, effect)
         });
         if is_trimmed {
-            self.notify_subscribers(key, "xtrim");
+            store.notify_subscribers(key, "xtrim");
         }
-        outcome
+        Ok(outcome)
     }
+}
 
+impl Store {
     /// Applies `XREADGROUP`. Nothing is delivered unless every key has the group.
     pub(crate) fn read_group(
         &mut self,

@@ -21,7 +21,7 @@ use crate::base::timestamp::Timestamp;
 use crate::state::answer::{KEYS_MAX, limited, matches, too_many};
 use crate::state::command::Scan;
 use crate::state::store::{Store, WrongType};
-use crate::state::types::sample;
+use crate::state::types::{CollectionRead, sample};
 
 /// A read of one or more sorted sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,61 +61,69 @@ pub enum Shown {
     Both,
 }
 
-/// Writes the reply to a read whose first key is `key`. A missing key counts as an empty set.
-pub(super) fn read(
-    store: &Store,
-    key: &[u8],
-    read: &SortedSetRead<'_>,
-    now: Timestamp,
-    encoder: &mut Encoder<'_>,
-) -> Result<(), WrongType> {
-    let empty = SortedSet::default();
-    // A wrong type is an error only in the arms that use `set`, because `SORT` and the combinations
-    // accept other types too.
-    let set = store.get(key, now).map(|set| set.unwrap_or(&empty));
-    if !encoder.spend(SEARCH) {
-        return Ok(());
+impl<'a> CollectionRead<'a> for SortedSetRead<'a> {
+    fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
+        if let Self::Combine(combination, _) | Self::CountCommon(combination, _) = self {
+            combination.keys.iter().skip(1).for_each(visit);
+        }
     }
 
-    match *read {
-        SortedSetRead::Size => encoder.count(set?.len()),
-        SortedSetRead::Score(member) => score(set?, member, encoder),
-        SortedSetRead::Scores(members) => {
-            let set = set?;
-            encoder.array(members.len());
-            members
-                .iter()
-                .for_each(|member| score(set, member, encoder));
+    /// A missing key counts as an empty set.
+    fn answer(
+        &self,
+        store: &Store,
+        key: &[u8],
+        now: Timestamp,
+        encoder: &mut Encoder<'_>,
+    ) -> Result<(), WrongType> {
+        let empty = SortedSet::default();
+        // A wrong type is an error only in the arms that use `set`, because `SORT` and the
+        // combinations accept other types too.
+        let set = store.get(key, now).map(|set| set.unwrap_or(&empty));
+        if !encoder.spend(SEARCH) {
+            return Ok(());
         }
-        SortedSetRead::Rank(member, from) => match (set?.rank(member), from) {
-            (None, _) => encoder.null(),
-            (Some(rank), End::Min) => encoder.count(rank),
-            (Some(rank), End::Max) => encoder.count(set?.len() - 1 - rank),
-        },
-        SortedSetRead::Count(interval) => encoder.count(interval.ranks(set?).len()),
-        SortedSetRead::Range(selection, shown) => {
-            let pairs = set?.range(selection.ranks(set?));
-            encode_range(pairs.len(), selection.from.walk(pairs), shown, encoder);
-        }
-        SortedSetRead::Any => encoder.bulk_or_null(draw(set?, 1).next().map(|(_, member)| member)),
-        SortedSetRead::Sample(count, shown) => sample(set?, count, shown, encoder),
-        SortedSetRead::Scan(options) => scan(set?, options, encoder),
-        SortedSetRead::Combine(combination, shown) => {
-            let operands = combination.open(store, now)?;
-            let (steps, _) = combination.bounds(|key| Size::of(store.held(key, now)));
-            if encoder.spend(steps) {
-                let pairs = operands.pairs();
-                encode_range(pairs.len(), pairs.into_iter(), shown, encoder);
+
+        match *self {
+            Self::Size => encoder.count(set?.len()),
+            Self::Score(member) => score(set?, member, encoder),
+            Self::Scores(members) => {
+                let set = set?;
+                encoder.array(members.len());
+                members
+                    .iter()
+                    .for_each(|member| score(set, member, encoder));
             }
+            Self::Rank(member, from) => match (set?.rank(member), from) {
+                (None, _) => encoder.null(),
+                (Some(rank), End::Min) => encoder.count(rank),
+                (Some(rank), End::Max) => encoder.count(set?.len() - 1 - rank),
+            },
+            Self::Count(interval) => encoder.count(interval.ranks(set?).len()),
+            Self::Range(selection, shown) => {
+                let pairs = set?.range(selection.ranks(set?));
+                encode_range(pairs.len(), selection.from.walk(pairs), shown, encoder);
+            }
+            Self::Any => encoder.bulk_or_null(draw(set?, 1).next().map(|(_, member)| member)),
+            Self::Sample(count, shown) => sample(set?, count, shown, encoder),
+            Self::Scan(options) => scan(set?, options, encoder),
+            Self::Combine(combination, shown) => {
+                let operands = combination.open(store, now)?;
+                let (steps, _) = combination.bounds(|key| Size::of(store.held(key, now)));
+                if encoder.spend(steps) {
+                    let pairs = operands.pairs();
+                    encode_range(pairs.len(), pairs.into_iter(), shown, encoder);
+                }
+            }
+            Self::CountCommon(combination, limit) => {
+                let operands = combination.open(store, now)?;
+                count_common(&operands, combination.keys.len(), limit, encoder);
+            }
+            Self::Geo(read) => read.answer(set?, encoder),
+            Self::Sort(sort) => sort.answer(store.held(key, now), encoder)?,
         }
-        SortedSetRead::CountCommon(combination, limit) => {
-            let operands = combination.open(store, now)?;
-            count_common(&operands, combination.keys.len(), limit, encoder);
-        }
-        SortedSetRead::Geo(read) => read.answer(set?, encoder),
-        SortedSetRead::Sort(sort) => sort.answer(store.held(key, now), encoder)?,
+        Ok(())
     }
-    Ok(())
 }
 
 /// Writes a member and then its score, without an array around them.

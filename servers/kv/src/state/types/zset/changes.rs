@@ -8,12 +8,15 @@ use core::iter::once;
 use resp::encode::Encoder;
 
 use super::answer::{Shown, encode_nested, encode_pair, encode_range};
-use super::interval::End;
+use super::combine::Operator;
+use super::interval::{Cut, End, Interval};
 use super::members::Pair;
 use super::operation::{Rule, Shape};
-use super::{Score, SortedSet, SortedSetChange};
+use super::{Score, SortedSet, SortedSetChange, cost};
+use crate::state::operation::Strings;
 use crate::state::store::member::Member;
-use crate::state::store::{Audience, Effect, Outcome, Store, WrongType, count};
+use crate::state::store::{Audience, Effect, Estimate, Outcome, Store, WrongType, count};
+use crate::state::types::{CollectionChange, Context};
 
 /// The members that a pop removed from a sorted set, kept for its reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,76 +50,134 @@ impl Popped {
     }
 }
 
-/// Applies a change whose first key is `key`. `audience` says whether a client of this node waits
-/// for the reply.
-pub(super) fn apply(
-    store: &mut Store,
-    key: &[u8],
-    change: &SortedSetChange<'_>,
-    audience: Audience,
-) -> Result<Outcome, WrongType> {
-    let now = store.clock();
-    Ok(match *change {
-        SortedSetChange::Add {
-            pairs,
-            rule,
-            counts_changes,
-        } => {
-            let pairs = pairs
-                .pairs()
-                .filter_map(|(text, member)| Some((Score::parse(text)?, member)));
-            add(store, key, pairs, rule, counts_changes)
+impl<'a> CollectionChange<'a> for SortedSetChange<'a> {
+    fn event(&self) -> &'static str {
+        match self {
+            Self::Add { .. } => "zadd",
+            Self::Increment { .. } => "zincr",
+            Self::Remove { .. } => "zrem",
+            Self::RemoveRange { interval } => match interval {
+                Interval::Ranks { .. } => "zremrangebyrank",
+                Interval::Between {
+                    min: Cut::Score { .. },
+                    ..
+                } => "zremrangebyscore",
+                Interval::Between { .. } => "zremrangebylex",
+            },
+            Self::Pop { from: End::Min, .. } => "zpopmin",
+            Self::Pop { from: End::Max, .. } => "zpopmax",
+            Self::StoreRange { .. } => "zrangestore",
+            Self::StoreCombined { combination } => match combination.operator {
+                Operator::Union => "zunionstore",
+                Operator::Intersection => "zinterstore",
+                Operator::Difference => "zdiffstore",
+            },
+            Self::StoreSorted { .. } => "sortstore",
         }
-        SortedSetChange::Increment { pair, rule } => {
-            store.edit(key, |set| increment(set, pair, rule))
+    }
+
+    fn only_deletes(&self) -> bool {
+        matches!(
+            self,
+            Self::Remove { .. } | Self::RemoveRange { .. } | Self::Pop { .. }
+        )
+    }
+
+    fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
+        match *self {
+            Self::Add { .. }
+            | Self::Increment { .. }
+            | Self::Remove { .. }
+            | Self::RemoveRange { .. } => {}
+            Self::Pop { others, .. } => others.iter().for_each(visit),
+            Self::StoreRange { source, .. } => visit(source),
+            Self::StoreCombined { combination } => combination.keys.iter().for_each(visit),
+            Self::StoreSorted { destination, .. } => visit(destination),
         }
-        SortedSetChange::Remove { members } => store.edit(key, |set: &mut SortedSet| {
-            let removed = members.iter().filter(|member| set.remove(member)).count();
-            (count(removed), Effect::of_removal(removed, set.len()))
-        }),
-        SortedSetChange::RemoveRange { interval } => {
-            let outcome = store.edit(key, |set| {
-                let ranks = interval.ranks(set);
-                set.detach_range(ranks.clone());
-                let effect = Effect::of_removal(ranks.len(), set.len());
-                (count(ranks.len()), effect)
-            });
-            // The members of a long range are still in the index, and are freed later.
-            store.note_untidy(key);
-            outcome
-        }
-        SortedSetChange::Pop {
-            others,
-            from,
-            count,
-            shape,
-        } => {
-            // Pop from the first key that exists. If it has another type, `edit` reports that.
-            let mut keys = once(key).chain(others.iter());
-            match (keys.find(|key| store.contains(key, now)), shape) {
-                (Some(key), _) => store.edit(key, |set| {
-                    let (pairs, effect) = pop(set, from, count, audience);
-                    let key = key.into();
-                    let popped = Popped { key, pairs, shape };
-                    (Outcome::Popped(Box::new(popped)), effect)
-                }),
-                (None, Shape::Pair | Shape::Pairs) => Outcome::Array(Vec::new()),
-                (None, Shape::KeyAndPair | Shape::KeyAndPairs) => Outcome::NullArray,
+    }
+
+    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        cost::add(estimate, key, self);
+    }
+
+    fn apply(
+        &self,
+        store: &mut Store,
+        key: &[u8],
+        Context { audience, .. }: Context,
+    ) -> Result<Outcome, WrongType> {
+        let now = store.clock();
+        Ok(match *self {
+            Self::Add {
+                pairs,
+                rule,
+                counts_changes,
+            } => {
+                let pairs = pairs
+                    .pairs()
+                    .filter_map(|(text, member)| Some((Score::parse(text)?, member)));
+                add(store, key, pairs, rule, counts_changes)
             }
+            Self::Increment { pair, rule } => store.edit(key, |set| increment(set, pair, rule)),
+            Self::Remove { members } => store.edit(key, |set: &mut SortedSet| {
+                let removed = members.iter().filter(|member| set.remove(member)).count();
+                (count(removed), Effect::of_removal(removed, set.len()))
+            }),
+            Self::RemoveRange { interval } => {
+                let outcome = store.edit(key, |set| {
+                    let ranks = interval.ranks(set);
+                    set.detach_range(ranks.clone());
+                    let effect = Effect::of_removal(ranks.len(), set.len());
+                    (count(ranks.len()), effect)
+                });
+                // The members of a long range are still in the index, and are freed later.
+                store.note_untidy(key);
+                outcome
+            }
+            Self::Pop {
+                others,
+                from,
+                count,
+                shape,
+            } => {
+                // Pop from the first key that exists. If it has another type, `edit` reports that.
+                let mut keys = once(key).chain(others.iter());
+                match (keys.find(|key| store.contains(key, now)), shape) {
+                    (Some(key), _) => store.edit(key, |set| {
+                        let (pairs, effect) = pop(set, from, count, audience);
+                        let key = key.into();
+                        let popped = Popped { key, pairs, shape };
+                        (Outcome::Popped(Box::new(popped)), effect)
+                    }),
+                    (None, Shape::Pair | Shape::Pairs) => Outcome::Array(Vec::new()),
+                    (None, Shape::KeyAndPair | Shape::KeyAndPairs) => Outcome::NullArray,
+                }
+            }
+            Self::StoreRange { source, selection } => {
+                let source = store.get::<SortedSet>(source, now)?;
+                let set = source.map(|set| set.range(selection.ranks(set)).collect());
+                put(store, key, set.unwrap_or_default())
+            }
+            Self::StoreCombined { combination } => {
+                let pairs = combination.open(store, now)?.pairs();
+                put(store, key, SortedSet::from_iter(pairs))
+            }
+            Self::StoreSorted { destination, sort } => sort.store(store, key, destination)?,
+        })
+    }
+
+    fn demand(&self) -> Option<(Strings<'a>, u64)> {
+        match *self {
+            Self::Pop { others, count, .. } => Some((others, count)),
+            _ => None,
         }
-        SortedSetChange::StoreRange { source, selection } => {
-            let source = store.get::<SortedSet>(source, now)?;
-            let set = source.map(|set| set.range(selection.ranks(set)).collect());
-            put(store, key, set.unwrap_or_default())
+    }
+
+    fn drop_other_sources(&mut self) {
+        if let Self::Pop { others, .. } = self {
+            *others = Strings::from(&[][..]);
         }
-        SortedSetChange::StoreCombined { combination } => {
-            let pairs = combination.open(store, now)?.pairs();
-            put(store, key, SortedSet::from_iter(pairs))
-        }
-        SortedSetChange::StoreSorted { destination, sort } => {
-            sort.store(store, key, destination)?
-        }
-    })
+    }
 }
 
 /// Applies `ZADD` or `GEOADD`. The outcome is the number of new members, plus the number of changed

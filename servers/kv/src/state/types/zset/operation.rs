@@ -4,8 +4,8 @@
 //! `changes` applies it on every replica.
 
 use super::Score;
-use super::combine::{Combination, Operator};
-use super::interval::{Cut, End, Interval, Selection};
+use super::combine::Combination;
+use super::interval::{End, Interval, Selection};
 use super::sort::Sort;
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 
@@ -128,47 +128,5 @@ impl Rule {
         current.map_or(self.may_add, |current| {
             (self.may_raise || score < current) && (self.may_lower || score > current)
         })
-    }
-}
-
-impl<'a> SortedSetChange<'a> {
-    /// The name of the change in keyspace notifications.
-    pub(super) fn event(&self) -> &'static str {
-        match self {
-            Self::Add { .. } => "zadd",
-            Self::Increment { .. } => "zincr",
-            Self::Remove { .. } => "zrem",
-            Self::RemoveRange { interval } => match interval {
-                Interval::Ranks { .. } => "zremrangebyrank",
-                Interval::Between {
-                    min: Cut::Score { .. },
-                    ..
-                } => "zremrangebyscore",
-                Interval::Between { .. } => "zremrangebylex",
-            },
-            Self::Pop { from: End::Min, .. } => "zpopmin",
-            Self::Pop { from: End::Max, .. } => "zpopmax",
-            Self::StoreRange { .. } => "zrangestore",
-            Self::StoreCombined { combination } => match combination.operator {
-                Operator::Union => "zunionstore",
-                Operator::Intersection => "zinterstore",
-                Operator::Difference => "zdiffstore",
-            },
-            Self::StoreSorted { .. } => "sortstore",
-        }
-    }
-
-    /// Visits every key but the first that the change reads or writes.
-    pub(super) fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
-        match *self {
-            Self::Add { .. }
-            | Self::Increment { .. }
-            | Self::Remove { .. }
-            | Self::RemoveRange { .. } => {}
-            Self::Pop { others, .. } => others.iter().for_each(visit),
-            Self::StoreRange { source, .. } => visit(source),
-            Self::StoreCombined { combination } => combination.keys.iter().for_each(visit),
-            Self::StoreSorted { destination, .. } => visit(destination),
-        }
     }
 }
