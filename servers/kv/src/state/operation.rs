@@ -71,8 +71,9 @@ use crate::state::types::TypedChange;
 use crate::state::types::stream::GroupRead;
 use crate::state::types::zset::Places;
 
+use encoding::{TRANSACTION, version};
 pub use error::DecodeError;
-pub(crate) use layout::{Layout, layout};
+pub(crate) use layout::{Layout, layout, text};
 pub(crate) use number::decimal_sum;
 pub use number::{decimal, integer};
 pub use options::{Answer, Comparison, Condition, ExpireCondition, Expiry};
@@ -224,52 +225,11 @@ pub enum Change<'a> {
     Trial,
 }
 
-// The kinds: the first byte of an encoded operation. The module's documentation has their layouts.
-const SET: u8 = 1;
-const SET_MANY: u8 = 2;
-const DELETE: u8 = 3;
-const ADD: u8 = 4;
-const EXPIRE: u8 = 5;
-const PERSIST: u8 = 6;
-const CLEAR: u8 = 7;
-const ADDRESS: u8 = 8;
-const FORGET: u8 = 9;
-const VOTE: u8 = 10;
-const TRANSACTION: u8 = 11;
-const SET_IF: u8 = 12;
-const DELETE_IF: u8 = 13;
-/// `Expire` with both `XX` and `LT`.
-const EXPIRE_BOTH: u8 = 14;
-const SET_MANY_NEW: u8 = 15;
-const APPEND: u8 = 16;
-const TAKE: u8 = 17;
-const GET_AND_EXPIRE: u8 = 18;
-// Kinds 19 and 20 are those of hashes and streams, which `state::types` assigns.
-const READ_GROUP: u8 = 21;
-const VALUE: u8 = 22;
-const ENFORCE_BUDGET: u8 = 23;
-/// The first of the kinds that are reserved for lists, sets and sorted sets, which `state::types`
-/// assigns.
-const TYPES_FIRST: u8 = 24;
-const TYPES_LAST: u8 = 31;
-const RAISE_BOUNDS: u8 = 32;
-const PART: u8 = 33;
-const BITS: u8 = 34;
-const PLACES: u8 = 35;
-const RESTORE: u8 = 36;
-/// The last of the kinds that are reserved for [`Version::SEVENTH`].
-const SEVENTH_LAST: u8 = 63;
-const PUBLISH: u8 = 64;
-const PUBLISH_SHARDED: u8 = 65;
-const SHARD: u8 = 254;
-#[cfg(feature = "trial")]
-const TRIAL: u8 = 0xff;
-
 impl<'a> Operation<'a> {
     /// Appends the encoded operation to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.change.kind());
-        push_time(out, self.stamp);
+        self.stamp.put(out);
         self.change.encode(out);
     }
 
@@ -279,63 +239,19 @@ impl<'a> Operation<'a> {
     /// The bytes are not a valid operation; see [`DecodeError`].
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut rest = bytes;
-        let kind = take_byte(&mut rest)?;
-        let stamp = take_time(&mut rest)?;
+        let kind = u8::take(&mut rest)?;
+        let stamp = Timestamp::take(&mut rest)?;
         let change = Change::decode(kind, rest)?;
         Ok(Self { stamp, change })
     }
 }
 
-impl<'a> Change<'a> {
+impl Change<'_> {
     /// The version that a node must support to decode this change.
     pub fn version(&self) -> Version {
         match self {
             Change::Transaction(transaction) => transaction.version(),
             other => version(other.kind()),
-        }
-    }
-
-    /// The opcode of this change in the log.
-    const fn kind(&self) -> u8 {
-        match self {
-            Change::Set {
-                condition: Condition::If(_),
-                ..
-            } => SET_IF,
-            Change::Set { .. } => SET,
-            Change::SetMany(_) => SET_MANY,
-            Change::SetManyNew(_) => SET_MANY_NEW,
-            Change::Append { .. } => APPEND,
-            Change::Delete(_) => DELETE,
-            Change::DeleteIf { .. } => DELETE_IF,
-            Change::Add { .. } => ADD,
-            Change::Expire {
-                condition: ExpireCondition::IfExpiringEarlier,
-                ..
-            } => EXPIRE_BOTH,
-            Change::Expire { .. } => EXPIRE,
-            Change::Persist { .. } => PERSIST,
-            Change::Take { .. } => TAKE,
-            Change::GetAndExpire { .. } => GET_AND_EXPIRE,
-            Change::Typed(_, _, change) => change.kind(),
-            Change::ReadGroup(..) => READ_GROUP,
-            Change::Value(..) => VALUE,
-            Change::Bits(..) => BITS,
-            Change::Places(..) => PLACES,
-            Change::Restore(..) => RESTORE,
-            Change::EnforceBudget => ENFORCE_BUDGET,
-            Change::RaiseBounds => RAISE_BOUNDS,
-            Change::Part(_) => PART,
-            Change::Shard(_) => SHARD,
-            Change::Clear => CLEAR,
-            Change::Publish { is_sharded, .. } if *is_sharded => PUBLISH_SHARDED,
-            Change::Publish { .. } => PUBLISH,
-            Change::Address { .. } => ADDRESS,
-            Change::Vote { .. } => VOTE,
-            Change::Forget { .. } => FORGET,
-            Change::Transaction(_) => TRANSACTION,
-            #[cfg(feature = "trial")]
-            Change::Trial => TRIAL,
         }
     }
 }
@@ -362,41 +278,6 @@ pub fn first_keys_of(operation: &[u8]) -> impl Iterator<Item = &[u8]> {
     });
     let all = change.into_iter().chain(nested.into_iter().flatten());
     all.filter_map(|change| change.own_keys().next())
-}
-
-/// The version that introduced a kind.
-const fn version(kind: u8) -> Version {
-    match kind {
-        #[cfg(feature = "trial")]
-        TRIAL => Version::TRIAL,
-        TRANSACTION..=APPEND => Version::SECOND,
-        TAKE..=READ_GROUP => Version::THIRD,
-        PUBLISH | PUBLISH_SHARDED => Version::THIRD,
-        VALUE | ENFORCE_BUDGET => Version::FOURTH,
-        TYPES_FIRST..=TYPES_LAST => Version::FIFTH,
-        SHARD => Version::SIXTH,
-        RAISE_BOUNDS..=SEVENTH_LAST => Version::SEVENTH,
-        _ => Version::FIRST,
-    }
-}
-
-fn push_time(out: &mut Vec<u8>, time: Timestamp) {
-    out.extend_from_slice(&time.0.to_le_bytes());
-}
-
-fn take_time(rest: &mut &[u8]) -> Result<Timestamp, DecodeError> {
-    take_array(rest).map(|bytes| Timestamp(u64::from_le_bytes(bytes)))
-}
-
-fn take_byte(rest: &mut &[u8]) -> Result<u8, DecodeError> {
-    take_array(rest).map(|[byte]| byte)
-}
-
-/// Consumes `LEN` bytes from the front of `rest`.
-pub(super) fn take_array<const LEN: usize>(rest: &mut &[u8]) -> Result<[u8; LEN], DecodeError> {
-    let (bytes, tail) = rest.split_first_chunk().ok_or(DecodeError::Truncated)?;
-    *rest = tail;
-    Ok(*bytes)
 }
 
 #[cfg(test)]

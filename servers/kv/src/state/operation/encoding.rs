@@ -5,20 +5,117 @@
 //! [parent module](super) has the layout of each kind. `put` and `take` are the encoder and the
 //! decoder of the [`Layout`] trait.
 
-#[cfg(feature = "trial")]
-use super::TRIAL;
-use super::options::{decode_set, expire_condition, expire_flags, set_flags};
+use core::mem;
+
+use super::options::{decode_set, set_flags};
 use super::{
-    ADD, ADDRESS, APPEND, BITS, CLEAR, DELETE, DELETE_IF, ENFORCE_BUDGET, EXPIRE, EXPIRE_BOTH,
-    FORGET, GET_AND_EXPIRE, PART, PERSIST, PLACES, PUBLISH, PUBLISH_SHARDED, RAISE_BOUNDS,
-    READ_GROUP, RESTORE, SET, SET_IF, SET_MANY, SET_MANY_NEW, SHARD, TAKE, TRANSACTION, VALUE,
-    VOTE,
+    Change, Comparison, Condition, DecodeError, ExpireCondition, Expiry, Layout, Transaction, text,
 };
-use super::{Change, Comparison, Condition, DecodeError, Expiry, Layout, Strings, Transaction};
-use super::{push_time, strings, take_array, take_byte, take_time};
+use crate::base::version::Version;
 use crate::state::types::TypedChange;
 
+// The kinds: the first byte of an encoded operation. The parent module has their layouts.
+const SET: u8 = 1;
+const SET_MANY: u8 = 2;
+const DELETE: u8 = 3;
+const ADD: u8 = 4;
+const EXPIRE: u8 = 5;
+const PERSIST: u8 = 6;
+const CLEAR: u8 = 7;
+const ADDRESS: u8 = 8;
+const FORGET: u8 = 9;
+const VOTE: u8 = 10;
+pub(super) const TRANSACTION: u8 = 11;
+const SET_IF: u8 = 12;
+const DELETE_IF: u8 = 13;
+/// `Expire` with both `XX` and `LT`.
+const EXPIRE_BOTH: u8 = 14;
+const SET_MANY_NEW: u8 = 15;
+const APPEND: u8 = 16;
+const TAKE: u8 = 17;
+const GET_AND_EXPIRE: u8 = 18;
+// Kinds 19 and 20 are those of hashes and streams, which `state::types` assigns.
+const READ_GROUP: u8 = 21;
+const VALUE: u8 = 22;
+const ENFORCE_BUDGET: u8 = 23;
+/// The first of the kinds that are reserved for lists, sets and sorted sets, which `state::types`
+/// assigns.
+const TYPES_FIRST: u8 = 24;
+const TYPES_LAST: u8 = 31;
+const RAISE_BOUNDS: u8 = 32;
+pub(super) const PART: u8 = 33;
+const BITS: u8 = 34;
+const PLACES: u8 = 35;
+const RESTORE: u8 = 36;
+/// The last of the kinds that are reserved for [`Version::SEVENTH`].
+const SEVENTH_LAST: u8 = 63;
+const PUBLISH: u8 = 64;
+const PUBLISH_SHARDED: u8 = 65;
+pub(super) const SHARD: u8 = 254;
+#[cfg(feature = "trial")]
+const TRIAL: u8 = 0xff;
+
+/// The version that introduced a kind.
+pub(super) const fn version(kind: u8) -> Version {
+    match kind {
+        #[cfg(feature = "trial")]
+        TRIAL => Version::TRIAL,
+        TRANSACTION..=APPEND => Version::SECOND,
+        TAKE..=READ_GROUP => Version::THIRD,
+        PUBLISH | PUBLISH_SHARDED => Version::THIRD,
+        VALUE | ENFORCE_BUDGET => Version::FOURTH,
+        TYPES_FIRST..=TYPES_LAST => Version::FIFTH,
+        SHARD => Version::SIXTH,
+        RAISE_BOUNDS..=SEVENTH_LAST => Version::SEVENTH,
+        _ => Version::FIRST,
+    }
+}
+
 impl<'a> Change<'a> {
+    /// The opcode of this change in the log.
+    pub(super) const fn kind(&self) -> u8 {
+        match self {
+            Change::Set {
+                condition: Condition::If(_),
+                ..
+            } => SET_IF,
+            Change::Set { .. } => SET,
+            Change::SetMany(_) => SET_MANY,
+            Change::SetManyNew(_) => SET_MANY_NEW,
+            Change::Append { .. } => APPEND,
+            Change::Delete(_) => DELETE,
+            Change::DeleteIf { .. } => DELETE_IF,
+            Change::Add { .. } => ADD,
+            Change::Expire {
+                condition: ExpireCondition::IfExpiringEarlier,
+                ..
+            } => EXPIRE_BOTH,
+            Change::Expire { .. } => EXPIRE,
+            Change::Persist { .. } => PERSIST,
+            Change::Take { .. } => TAKE,
+            Change::GetAndExpire { .. } => GET_AND_EXPIRE,
+            Change::Typed(_, _, change) => change.kind(),
+            Change::ReadGroup(..) => READ_GROUP,
+            Change::Value(..) => VALUE,
+            Change::Bits(..) => BITS,
+            Change::Places(..) => PLACES,
+            Change::Restore(..) => RESTORE,
+            Change::EnforceBudget => ENFORCE_BUDGET,
+            Change::RaiseBounds => RAISE_BOUNDS,
+            Change::Part(_) => PART,
+            Change::Shard(_) => SHARD,
+            Change::Clear => CLEAR,
+            Change::Publish { is_sharded, .. } if *is_sharded => PUBLISH_SHARDED,
+            Change::Publish { .. } => PUBLISH,
+            Change::Address { .. } => ADDRESS,
+            Change::Vote { .. } => VOTE,
+            Change::Forget { .. } => FORGET,
+            Change::Transaction(_) => TRANSACTION,
+            #[cfg(feature = "trial")]
+            Change::Trial => TRIAL,
+        }
+    }
+
     /// Appends the change without its kind. If the change contains a time, returns that time's
     /// offset in `out`: a queued transaction (`Draft`) learns its times only at `EXEC`, and
     /// overwrites them then.
@@ -38,16 +135,21 @@ impl<'a> Change<'a> {
                 out.push(set_flags(condition, expiry, answer));
                 if let Expiry::At(at) = expiry {
                     time_offset = Some(out.len());
-                    push_time(out, at);
+                    at.put(out);
                 }
-                strings::push(out, key);
+                key.put(out);
                 out.extend_from_slice(value);
             }
             Change::SetMany(strings) | Change::SetManyNew(strings) | Change::Delete(strings) => {
-                strings.encode(out);
+                strings.put(out)
             }
-            Change::Append { key, value } => {
-                strings::push(out, key);
+            Change::Append { key, value }
+            | Change::Publish {
+                channel: key,
+                message: value,
+                ..
+            } => {
+                key.put(out);
                 out.extend_from_slice(value);
             }
             Change::DeleteIf { key, comparison } => {
@@ -55,13 +157,13 @@ impl<'a> Change<'a> {
                 out.extend_from_slice(key);
             }
             Change::Add { key, by } => {
-                out.extend_from_slice(&by.to_le_bytes());
+                by.put(out);
                 out.extend_from_slice(key);
             }
             Change::Expire { key, at, condition } => {
-                out.push(expire_flags(condition));
+                condition.put(out);
                 time_offset = Some(out.len());
-                push_time(out, at);
+                at.put(out);
                 out.extend_from_slice(key);
             }
             Change::Persist { key } | Change::Take { key } => out.extend_from_slice(key),
@@ -93,22 +195,13 @@ impl<'a> Change<'a> {
             Change::Shard(change) => change.put(out),
             Change::Part(part) => part.put(out),
             Change::Clear | Change::EnforceBudget | Change::RaiseBounds => {}
-            Change::Publish {
-                channel, message, ..
-            } => {
-                strings::push(out, channel);
-                out.extend_from_slice(message);
-            }
             Change::Address { node, peer, client } => {
-                out.extend_from_slice(&node.to_le_bytes());
-                strings::push(out, peer.as_bytes());
+                node.put(out);
+                peer.as_bytes().put(out);
                 out.extend_from_slice(client.as_bytes());
             }
-            Change::Vote { node, is_wanted } => {
-                out.extend_from_slice(&node.to_le_bytes());
-                out.push(u8::from(is_wanted));
-            }
-            Change::Forget { node } => out.extend_from_slice(&node.to_le_bytes()),
+            Change::Vote { node, is_wanted } => (node, is_wanted).put(out),
+            Change::Forget { node } => node.put(out),
             Change::Transaction(transaction) => transaction.encode(out),
             #[cfg(feature = "trial")]
             Change::Trial => {}
@@ -116,82 +209,80 @@ impl<'a> Change<'a> {
         time_offset
     }
 
-    /// Decodes a change of this kind, which must fill all of `rest`.
-    pub(super) fn decode(kind: u8, mut rest: &'a [u8]) -> Result<Self, DecodeError> {
+    /// Decodes a change of this kind, which must fill all of `bytes`.
+    pub(super) fn decode(kind: u8, mut bytes: &'a [u8]) -> Result<Self, DecodeError> {
+        let rest = &mut bytes;
         // Each field consumes the front of `rest`, so the order of the fields below is the order of
-        // the format. `core::mem::take` consumes all remaining bytes.
+        // the format. `mem::take` consumes all remaining bytes.
         let change = match kind {
-            SET => decode_set(&mut rest)?,
-            SET_IF => {
-                let comparison = Comparison::decode(&mut rest)?;
-                decode_set(&mut rest)?.only_if(comparison)?
-            }
-            SET_MANY => Change::SetMany(Strings::decode(&mut rest)?),
-            SET_MANY_NEW => Change::SetManyNew(Strings::decode(&mut rest)?),
+            SET => decode_set(None, rest)?,
+            SET_IF => decode_set(Some(Comparison::decode(rest)?), rest)?,
+            SET_MANY => Change::SetMany(Layout::take(rest)?),
+            SET_MANY_NEW => Change::SetManyNew(Layout::take(rest)?),
             APPEND => Change::Append {
-                key: strings::take(&mut rest)?,
-                value: core::mem::take(&mut rest),
+                key: Layout::take(rest)?,
+                value: mem::take(rest),
             },
             DELETE_IF => Change::DeleteIf {
-                comparison: Comparison::decode(&mut rest)?,
-                key: core::mem::take(&mut rest),
+                comparison: Comparison::decode(rest)?,
+                key: mem::take(rest),
             },
-            DELETE => Change::Delete(Strings::decode(&mut rest)?),
+            DELETE => Change::Delete(Layout::take(rest)?),
             ADD => Change::Add {
-                by: i64::from_le_bytes(take_array(&mut rest)?),
-                key: core::mem::take(&mut rest),
+                by: Layout::take(rest)?,
+                key: mem::take(rest),
             },
             EXPIRE | EXPIRE_BOTH => Change::Expire {
-                condition: expire_condition(kind, take_byte(&mut rest)?)?,
-                at: take_time(&mut rest)?,
-                key: core::mem::take(&mut rest),
+                condition: expire_condition(kind, Layout::take(rest)?)?,
+                at: Layout::take(rest)?,
+                key: mem::take(rest),
             },
             PERSIST => Change::Persist {
-                key: core::mem::take(&mut rest),
+                key: mem::take(rest),
             },
             TAKE => Change::Take {
-                key: core::mem::take(&mut rest),
+                key: mem::take(rest),
             },
             GET_AND_EXPIRE => Change::GetAndExpire {
-                at: Layout::take(&mut rest)?,
-                key: core::mem::take(&mut rest),
+                at: Layout::take(rest)?,
+                key: mem::take(rest),
             },
-            READ_GROUP => Change::ReadGroup(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
-            VALUE => Change::Value(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
-            BITS => Change::Bits(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
-            PLACES => Change::Places(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
+            READ_GROUP => Change::ReadGroup(Layout::take(rest)?, Layout::take(rest)?),
+            VALUE => Change::Value(Layout::take(rest)?, Layout::take(rest)?),
+            BITS => Change::Bits(Layout::take(rest)?, Layout::take(rest)?),
+            PLACES => Change::Places(Layout::take(rest)?, Layout::take(rest)?),
             RESTORE => {
-                let (at, (key, dump)) = Layout::take(&mut rest)?;
+                let (at, (key, dump)) = Layout::take(rest)?;
                 Change::Restore(key, at, dump)
             }
             ENFORCE_BUDGET => Change::EnforceBudget,
             RAISE_BOUNDS => Change::RaiseBounds,
-            PART => Change::Part(Layout::take(&mut rest)?),
-            SHARD => Change::Shard(Layout::take(&mut rest)?),
+            PART => Change::Part(Layout::take(rest)?),
+            SHARD => Change::Shard(Layout::take(rest)?),
             CLEAR => Change::Clear,
             PUBLISH | PUBLISH_SHARDED => Change::Publish {
-                channel: strings::take(&mut rest)?,
-                message: core::mem::take(&mut rest),
+                channel: Layout::take(rest)?,
+                message: mem::take(rest),
                 is_sharded: kind == PUBLISH_SHARDED,
             },
             ADDRESS => Change::Address {
-                node: u64::from_le_bytes(take_array(&mut rest)?),
-                peer: text(strings::take(&mut rest)?)?,
-                client: text(core::mem::take(&mut rest))?,
+                node: Layout::take(rest)?,
+                peer: text(Layout::take(rest)?)?,
+                client: text(mem::take(rest))?,
             },
             VOTE => Change::Vote {
-                node: u64::from_le_bytes(take_array(&mut rest)?),
-                is_wanted: Layout::take(&mut rest)?,
+                node: Layout::take(rest)?,
+                is_wanted: Layout::take(rest)?,
             },
             FORGET => Change::Forget {
-                node: u64::from_le_bytes(take_array(&mut rest)?),
+                node: Layout::take(rest)?,
             },
-            TRANSACTION => Change::Transaction(Transaction::decode(&mut rest)?),
+            TRANSACTION => Change::Transaction(Transaction::decode(rest)?),
             #[cfg(feature = "trial")]
             TRIAL => Change::Trial,
             other => {
                 // The collection types decode their own kinds, and reject unknown ones.
-                let (now, key, change) = TypedChange::take(other, &mut rest)?;
+                let (now, key, change) = TypedChange::take(other, rest)?;
                 Change::Typed(key, now, change)
             }
         };
@@ -203,7 +294,12 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Decodes the address of a node, which must be UTF-8.
-fn text(bytes: &[u8]) -> Result<&str, DecodeError> {
-    core::str::from_utf8(bytes).map_err(|_| DecodeError::Address)
+/// Decodes the condition of an `Expire`. Version 1 of the log lacks `IfExpiringEarlier`, so that
+/// condition has its own kind, `EXPIRE_BOTH`, which allows no other condition.
+fn expire_condition(kind: u8, flags: u8) -> Result<ExpireCondition, DecodeError> {
+    let condition = Layout::take(&mut &[flags][..])?;
+    let fits_kind = (condition == ExpireCondition::IfExpiringEarlier) == (kind == EXPIRE_BOTH);
+    fits_kind
+        .then_some(condition)
+        .ok_or(DecodeError::Flags(flags))
 }

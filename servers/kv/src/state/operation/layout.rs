@@ -5,7 +5,7 @@
 //! that of a `Vec` as 8 bytes. A flag is 0 or 1, as is the byte before an optional value. A struct
 //! or a pair is its fields in order; an enum prefixes them with its variant number (1 byte).
 
-use super::{DecodeError, Strings, strings, take_array, take_byte};
+use super::DecodeError;
 use crate::base::timestamp::Timestamp;
 
 /// A value with exactly one encoding.
@@ -53,17 +53,7 @@ macro_rules! layout {
 }
 pub(crate) use layout;
 
-impl Layout<'_> for u8 {
-    fn put(&self, out: &mut Vec<u8>) {
-        out.push(*self);
-    }
-
-    fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
-        take_byte(rest)
-    }
-}
-
-/// Implements [`Layout`] for unsigned integers, as fixed-width little-endian.
+/// Implements [`Layout`] for integers, as fixed-width little-endian.
 macro_rules! numbers {
     ($($type:ty),*) => {$(
         impl Layout<'_> for $type {
@@ -71,23 +61,16 @@ macro_rules! numbers {
                 out.extend_from_slice(&self.to_le_bytes());
             }
 
+            #[inline]
             fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
-                take_array(rest).map(Self::from_le_bytes)
+                let (bytes, tail) = rest.split_first_chunk().ok_or(DecodeError::Truncated)?;
+                *rest = tail;
+                Ok(Self::from_le_bytes(*bytes))
             }
         }
     )*};
 }
-numbers!(u16, u32, u64);
-
-impl Layout<'_> for i64 {
-    fn put(&self, out: &mut Vec<u8>) {
-        self.cast_unsigned().put(out);
-    }
-
-    fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
-        u64::take(rest).map(u64::cast_signed)
-    }
-}
+numbers!(u8, u16, u32, u64, i64);
 
 impl Layout<'_> for Timestamp {
     fn put(&self, out: &mut Vec<u8>) {
@@ -105,31 +88,11 @@ impl Layout<'_> for bool {
     }
 
     fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
-        match take_byte(rest)? {
+        match u8::take(rest)? {
             0 => Ok(false),
             1 => Ok(true),
             unknown => Err(DecodeError::Flags(unknown)),
         }
-    }
-}
-
-impl<'a> Layout<'a> for &'a [u8] {
-    fn put(&self, out: &mut Vec<u8>) {
-        strings::push(out, self);
-    }
-
-    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
-        strings::take(rest)
-    }
-}
-
-impl<'a> Layout<'a> for Strings<'a> {
-    fn put(&self, out: &mut Vec<u8>) {
-        self.encode(out);
-    }
-
-    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
-        Self::decode(rest)
     }
 }
 
@@ -146,16 +109,19 @@ impl<'a, T: Layout<'a>> Layout<'a> for Option<T> {
     }
 }
 
-/// The only texts that are encoded are the addresses of nodes, hence the error.
+/// Checks that bytes are UTF-8. The only texts that are encoded are the addresses of nodes, hence
+/// the error.
+pub(crate) fn text(bytes: &[u8]) -> Result<&str, DecodeError> {
+    str::from_utf8(bytes).map_err(|_| DecodeError::Address)
+}
+
 impl Layout<'_> for Box<str> {
     fn put(&self, out: &mut Vec<u8>) {
         self.as_bytes().put(out);
     }
 
     fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
-        str::from_utf8(strings::take(rest)?)
-            .map(Self::from)
-            .map_err(|_| DecodeError::Address)
+        text(Layout::take(rest)?).map(Self::from)
     }
 }
 

@@ -4,7 +4,7 @@
 //! them when it applies the change. The functions at the end pack them into the flag byte of the
 //! log entry. The [parent module](super) has the layout of the whole entry.
 
-use super::{Change, DecodeError, EXPIRE_BOTH, strings, take_byte, take_time};
+use super::{Change, DecodeError, Layout, layout};
 use crate::base::timestamp::Timestamp;
 
 /// The condition under which a `Set` writes its value.
@@ -41,16 +41,15 @@ impl<'a> Comparison<'a> {
 
     /// Appends one byte, 0 for `Equal` or 1 for `Different`, and then the length-prefixed value.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        let (kind, value) = match *self {
+        let (kind, value): (u8, _) = match *self {
             Self::Equal(value) => (0, value),
             Self::Different(value) => (1, value),
         };
-        out.push(kind);
-        strings::push(out, value);
+        (kind, value).put(out);
     }
 
     pub(super) fn decode(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
-        match (take_byte(rest)?, strings::take(rest)?) {
+        match (u8::take(rest)?, Layout::take(rest)?) {
             (0, value) => Ok(Self::Equal(value)),
             (1, value) => Ok(Self::Different(value)),
             (unknown, _) => Err(DecodeError::Flags(unknown)),
@@ -100,35 +99,22 @@ pub enum ExpireCondition {
     IfExpiringEarlier,
 }
 
-impl<'a> Change<'a> {
-    /// Adds a comparison to a decoded `Set`. Fails if the `Set` already has a condition.
-    pub(super) fn only_if(mut self, comparison: Comparison<'a>) -> Result<Self, DecodeError> {
-        match &mut self {
-            Change::Set { condition, .. } if *condition == Condition::Always => {
-                *condition = Condition::If(comparison);
-                Ok(self)
-            }
-            Change::Set { condition, .. } => Err(DecodeError::Flags(condition.bits())),
-            other => Err(DecodeError::Kind(other.kind())),
-        }
-    }
-}
-
-impl Condition<'_> {
-    /// The condition's bits in the flags of a `Set`. A comparison is encoded separately.
-    const fn bits(&self) -> u8 {
-        match self {
-            Condition::Always | Condition::If(_) => 0,
-            Condition::IfAbsent => 1,
-            Condition::IfPresent => 2,
-        }
-    }
-}
+layout!(enum ExpireCondition {
+    0 Always {}
+    1 IfPersistent {}
+    2 IfExpiring {}
+    3 IfLater {}
+    4 IfEarlier {}
+    5 IfExpiringEarlier {}
+});
 
 /// Decodes a `Set` that begins with its flag byte and fills all of `rest`. [`set_flags`] describes
-/// the bits.
-pub(super) fn decode_set<'a>(rest: &mut &'a [u8]) -> Result<Change<'a>, DecodeError> {
-    let flags = take_byte(rest)?;
+/// the bits. `comparison` is the one that came before the flag byte, if any.
+pub(super) fn decode_set<'a>(
+    comparison: Option<Comparison<'a>>,
+    rest: &mut &'a [u8],
+) -> Result<Change<'a>, DecodeError> {
+    let flags = u8::take(rest)?;
     let unknown = DecodeError::Flags(flags);
     let condition = match flags & 0b11 {
         0 => Condition::Always,
@@ -145,14 +131,19 @@ pub(super) fn decode_set<'a>(rest: &mut &'a [u8]) -> Result<Change<'a>, DecodeEr
     let expiry = match flags >> 4 {
         0 => Expiry::Never,
         1 => Expiry::Keep,
-        2 => Expiry::At(take_time(rest)?),
+        2 => Expiry::At(Layout::take(rest)?),
         _ => return Err(unknown),
     };
 
     Ok(Change::Set {
-        key: strings::take(rest)?,
+        key: Layout::take(rest)?,
         value: core::mem::take(rest),
-        condition,
+        condition: match (comparison, condition) {
+            (None, _) => condition,
+            (Some(comparison), Condition::Always) => Condition::If(comparison),
+            // A `Set` cannot have two conditions.
+            (Some(_), _) => return Err(DecodeError::Flags(flags & 0b11)),
+        },
         expiry,
         answer,
     })
@@ -161,6 +152,12 @@ pub(super) fn decode_set<'a>(rest: &mut &'a [u8]) -> Result<Change<'a>, DecodeEr
 /// Packs the flag byte of a `Set`. Bits 0 and 1 are the condition, bits 2 and 3 the form of the
 /// reply, and bits 4 and 5 the expiry.
 pub(super) const fn set_flags(condition: Condition<'_>, expiry: Expiry, answer: Answer) -> u8 {
+    let condition = match condition {
+        // A comparison is encoded separately.
+        Condition::Always | Condition::If(_) => 0,
+        Condition::IfAbsent => 1,
+        Condition::IfPresent => 2,
+    };
     let answer = match answer {
         Answer::Status => 0,
         Answer::Previous => 1,
@@ -171,32 +168,5 @@ pub(super) const fn set_flags(condition: Condition<'_>, expiry: Expiry, answer: 
         Expiry::Keep => 1,
         Expiry::At(_) => 2,
     };
-    condition.bits() | answer << 2 | expiry << 4
-}
-
-/// The byte that encodes the condition of an `Expire`.
-pub(super) const fn expire_flags(condition: ExpireCondition) -> u8 {
-    match condition {
-        ExpireCondition::Always => 0,
-        ExpireCondition::IfPersistent => 1,
-        ExpireCondition::IfExpiring => 2,
-        ExpireCondition::IfLater => 3,
-        ExpireCondition::IfEarlier => 4,
-        ExpireCondition::IfExpiringEarlier => 5,
-    }
-}
-
-/// The inverse of [`expire_flags`]. Version 1 of the log lacks `IfExpiringEarlier`, so that
-/// condition has its own kind (opcode), `EXPIRE_BOTH`, which allows no other condition.
-pub(super) const fn expire_condition(kind: u8, flags: u8) -> Result<ExpireCondition, DecodeError> {
-    Ok(match flags {
-        5 if kind == EXPIRE_BOTH => ExpireCondition::IfExpiringEarlier,
-        unknown if kind == EXPIRE_BOTH => return Err(DecodeError::Flags(unknown)),
-        0 => ExpireCondition::Always,
-        1 => ExpireCondition::IfPersistent,
-        2 => ExpireCondition::IfExpiring,
-        3 => ExpireCondition::IfLater,
-        4 => ExpireCondition::IfEarlier,
-        unknown => return Err(DecodeError::Flags(unknown)),
-    })
+    condition | answer << 2 | expiry << 4
 }

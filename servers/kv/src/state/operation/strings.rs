@@ -4,11 +4,11 @@
 //! to be applied. [`Strings`] is a view over either form.
 //!
 //! In a log entry, the list is its number of strings, and then each string after its length. Both
-//! numbers are LEB128. `push` and `take` encode and decode a single string in the same way.
+//! numbers are LEB128. A single string, a `&[u8]`, is encoded in the same way.
 
 use core::fmt;
 
-use super::DecodeError;
+use super::{DecodeError, Layout};
 use resp::decode::Args;
 
 /// A borrowed list of byte strings.
@@ -67,19 +67,21 @@ impl<'a> Strings<'a> {
         let mut strings = self.iter();
         core::iter::from_fn(move || Some((strings.next()?, strings.next()?)))
     }
+}
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+impl<'a> Layout<'a> for Strings<'a> {
+    fn put(&self, out: &mut Vec<u8>) {
         push_length(out, self.len());
-        self.iter().for_each(|string| push(out, string));
+        self.iter().for_each(|string| string.put(out));
     }
 
     /// Decodes a list from the front of `rest`. It checks every length, so that iterating cannot
     /// fail.
-    pub(super) fn decode(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
         let count = take_length(rest)?;
         let bytes = *rest;
         for _ in 0..count {
-            take(rest)?;
+            <&[u8]>::take(rest)?;
         }
         Ok(Self(Source::Encoded { count, bytes }))
     }
@@ -105,7 +107,7 @@ impl fmt::Debug for Strings<'_> {
 pub(super) struct OwnedStrings {
     count: u32,
     /// The strings, each prefixed with its length.
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
 }
 
 impl OwnedStrings {
@@ -115,7 +117,7 @@ impl OwnedStrings {
     }
 
     pub(super) fn push(&mut self, string: &[u8]) {
-        push(&mut self.bytes, string);
+        string.put(&mut self.bytes);
         self.count += 1;
     }
 
@@ -145,16 +147,6 @@ impl OwnedStrings {
 
         self.count += 1;
         offset.map(|offset| offset + self.bytes.len() - end)
-    }
-
-    /// Reserves capacity for `len` bytes.
-    pub(super) fn reserve(&mut self, len: usize) {
-        self.bytes.reserve(len);
-    }
-
-    /// The encoded bytes, for overwriting a field at an offset that `push_with` returned.
-    pub(super) fn bytes_mut(&mut self) -> &mut [u8] {
-        &mut self.bytes
     }
 
     pub(super) fn strings(&self) -> Strings<'_> {
@@ -189,26 +181,27 @@ impl<'a> Iterator for Iter<'a> {
             }
             Source::Encoded { count, bytes } => {
                 *count = count.checked_sub(1)?;
-                take(bytes).ok()
+                Layout::take(bytes).ok()
             }
         }
     }
 }
 
-/// Appends a string after its length.
-pub(super) fn push(out: &mut Vec<u8>, string: &[u8]) {
-    push_length(out, string.len());
-    out.extend_from_slice(string);
-}
+/// A string comes after its length.
+impl<'a> Layout<'a> for &'a [u8] {
+    fn put(&self, out: &mut Vec<u8>) {
+        push_length(out, self.len());
+        out.extend_from_slice(self);
+    }
 
-/// Decodes a length-prefixed string from the front of `rest`.
-#[inline]
-pub(super) fn take<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], DecodeError> {
-    let len = take_length(rest)?;
-    let len = usize::try_from(len).map_err(|_| DecodeError::Length)?;
-    let (string, tail) = rest.split_at_checked(len).ok_or(DecodeError::Truncated)?;
-    *rest = tail;
-    Ok(string)
+    #[inline]
+    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+        let len = take_length(rest)?;
+        let len = usize::try_from(len).map_err(|_| DecodeError::Length)?;
+        let (string, tail) = rest.split_at_checked(len).ok_or(DecodeError::Truncated)?;
+        *rest = tail;
+        Ok(string)
+    }
 }
 
 /// Appends a length as LEB128. Lengths come from a decoder that refuses anything near 4 GiB, so

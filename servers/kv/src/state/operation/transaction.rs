@@ -13,8 +13,9 @@
 //! which is 8 bytes, or empty if the key must be absent. The second holds the changes, each encoded
 //! as an operation without its timestamp.
 
+use super::encoding::{PART, SHARD, TRANSACTION, version};
 use super::strings::{OwnedStrings, Strings};
-use super::{Change, DecodeError, PART, SHARD, TRANSACTION, version};
+use super::{Change, DecodeError, Layout};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 
@@ -49,15 +50,14 @@ impl<'a> Transaction<'a> {
     }
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        self.watched.encode(out);
-        self.changes.encode(out);
+        (self.watched, self.changes).put(out);
     }
 
     /// Decodes a transaction, and validates every fingerprint and change, so that the iterators
     /// never have to skip one.
     pub(super) fn decode(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
-        let watched = Strings::decode(rest)?;
-        let changes = Strings::decode(rest)?;
+        let watched = Strings::take(rest)?;
+        let changes = Strings::take(rest)?;
 
         // Each key needs a fingerprint of 8 bytes, or an empty one if the key must be absent.
         let is_well_formed = |(_, encoded): (&[u8], &[u8])| [0, 8].contains(&encoded.len());
@@ -114,7 +114,7 @@ impl Draft {
     /// [overwritten](Self::set_time) later.
     pub fn add(&mut self, change: &Change<'_>) -> Option<TimePlace> {
         if self.changes.strings().is_empty() {
-            self.changes.reserve(INITIAL_CAPACITY);
+            self.changes.bytes.reserve(INITIAL_CAPACITY);
         }
         let place = self.changes.push_with(|out| {
             out.push(change.kind());
@@ -125,7 +125,7 @@ impl Draft {
 
     /// Overwrites the time at a position that [`add`](Self::add) returned.
     pub fn set_time(&mut self, place: TimePlace, time: Timestamp) {
-        let bytes = self.changes.bytes_mut().get_mut(place.0..);
+        let bytes = self.changes.bytes.get_mut(place.0..);
         if let Some(bytes) = bytes.and_then(<[u8]>::first_chunk_mut) {
             *bytes = time.0.to_le_bytes();
         }

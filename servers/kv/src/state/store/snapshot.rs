@@ -51,7 +51,7 @@ use super::watch::Watches;
 use super::{Address, Shard, Store};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
-use crate::state::operation::{DecodeError, Layout, take_array};
+use crate::state::operation::{DecodeError, Layout, text};
 use crate::state::types::Collection;
 use sink::Sink;
 
@@ -238,7 +238,7 @@ fn read<T>(
     let mut input = Input::new(&head, source, unread);
     let operations = match version {
         VERSION => Ok(Version::FIRST),
-        _ => input.item(take_array).map(|[number]| Version::new(number)),
+        _ => input.take().map(Version::new),
     };
     let parsed = match operations {
         Ok(later) if later > Version::LATEST => Err(LoadError::Operations(later)),
@@ -377,21 +377,21 @@ fn parse_collection(input: &mut Input<'_>) -> Result<Entry, DecodeError> {
 }
 
 fn parse_string(rest: &mut &[u8]) -> Result<Entry, DecodeError> {
-    let key_len = u32::from_le_bytes(take_array(rest)?);
-    let value_len = u32::from_le_bytes(take_array(rest)?);
-    let expiry = Timestamp(u64::from_le_bytes(take_array(rest)?));
+    let key_len = u32::take(rest)?;
+    let value_len = u32::take(rest)?;
+    let expiry = Timestamp::take(rest)?;
     let key = take_slice(rest, key_len)?;
     let value = take_slice(rest, value_len)?;
     Ok(Entry::new(key, value, (expiry.0 != 0).then_some(expiry)))
 }
 
 fn parse_address(rest: &mut &[u8]) -> Result<Address, DecodeError> {
-    let peer_len = u16::from_le_bytes(take_array(rest)?);
-    let client_len = u16::from_le_bytes(take_array(rest)?);
+    let peer_len = u16::take(rest)?;
+    let client_len = u16::take(rest)?;
     Ok(Address {
         is_learner: Layout::take(rest)?,
-        peer: text(take_slice(rest, peer_len.into())?)?,
-        client: text(take_slice(rest, client_len.into())?)?,
+        peer: text(take_slice(rest, peer_len.into())?)?.into(),
+        client: text(take_slice(rest, client_len.into())?)?.into(),
     })
 }
 
@@ -419,7 +419,7 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
     }
 
     let (clock, entries_len): (Timestamp, u64) = input.take().ok()?;
-    let addresses_len = u32::from_le_bytes(input.item(take_array).ok()?);
+    let addresses_len: u32 = input.take().ok()?;
 
     // `save` writes no expired key, and no key twice.
     let mut add = |entry: Entry| entry.is_live(clock).then(|| store.insert_entry(entry));
@@ -464,11 +464,6 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
 
 fn take_slice<'a>(rest: &mut &'a [u8], len: u32) -> Result<&'a [u8], DecodeError> {
     rest.split_off(..len as usize).ok_or(DecodeError::Truncated)
-}
-
-fn text(bytes: &[u8]) -> Result<Box<str>, DecodeError> {
-    let text = core::str::from_utf8(bytes);
-    text.map(Box::from).map_err(|_| DecodeError::Address)
 }
 
 /// Converts a length to the integer type that the format has for it.
