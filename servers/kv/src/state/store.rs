@@ -67,7 +67,7 @@ pub(crate) use cost::{Estimate, ITEM_BYTES_MIN, is_long, total_len};
 pub use dump::Dump;
 use entry::Entry;
 use events::Events;
-pub use events::Item;
+pub use events::{Event, Item};
 use expiring::Expiring;
 pub(crate) use footprint::Footprint;
 pub(crate) use input::Input;
@@ -153,14 +153,14 @@ pub(crate) enum Audience {
 /// Observes the changes of a transaction as they are applied.
 pub trait Observer {
     /// Called before each change, with the map as the earlier changes left it.
-    fn before(&mut self, store: &Store, change: &Change<'_>);
+    fn before(&mut self, store: &Store);
 
     /// Called after each change, with its outcome.
     fn after(&mut self, outcome: &Outcome);
 }
 
 impl Observer for () {
-    fn before(&mut self, _: &Store, _: &Change<'_>) {}
+    fn before(&mut self, _: &Store) {}
 
     fn after(&mut self, _: &Outcome) {}
 }
@@ -237,7 +237,7 @@ impl Store {
         }
 
         for change in transaction.changes() {
-            observer.before(self, &change);
+            observer.before(self);
             observer.after(&self.change(&change, audience));
         }
         Outcome::Done
@@ -261,7 +261,7 @@ impl Store {
 
     /// Applies one change, which is either a whole operation or one step of a transaction.
     fn change(&mut self, change: &Change<'_>, audience: Audience) -> Outcome {
-        self.events.begin(change.event());
+        self.set_event(change.event());
         match *change {
             Change::Set {
                 key,
@@ -287,7 +287,7 @@ impl Store {
                 Outcome::Integer(1)
             }
             Change::Append { key, value } => self.append(key, value),
-            Change::Delete(keys) => self.delete(keys),
+            Change::Delete(keys) => count(keys.iter().filter(|key| self.remove(key)).count()),
             Change::DeleteIf { key, comparison } => self.delete_if(key, comparison),
             Change::Add { key, by } => self.add(key, by),
             Change::Expire { key, at, condition } => self.expire(key, at, condition),
@@ -384,7 +384,9 @@ impl Store {
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8], expiry: Option<Timestamp>) {
         self.touch(key);
         let mut before = None;
-        let has_entry = self.change_entry(key, |entry| before = entry.put(value, expiry));
+        let has_entry = self
+            .entries
+            .change(key, |entry| before = entry.put(value, expiry));
         if has_entry {
             self.reindex_expiry(key, before, expiry);
         } else {
@@ -396,7 +398,8 @@ impl Store {
     fn change_expiry(&mut self, key: &[u8], expiry: Option<Timestamp>) {
         self.touch(key);
         let mut before = expiry;
-        self.change_entry(key, |entry| before = entry.expire(expiry));
+        self.entries
+            .change(key, |entry| before = entry.expire(expiry));
         self.reindex_expiry(key, before, expiry);
     }
 

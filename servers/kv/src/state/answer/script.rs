@@ -15,7 +15,7 @@ use super::{read, write};
 use crate::base::budget::VISIT;
 use crate::base::timestamp::Now;
 use crate::state::command::{self, Command};
-use crate::state::operation::{Change, Operation};
+use crate::state::operation::Operation;
 use crate::state::store::{Observer, Outcome, Store};
 use resp::decode::{Args, Decoder, Limits};
 use resp::encode::Encoder;
@@ -260,7 +260,7 @@ impl<'a, 'out> ReplyWriter<'a, 'out> {
 }
 
 impl Observer for ReplyWriter<'_, '_> {
-    fn before(&mut self, store: &Store, _: &Change<'_>) {
+    fn before(&mut self, store: &Store) {
         self.answer_until_change(store);
     }
 

@@ -9,8 +9,8 @@ use super::{Audience, Outcome, Store, WrongType};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 use crate::state::operation::{
-    Answer, Comparison, Condition, ExpireCondition, Expiry, Strings, ValueChange, decimal,
-    decimal_sum, integer,
+    Answer, Comparison, Condition, ExpireCondition, Expiry, ValueChange, decimal, decimal_sum,
+    integer,
 };
 
 /// The longest key or item of a collection, and the longest string before [`Version::SEVENTH`].
@@ -82,12 +82,6 @@ impl Store {
             self.notify_subscribers(key, "expire");
         }
         outcome
-    }
-
-    /// Applies `DEL`. The outcome is the number of keys that existed.
-    pub(super) fn delete(&mut self, keys: Strings<'_>) -> Outcome {
-        let deleted = keys.iter().filter(|key| self.remove(key)).count();
-        count(deleted)
     }
 
     /// Deletes a key if its string satisfies `comparison`. The outcome is 1 if it did, or else 0.
@@ -185,7 +179,7 @@ impl Store {
 
         // Padding counts as a change, even if `edit` makes none. `None` is less than any length.
         let mut is_changed = old_len < Some(len);
-        self.change_entry(key, |entry| {
+        self.entries.change(key, |entry| {
             is_changed |= entry.padded(len).is_some_and(edit)
         });
 

@@ -18,12 +18,15 @@ use super::Store;
 use crate::base::budget::TURN_STEPS_MAX;
 
 /// One event that an operation caused.
+pub type Item<'a> = Event<&'a [u8]>;
+
+/// An [`Item`], with any form of its keys, channels and messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Item<'a> {
+pub enum Event<Bytes> {
     /// A key changed.
     Changed {
         /// The key.
-        key: &'a [u8],
+        key: Bytes,
         /// The event's name in Redis notifications, such as `set`, `del` or `expired`.
         event: &'static str,
     },
@@ -41,27 +44,37 @@ pub enum Item<'a> {
     /// A message was published.
     Published {
         /// The channel that it was published to.
-        channel: &'a [u8],
+        channel: Bytes,
         /// The payload.
-        message: &'a [u8],
+        message: Bytes,
         /// Whether the channel is a shard channel, as `SSUBSCRIBE` uses them.
         is_sharded: bool,
     },
 }
 
-/// An `Item` whose strings are ranges of `Events::bytes`, so that it needs no allocation of its
-/// own.
-#[derive(Clone, Debug)]
-enum StoredItem {
-    /// The key, and the event name.
-    Changed(Range<usize>, &'static str),
-    Cleared,
-    Left(Slots),
-    Arrived(Slots),
-    /// Whether earlier messages are missing.
-    Relayed(bool),
-    /// The channel, the message, and whether the channel is sharded.
-    Published(Range<usize>, Range<usize>, bool),
+impl<Bytes> Event<Bytes> {
+    /// The same event with its byte strings in another form.
+    fn map<T>(self, mut convert: impl FnMut(Bytes) -> T) -> Event<T> {
+        match self {
+            Self::Changed { key, event } => Event::Changed {
+                key: convert(key),
+                event,
+            },
+            Self::Cleared => Event::Cleared,
+            Self::Left(slots) => Event::Left(slots),
+            Self::Arrived(slots) => Event::Arrived(slots),
+            Self::Relayed { has_gap } => Event::Relayed { has_gap },
+            Self::Published {
+                channel,
+                message,
+                is_sharded,
+            } => Event::Published {
+                channel: convert(channel),
+                message: convert(message),
+                is_sharded,
+            },
+        }
+    }
 }
 
 /// The events recorded since the last call of `Store::record_events`.
@@ -73,47 +86,24 @@ pub(super) struct Events {
     pub(super) steps: usize,
     /// The event name of the change that is being applied.
     event: &'static str,
-    items: Vec<StoredItem>,
+    /// Their strings are ranges of `bytes`, so that an event needs no allocation of its own.
+    items: Vec<Event<Range<usize>>>,
     /// The keys, channels and messages of `items`, concatenated.
     bytes: Vec<u8>,
 }
 
 impl Events {
-    /// Sets the event name for the keys that are touched from now on.
-    pub(super) fn begin(&mut self, event: &'static str) {
-        self.event = event;
-    }
-
     /// Records an event, unless recording is off.
     pub(super) fn add(&mut self, item: Item<'_>) {
         if !self.is_recording {
             return;
         }
 
-        let stored = match item {
-            Item::Changed { key, event } => StoredItem::Changed(self.push_bytes(key), event),
-            Item::Cleared => StoredItem::Cleared,
-            Item::Relayed { has_gap } => StoredItem::Relayed(has_gap),
-            Item::Left(slots) => StoredItem::Left(slots),
-            Item::Arrived(slots) => StoredItem::Arrived(slots),
-            Item::Published {
-                channel,
-                message,
-                is_sharded,
-            } => StoredItem::Published(
-                self.push_bytes(channel),
-                self.push_bytes(message),
-                is_sharded,
-            ),
-        };
-        self.items.push(stored);
-    }
-
-    /// Appends a string to `bytes`, and returns its range there.
-    fn push_bytes(&mut self, string: &[u8]) -> Range<usize> {
-        let start = self.bytes.len();
-        self.bytes.extend_from_slice(string);
-        start..self.bytes.len()
+        self.items.push(item.map(|string| {
+            let start = self.bytes.len();
+            self.bytes.extend_from_slice(string);
+            start..self.bytes.len()
+        }));
     }
 }
 
@@ -147,23 +137,9 @@ impl Store {
 
     /// The events since [`record_events`](Self::record_events), in order.
     pub fn events(&self) -> impl Iterator<Item = Item<'_>> {
-        let string =
-            |range: &Range<usize>| self.events.bytes.get(range.clone()).unwrap_or_default();
-        self.events.items.iter().map(move |stored| match stored {
-            StoredItem::Changed(key, event) => Item::Changed {
-                key: string(key),
-                event,
-            },
-            StoredItem::Cleared => Item::Cleared,
-            StoredItem::Relayed(has_gap) => Item::Relayed { has_gap: *has_gap },
-            StoredItem::Left(slots) => Item::Left(*slots),
-            StoredItem::Arrived(slots) => Item::Arrived(*slots),
-            StoredItem::Published(channel, message, is_sharded) => Item::Published {
-                channel: string(channel),
-                message: string(message),
-                is_sharded: *is_sharded,
-            },
-        })
+        let string = |range: Range<usize>| self.events.bytes.get(range).unwrap_or_default();
+        let stored = self.events.items.iter().cloned();
+        stored.map(move |stored| stored.map(string))
     }
 
     /// Notifies watchers and subscribers that the current change has modified `key`. Subscribers
@@ -172,9 +148,9 @@ impl Store {
         self.touch_as(key, self.events.event);
     }
 
-    /// Uses another event name for the rest of the current change.
+    /// Sets the event name for the keys that are touched from now on.
     pub(crate) fn set_event(&mut self, event: &'static str) {
-        self.events.begin(event);
+        self.events.event = event;
     }
 
     /// Like `touch`, but with the given event name.

@@ -6,9 +6,8 @@
 //! overheads within collections must not change, because the [cost](super::Cost) of `COPY` depends
 //! on them, and replicas must agree on costs.
 //!
-//! The total is maintained incrementally. The store adds, removes and changes entries through the
-//! methods at the end of this file, and the table updates the total each time. A collection that
-//! keeps its items in a `Sorted` always knows their sum.
+//! The total is maintained incrementally. The table updates it whenever the store adds, removes or
+//! changes an entry. A collection that keeps its items in a `Sorted` always knows their sum.
 
 use std::sync::Arc;
 
@@ -84,10 +83,5 @@ impl Store {
         let entry = self.entries.remove(key)?;
         self.reindex_expiry(key, entry.expiry(), None);
         Some(entry)
-    }
-
-    /// Calls `change` on a key's entry, even an expired one. Returns whether there is an entry.
-    pub(super) fn change_entry(&mut self, key: &[u8], change: impl FnOnce(&mut Entry)) -> bool {
-        self.entries.change(key, change)
     }
 }

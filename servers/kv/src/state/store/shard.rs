@@ -201,10 +201,7 @@ impl Shard {
         !(self.is_recovering()
             || self.is_removed()
             || matches!(self.outgoing(), Some((_, Phase::Frozen)))
-            || self
-                .handoff
-                .transfers()
-                .any(|transfer| transfer.is_complete()))
+            || self.undecided().next().is_some())
     }
 
     /// Where a request for a slot is served.

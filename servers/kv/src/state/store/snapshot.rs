@@ -103,15 +103,7 @@ impl Error for LoadError {}
 
 /// A point-in-time copy of the map, which another thread can save while the map keeps changing.
 #[derive(Clone, Debug)]
-pub struct Frozen {
-    entries: Table,
-    shard: Option<Box<Shard>>,
-    clock: Timestamp,
-    version: Version,
-    addresses: BTreeMap<u64, Address>,
-    /// The parts received so far of an operation that spans several log entries.
-    staged: Vec<u8>,
-}
+pub struct Frozen(Store);
 
 impl Frozen {
     /// Writes the map, sorted by key. Takes time in proportion to the map, and 16 bytes per key.
@@ -120,15 +112,7 @@ impl Frozen {
     /// Any error of `out`, or `Interrupted` if an incoming slot move has freed pieces that were
     /// still to be written.
     pub fn save(&self, out: &mut impl Write) -> io::Result<()> {
-        save(
-            self.entries.iter(),
-            (self.version, self.clock),
-            0,
-            &self.addresses,
-            self.shard.as_deref(),
-            &self.staged,
-            out,
-        )
+        self.0.save(out)
     }
 }
 
@@ -138,29 +122,114 @@ impl Store {
     /// # Errors
     /// Any error of `out`. The store is unchanged.
     pub fn save(&self, out: &mut impl Write) -> io::Result<()> {
-        let state = (self.version, self.clock);
-        save(
-            self.entries.iter(),
-            state,
-            0,
-            &self.addresses,
-            self.shard.as_deref(),
-            &self.staged,
-            out,
-        )
+        self.save_entries(self.entries.iter(), 0, out)
+    }
+
+    /// Writes a snapshot of this store that has `entries` for its keys, apart from the expired
+    /// ones.
+    ///
+    /// `shift` is added to the clock and to each timestamp, in milliseconds. It is 0 except for the
+    /// keys of an incoming slot move.
+    pub(super) fn save_entries<'a>(
+        &self,
+        entries: impl Iterator<Item = &'a Entry>,
+        shift: i64,
+        out: &mut impl Write,
+    ) -> io::Result<()> {
+        let (version, clock, shard) = (self.version, self.clock, self.shard());
+        let mut sink = Sink::new(out);
+        sink.push(&[MAGIC])?;
+        if version >= Version::FIFTH {
+            sink.push(&[&[VERSION_LATEST, version.number()]])?;
+        }
+
+        // The shard is written before the slow sort, because an incoming move may free its pieces
+        // without waiting for this snapshot.
+        if version >= Version::SIXTH {
+            let relays = shard.and_then(|shard| shard.relays.to_bytes());
+            // The flag is 0 without a shard, 1 for a shard, and 2 if its relay counts follow it.
+            sink.push(&[&[u8::from(shard.is_some()) + u8::from(relays.is_some())]])?;
+            let write = &mut |bytes: &[u8]| sink.push(&[bytes]);
+            shard.map_or(Ok(()), |shard| shard.save(version, write))?;
+            sink.push(&[&relays.unwrap_or_default()])?;
+        }
+
+        let live = entries.filter(|entry| entry.is_live(clock));
+        let mut sorted = order::by_key(live);
+        let is_collection = |(_, entry): &mut (_, &Entry)| matches!(entry, Entry::Collection(_));
+        let collections: Vec<_> = sorted
+            .extract_if(.., is_collection)
+            .map(|(_, entry)| entry)
+            .collect();
+
+        // The older formats depend on whether there are collections, which is known only now.
+        match version {
+            later if later >= Version::FIFTH => {}
+            Version::FIRST if collections.is_empty() => sink.push(&[&[VERSION]])?,
+            later if collections.is_empty() => sink.push(&[&[VERSION_LATER, later.number()]])?,
+            later => sink.push(&[&[VERSION_TYPES, later.number()]])?,
+        }
+        sink.push(&[&clock.saturating_add(shift).0.to_le_bytes()])?;
+        sink.push(&[&length::<u64>(sorted.len())?.to_le_bytes()])?;
+        sink.push(&[&length::<u32>(self.addresses.len())?.to_le_bytes()])?;
+
+        for (_, entry) in sorted {
+            let key = entry.key();
+            let value = entry.value().string().unwrap_or_default();
+            let expiry = entry.expiry().map(|at| at.saturating_add(shift));
+            sink.push(&[
+                &length::<u32>(key.len())?.to_le_bytes(),
+                &length::<u32>(value.len())?.to_le_bytes(),
+                // An expiry of 0 has always passed, so no live entry has one.
+                &expiry.unwrap_or_default().0.to_le_bytes(),
+                key,
+                value,
+            ])?;
+        }
+
+        for (node, address) in &self.addresses {
+            sink.push(&[
+                &node.to_le_bytes(),
+                &length::<u16>(address.peer.len())?.to_le_bytes(),
+                &length::<u16>(address.client.len())?.to_le_bytes(),
+                &[u8::from(address.is_learner)],
+                address.peer.as_bytes(),
+                address.client.as_bytes(),
+            ])?;
+        }
+
+        if version >= Version::FIFTH || !collections.is_empty() {
+            sink.push(&[&length::<u64>(collections.len())?.to_le_bytes()])?;
+        }
+        for entry in collections {
+            let mut shifted = (shift != 0).then(|| entry.clone());
+            if let Some(copy) = &mut shifted {
+                copy.shift_times(shift);
+            }
+            save_collection(shifted.as_ref().unwrap_or(entry), &mut sink)?;
+        }
+
+        if !self.staged.is_empty() {
+            sink.push(&[
+                &length::<u32>(self.staged.len())?.to_le_bytes(),
+                &self.staged,
+            ])?;
+        }
+        sink.finish()
     }
 
     /// Takes a cheap copy-on-write snapshot of the map. Until [`Store::thaw`], changes go to a
     /// delta, which makes every access a little slower.
     pub fn freeze(&mut self) -> Frozen {
-        Frozen {
+        Frozen(Self {
             entries: self.entries.freeze(),
             shard: self.shard().map(|shard| Box::new(shard.for_snapshot())),
             clock: self.clock,
             version: self.version,
             addresses: self.addresses.clone(),
             staged: self.staged.clone(),
-        }
+            ..Self::default()
+        })
     }
 
     /// Once the [`Frozen`] is dropped, each call merges a bounded part of the delta. Returns
@@ -253,98 +322,6 @@ fn read<T>(
     } else {
         Err(LoadError::Checksum)
     })
-}
-
-/// Writes a snapshot of those `entries` that have not expired at `clock`.
-///
-/// `shift` is added to the clock and to each timestamp, in milliseconds. It is 0 except for the
-/// keys of an incoming slot move. `staged` is the start of an operation that spans several log
-/// entries.
-pub(super) fn save<'a>(
-    entries: impl Iterator<Item = &'a Entry>,
-    (version, clock): (Version, Timestamp),
-    shift: i64,
-    addresses: &BTreeMap<u64, Address>,
-    shard: Option<&Shard>,
-    staged: &[u8],
-    out: &mut impl Write,
-) -> io::Result<()> {
-    let mut sink = Sink::new(out);
-    sink.push(&[MAGIC])?;
-    if version >= Version::FIFTH {
-        sink.push(&[&[VERSION_LATEST, version.number()]])?;
-    }
-
-    // The shard is written before the slow sort, because an incoming move may free its pieces
-    // without waiting for this snapshot.
-    if version >= Version::SIXTH {
-        let relays = shard.and_then(|shard| shard.relays.to_bytes());
-        // The flag is 0 without a shard, 1 for a shard, and 2 if its relay counts follow it.
-        sink.push(&[&[u8::from(shard.is_some()) + u8::from(relays.is_some())]])?;
-        let write = &mut |bytes: &[u8]| sink.push(&[bytes]);
-        shard.map_or(Ok(()), |shard| shard.save(version, write))?;
-        sink.push(&[&relays.unwrap_or_default()])?;
-    }
-
-    let live = entries.filter(|entry| entry.is_live(clock));
-    let mut sorted = order::by_key(live);
-    let is_collection = |(_, entry): &mut (_, &Entry)| matches!(entry, Entry::Collection(_));
-    let collections: Vec<_> = sorted
-        .extract_if(.., is_collection)
-        .map(|(_, entry)| entry)
-        .collect();
-
-    // The older formats depend on whether there are collections, which is known only now.
-    match version {
-        later if later >= Version::FIFTH => {}
-        Version::FIRST if collections.is_empty() => sink.push(&[&[VERSION]])?,
-        later if collections.is_empty() => sink.push(&[&[VERSION_LATER, later.number()]])?,
-        later => sink.push(&[&[VERSION_TYPES, later.number()]])?,
-    }
-    sink.push(&[&clock.saturating_add(shift).0.to_le_bytes()])?;
-    sink.push(&[&length::<u64>(sorted.len())?.to_le_bytes()])?;
-    sink.push(&[&length::<u32>(addresses.len())?.to_le_bytes()])?;
-
-    for (_, entry) in sorted {
-        let key = entry.key();
-        let value = entry.value().string().unwrap_or_default();
-        let expiry = entry.expiry().map(|at| at.saturating_add(shift));
-        sink.push(&[
-            &length::<u32>(key.len())?.to_le_bytes(),
-            &length::<u32>(value.len())?.to_le_bytes(),
-            // An expiry of 0 has always passed, so no live entry has one.
-            &expiry.unwrap_or_default().0.to_le_bytes(),
-            key,
-            value,
-        ])?;
-    }
-
-    for (node, address) in addresses {
-        sink.push(&[
-            &node.to_le_bytes(),
-            &length::<u16>(address.peer.len())?.to_le_bytes(),
-            &length::<u16>(address.client.len())?.to_le_bytes(),
-            &[u8::from(address.is_learner)],
-            address.peer.as_bytes(),
-            address.client.as_bytes(),
-        ])?;
-    }
-
-    if version >= Version::FIFTH || !collections.is_empty() {
-        sink.push(&[&length::<u64>(collections.len())?.to_le_bytes()])?;
-    }
-    for entry in collections {
-        let mut shifted = (shift != 0).then(|| entry.clone());
-        if let Some(copy) = &mut shifted {
-            copy.shift_times(shift);
-        }
-        save_collection(shifted.as_ref().unwrap_or(entry), &mut sink)?;
-    }
-
-    if !staged.is_empty() {
-        sink.push(&[&length::<u32>(staged.len())?.to_le_bytes(), staged])?;
-    }
-    sink.finish()
 }
 
 /// Writes a key that holds a collection: its expiry (0 for none), the key, and the value.

@@ -142,11 +142,6 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
         self.take(ByRank(rank))
     }
 
-    /// Removes the `count` smallest keys.
-    pub(crate) fn remove_first(&mut self, count: usize) {
-        self.remove_range(0..count);
-    }
-
     /// Removes the items with these ranks, in logarithmic time however many they are.
     pub(crate) fn remove_range(&mut self, ranks: Range<usize>) {
         let ranks = ranks.start..ranks.end.min(self.len());

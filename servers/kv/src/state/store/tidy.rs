@@ -40,7 +40,7 @@ impl Store {
     /// Frees some deleted members of one key. Returns whether nothing is left to free.
     pub fn tidy(&mut self) -> bool {
         if let Some(key) = self.untidy.0.pop_first() {
-            self.change_entry(&key, |entry| {
+            self.entries.change(&key, |entry| {
                 if let Some(set) = entry.collection_mut().and_then(SortedSet::of_mut) {
                     set.tidy(DELETED_MAX);
                 }

@@ -108,7 +108,7 @@ impl Store {
         let mut change = Some(change);
         let clock = self.clock;
         let mut result = (Outcome::WrongType, Effect::None);
-        self.change_entry(key, |entry| {
+        self.entries.change(key, |entry| {
             if let Some(change) = change.take_if(|_| entry.is_live(clock))
                 && let Some(held) = entry.collection_mut().and_then(T::of_mut)
             {

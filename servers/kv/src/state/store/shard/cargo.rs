@@ -10,7 +10,6 @@
 //! A variable named `of` is the `Move` that a step belongs to. `is_planted` guards deliberate bugs
 //! for tests, and is `false` in production.
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use hashring::handoff::{Move, Phase, Slots};
@@ -22,7 +21,7 @@ use crate::base::version::Version;
 use crate::state::store::entry::Entry;
 use crate::state::store::section::Section;
 use crate::state::store::table::Table;
-use crate::state::store::{ALL_SLOTS, Item, Store, VALUE_BYTES_MAX, discard, slot_of, snapshot};
+use crate::state::store::{ALL_SLOTS, Item, Store, VALUE_BYTES_MAX, discard, slot_of};
 
 /// The most bytes of one piece. A cargo is sent in pieces, each of which is one log entry.
 pub const PIECE_BYTES_MAX: usize = 512 * 1024;
@@ -96,13 +95,17 @@ impl Cargo {
     /// # Errors
     /// A value is too long to be saved, or `emit` fails.
     pub fn encode(&self, emit: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let state = (self.version(), self.clock);
-        let addresses = &BTreeMap::new();
+        // The cargo is the snapshot of a store that has nothing but these keys.
+        let bare = Store {
+            version: self.version(),
+            clock: self.clock,
+            ..Store::default()
+        };
         let out = &mut PieceWriter {
             piece: Vec::new(),
             emit,
         };
-        snapshot::save(self.entries(), state, self.shift, addresses, None, &[], out)?;
+        bare.save_entries(self.entries(), self.shift, out)?;
         out.flush()
     }
 }

@@ -270,11 +270,7 @@ impl Store {
     /// received data is their last copy. Either this shard has forgotten the `Take` in a recovery,
     /// or the source is lost, which `is_lost` tells by its id.
     fn salvage(&mut self, shard: &mut Shard, is_lost: impl Fn(u16) -> bool) {
-        let complete = shard
-            .handoff
-            .transfers()
-            .filter(|transfer| transfer.is_complete());
-        for of in Vec::from_iter(complete.map(|transfer| transfer.of)) {
+        for of in Vec::from_iter(shard.undecided()) {
             let is_orphaned = is_lost(of.source) && !shard.is_recovering();
 
             // Each slot must have the move's claim or a later one, or belong to the lost source.

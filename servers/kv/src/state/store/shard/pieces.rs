@@ -308,13 +308,9 @@ impl Shard {
 
     /// Begins to decode all complete transfers, so that `Take` need not wait for that.
     pub(in crate::state::store) fn prepare(&mut self) {
-        for transfer in self
-            .handoff
-            .transfers()
-            .filter(|transfer| transfer.is_complete())
-        {
+        for of in Vec::from_iter(self.undecided()) {
             self.pieces
-                .entry(transfer.of.source)
+                .entry(of.source)
                 .and_modify(Pieces::start_decoding);
         }
     }

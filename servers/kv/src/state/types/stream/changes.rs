@@ -336,7 +336,7 @@ impl Entries {
             }
         }
 
-        self.by_id.remove_first(surplus);
+        self.by_id.remove_range(0..surplus);
         surplus
     }
 

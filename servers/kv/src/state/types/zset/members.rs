@@ -191,7 +191,7 @@ impl SortedSet {
         // Clones share their nodes, so the range is split off without copying its members.
         let mut removed = self.order.clone();
         removed.remove_range(ranks.end..removed.len());
-        removed.remove_first(ranks.start);
+        removed.remove_range(0..ranks.start);
         self.order.remove_range(ranks);
 
         // A small remainder is simply rebuilt, which leaves no stale entries.
