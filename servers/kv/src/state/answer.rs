@@ -15,6 +15,7 @@ mod cursor;
 mod precomputed;
 mod script;
 
+use core::ops::Range;
 use std::rc::Rc;
 
 use crate::base::budget::{EXCEEDED, REPLY_DROPPED, STEPS_MAX, VISIT};
@@ -281,17 +282,27 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
     if let Some(error) = refusal(store, |visit| read.keys(&mut |key| visit(key))) {
         return encoder.error(&error);
     }
+    if let Err(WrongType) = read_served(store, read, now, encoder) {
+        encoder.error(WRONG_TYPE);
+    }
+}
 
+/// Answers a read of keys that this group serves. An error writes nothing.
+fn read_served(
+    store: &Store,
+    read: &Read<'_>,
+    now: Now,
+    encoder: &mut Encoder<'_>,
+) -> Result<(), WrongType> {
     // Keys expire by the group's clock, which is `ahead` of the wall clock by that many
     // milliseconds.
     let Now { time: now, ahead } = now;
     let type_of = |key: &[u8]| store.held(key, now).map_or("none", Value::type_name);
+    // Redis rounds to the nearest second, so a TTL that was just set reads back unchanged.
+    let seconds = |millis: u64| millis.saturating_add(500) / 1000;
 
     match *read {
-        Read::Get(key) => match store.string(key, now) {
-            Ok(value) => encoder.bulk_or_null(value),
-            Err(WrongType) => encoder.error(WRONG_TYPE),
-        },
+        Read::Get(key) => encoder.bulk_or_null(store.string(key, now)?),
         Read::GetMany(keys) => {
             encoder.array(keys.len());
             for key in keys.iter() {
@@ -302,36 +313,20 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             let present = keys.iter().filter(|key| store.contains(key, now));
             encoder.count(present.count());
         }
-        Read::Length(key) => match store.string(key, now) {
-            Ok(value) => encoder.count(value.map_or(0, <[u8]>::len)),
-            Err(WrongType) => encoder.error(WRONG_TYPE),
-        },
-        Read::Range(key, first, last) => match store.string(key, now) {
-            Ok(value) => encoder.bulk(range(value.unwrap_or_default(), first, last)),
-            Err(WrongType) => encoder.error(WRONG_TYPE),
-        },
+        Read::Length(key) => encoder.count(store.string(key, now)?.map_or(0, <[u8]>::len)),
+        Read::Range(key, first, last) => {
+            let value = store.string(key, now)?.unwrap_or_default();
+            encoder.bulk(range(value, first, last));
+        }
         Read::Type(key) => encoder.simple(type_of(key)),
-        Read::Typed(key, ref read) => {
-            if let Err(WrongType) = read.answer(store, key, now, encoder) {
-                encoder.error(WRONG_TYPE);
-            }
-        }
-        Read::Bits(key, read) => {
-            if let Err(WrongType) = read.answer(store, key, now, encoder) {
-                encoder.error(WRONG_TYPE);
-            }
-        }
+        Read::Typed(key, ref read) => read.answer(store, key, now, encoder)?,
+        Read::Bits(key, read) => read.answer(store, key, now, encoder)?,
         Read::Dump(key) => store.dump(key, now, encoder),
         Read::Inspect(key, aspect) => aspect.answer(store, key, now, encoder),
         Read::Follow(ref follow, _) => Following::new(follow).answer(store, now, encoder),
-        // Redis rounds to the nearest second, so a TTL that was just set reads back unchanged.
-        Read::LifetimeSeconds(key) => lifetime(store.lifetime(key, now), encoder, |millis| {
-            millis.saturating_add(500) / 1000
-        }),
+        Read::LifetimeSeconds(key) => lifetime(store.lifetime(key, now), encoder, seconds),
         Read::LifetimeMillis(key) => lifetime(store.lifetime(key, now), encoder, |millis| millis),
-        Read::ExpirySeconds(key) => expiry(store.expiry(key, now), ahead, encoder, |millis| {
-            millis.saturating_add(500) / 1000
-        }),
+        Read::ExpirySeconds(key) => expiry(store.expiry(key, now), ahead, encoder, seconds),
         Read::ExpiryMillis(key) => expiry(store.expiry(key, now), ahead, encoder, |millis| millis),
         Read::Size => encoder.count(store.len()),
         Read::RandomKey => {
@@ -375,6 +370,7 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             bulks(&keys, encoder);
         }
     }
+    Ok(())
 }
 
 /// Whether `text` matches a glob pattern. The work is charged to the reply's budget, and the result
@@ -397,17 +393,18 @@ fn range(value: &[u8], first: i64, last: i64) -> &[u8] {
         return &[];
     }
 
-    let index = |position: i64| {
-        let distance = limited(position.unsigned_abs(), value.len());
-        if position < 0 {
-            value.len() - distance
-        } else {
-            distance
-        }
+    &value[clamped(first, last, value.len())]
+}
+
+/// The positions from `first` to `last` inclusive among `len` bytes or bits of a string. Negative
+/// positions count from the end, and those before the start count as 0.
+pub(crate) fn clamped(first: i64, last: i64, len: usize) -> Range<usize> {
+    let index = |position: i64| match limited(position.unsigned_abs(), len) {
+        distance if position < 0 => len - distance,
+        distance => distance,
     };
-    value
-        .get(index(first)..value.len().min(index(last) + 1))
-        .unwrap_or_default()
+    let end = len.min(index(last) + 1);
+    index(first).min(end)..end
 }
 
 /// A count that a client gave, but no more than `max`.

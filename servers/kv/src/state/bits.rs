@@ -19,7 +19,7 @@ use resp::encode::Encoder;
 
 use crate::base::budget::{ITEM, scan};
 use crate::base::timestamp::Timestamp;
-use crate::state::answer::{self, limited};
+use crate::state::answer::{self, clamped};
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 use crate::state::store::{Estimate, Outcome, STRING_BYTES_MAX, Store, WrongType, count};
 pub(crate) use command::COMMANDS;
@@ -110,13 +110,8 @@ impl Span {
     /// The bit offsets that the span covers in `bytes`, clamped as in Redis.
     fn bits(self, bytes: &[u8]) -> Range<usize> {
         let len = bytes.len() * 8 / self.unit;
-        let index = |position: i64| match limited(position.unsigned_abs(), len) {
-            distance if position < 0 => len - distance,
-            distance => distance,
-        };
-        let start = index(self.first);
-        let end = len.min(index(self.last.unwrap_or(-1)) + 1);
-        start.min(end) * self.unit..end * self.unit
+        let span = clamped(self.first, self.last.unwrap_or(-1), len);
+        span.start * self.unit..span.end * self.unit
     }
 }
 

@@ -18,6 +18,7 @@ pub mod set;
 pub mod stream;
 pub mod zset;
 
+use core::ops::Range;
 use std::io;
 
 use resp::encode::Encoder;
@@ -56,6 +57,16 @@ pub(crate) type EmitCommand<'a> = dyn FnMut(&[&[u8]]) -> io::Result<()> + 'a;
 
 /// A callback that consumes the bytes of a snapshot that have accumulated in the buffer.
 pub(crate) type Flush<'a> = dyn FnMut(&mut Vec<u8>) + 'a;
+
+/// Converts an inclusive range of indexes, which count from the end if they are negative, to the
+/// ranks that it covers among `len` items.
+fn ranks_between(first: i64, last: i64, len: usize) -> Range<usize> {
+    let len = len as i64;
+    let absolute = |index: i64| if index < 0 { index + len } else { index };
+    let start = absolute(first).clamp(0, len);
+    let end = absolute(last).saturating_add(1).clamp(start, len);
+    start as usize..end as usize
+}
 
 /// The inputs of a change besides the change itself.
 #[derive(Clone, Copy, Debug)]

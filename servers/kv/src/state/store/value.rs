@@ -6,7 +6,7 @@
 //! subscribers.
 
 use super::entry::Entry;
-use super::{Outcome, Store};
+use super::{Outcome, Store, count};
 use crate::base::timestamp::Timestamp;
 use crate::state::types::{Registered, Value};
 
@@ -84,15 +84,22 @@ impl Store {
         held.map(|held| T::of(held).ok_or(WrongType)).transpose()
     }
 
-    /// Replaces a key's value of any type, and clears its expiry. `None` removes the key.
-    pub(crate) fn put_collection<T: Registered>(&mut self, key: &[u8], value: Option<T>) {
-        match value {
-            Some(value) => self.put_entry(
+    /// Replaces a key's value of any type by a collection of `len` items, and clears its expiry. An
+    /// empty collection removes the key. The outcome is `len`.
+    pub(crate) fn put_collection(
+        &mut self,
+        key: &[u8],
+        len: usize,
+        value: impl Registered,
+    ) -> Outcome {
+        match len {
+            0 => _ = self.remove(key),
+            _ => self.put_entry(
                 key,
                 Entry::with_collection(key, value.into_collection(), None),
             ),
-            None => _ = self.remove(key),
         }
+        count(len)
     }
 
     /// Calls `change` on the collection of a key, acts on the `Effect` that it returns, and returns

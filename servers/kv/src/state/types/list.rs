@@ -19,8 +19,7 @@ use std::io;
 
 use hashring::hash::xx64;
 
-use super::{EmitCommand, Flush, ValueType, members};
-use crate::state::answer::limited;
+use super::{EmitCommand, Flush, ValueType, members, ranks_between};
 use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::member::Member;
@@ -83,17 +82,7 @@ impl List {
 
     /// Converts an inclusive range of indexes to ranks, clamped to the list.
     fn ranks(&self, first: i64, last: i64) -> Range<usize> {
-        let absolute = |index: i64| {
-            if index < 0 {
-                index + self.len() as i64
-            } else {
-                index
-            }
-        };
-        let clamped = |rank: i64| limited(rank.max(0).unsigned_abs(), self.len());
-
-        let start = clamped(absolute(first));
-        start..start.max(clamped(absolute(last).saturating_add(1)))
+        ranks_between(first, last, self.len())
     }
 
     fn insert(&mut self, rank: usize, item: &[u8]) {

@@ -24,6 +24,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::{EmitCommand, Flush, ValueType};
+use crate::state::answer::limited;
 use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout, Strings};
 use crate::state::store::{Footprint, Input, Sorted};
@@ -305,9 +306,13 @@ impl Entries {
     }
 }
 
+/// A client's `COUNT`, capped at the length of a batch.
+fn batch_len(count: u64) -> usize {
+    limited(count, BATCH_LEN_MAX)
+}
+
 /// Collects the first `count` items, or fewer if they exceed the limits of a batch.
 fn batch(items: impl Iterator<Item = Item>, count: u64) -> Vec<Item> {
-    let count = usize::try_from(count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX));
     let mut bytes = 0;
     let has_room = |(_, fields): &Item| {
         // Check before adding, so that even a very large entry is delivered.
@@ -315,7 +320,7 @@ fn batch(items: impl Iterator<Item = Item>, count: u64) -> Vec<Item> {
         bytes += fields.as_ref().map_or(0, |fields| fields.0.len());
         has_room
     };
-    items.take(count).take_while(has_room).collect()
+    items.take(batch_len(count)).take_while(has_room).collect()
 }
 
 /// The error for a missing stream or group.

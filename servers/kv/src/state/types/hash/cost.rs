@@ -40,7 +40,7 @@ impl<'a> Estimate<'a> {
                 return self.spend(fields.len() * ITEM);
             }
             HashChange::AddDecimal { field, by } => {
-                let hash = self.store.get::<Hash>(key, self.now).ok().flatten();
+                let hash = self.held::<Hash>(key);
                 self.add_decimal(key, hash.and_then(|hash| hash.get(field)), by);
                 (1, field.len())
             }
@@ -54,7 +54,7 @@ impl<'a> Estimate<'a> {
     /// Charges for hashing the old values of `fields`. The hash keeps a running digest of its
     /// contents, from which they are subtracted when they are replaced or deleted.
     fn charge_old_values(&mut self, key: &[u8], fields: impl Iterator<Item = &'a [u8]>) {
-        let Ok(Some(hash)) = self.store.get::<Hash>(key, self.now) else {
+        let Some(hash) = self.held::<Hash>(key) else {
             return;
         };
 

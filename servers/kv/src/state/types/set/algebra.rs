@@ -12,7 +12,7 @@ use crate::state::operation::{DecodeError, Layout, Strings, layout};
 use crate::state::store::member::Hashed;
 use crate::state::store::{Footprint, Store, WrongType};
 
-/// How sets are combined.
+/// How sets or sorted sets are combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operator {
     /// The members of any set.

@@ -109,8 +109,8 @@ impl<'a> CollectionChange<'a> for SetChange<'a> {
             }
             Self::Remove { members } => estimate.spend(members.len() * ITEM),
             Self::Pop { count, .. } => {
-                // `popped` has a count for each end of a list. A set has no ends, so `popped[0]` counts
-                // all earlier pops of the entry. Each member is charged at the average size.
+                // `popped` has a count for each end of a list. A set has no ends, so `popped[0]`
+                // counts all earlier pops of the entry. Each member is charged at the average size.
                 let Size { len, bytes } = size(key);
                 let taken = limited(
                     count.unwrap_or(1),
@@ -179,10 +179,7 @@ impl<'a> CollectionChange<'a> for SetChange<'a> {
                     result.insert(member.clone());
                 }
 
-                // An empty result removes the destination.
-                let len = result.len();
-                store.put_collection(key, (len > 0).then_some(result));
-                count(len)
+                store.put_collection(key, result.len(), result)
             }
         })
     }

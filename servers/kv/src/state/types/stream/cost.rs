@@ -9,8 +9,8 @@
 
 use super::group::SCANNED_PER_CLAIM;
 use super::{
-    BATCH_BYTES_MAX, BATCH_LEN_MAX, Consumer, Fields, Group, GroupChange, GroupRead, Id, Stream,
-    StreamChange,
+    BATCH_BYTES_MAX, Consumer, Fields, Group, GroupChange, GroupRead, Id, Stream, StreamChange,
+    batch_len,
 };
 use crate::base::budget::{ITEM, VISIT};
 use crate::state::store::{Estimate, Footprint, ITEM_BYTES_MIN, total_len};
@@ -157,7 +157,7 @@ impl<'a> Estimate<'a> {
 
     /// The stream at `key` and its group `name` before the log entry, if both exist.
     fn group(&self, key: &[u8], name: &[u8]) -> Option<(&'a Stream, &'a Group)> {
-        let stream = self.store.get::<Stream>(key, self.now).ok()??;
+        let stream = self.held::<Stream>(key)?;
         Some((stream, stream.group(name)?))
     }
 
@@ -174,9 +174,4 @@ impl<'a> Estimate<'a> {
         let items = self.footprint(key) / ITEM_BYTES_MIN;
         self.note(key, |added| added.items = items);
     }
-}
-
-/// A client's `COUNT`, capped at the length of a batch.
-fn batch_len(count: u64) -> usize {
-    usize::try_from(count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX))
 }

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{BATCH_LEN_MAX, Claim, Delivered, Entries, GroupRead, Id, Item, Position, batch};
+use super::{Claim, Delivered, Entries, GroupRead, Id, Item, Position, batch, batch_len};
 use crate::base::timestamp::Timestamp;
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::{Footprint, Input, Outcome, Sorted};
@@ -410,7 +410,7 @@ impl Claiming<'_> {
     /// Applies `XAUTOCLAIM`: claims up to `count` idle entries with ids of at least `start`.
     /// Deleted entries count towards that limit.
     pub(super) fn take_next(mut self, start: Id, count: u64) -> Outcome {
-        let count = usize::try_from(count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX));
+        let count = batch_len(count);
         let pending_from = |group: &Group, id| group.pending.up_from(id).next().map(|(id, _)| *id);
 
         // The scan is bounded even if few entries are idle. The client continues from `next`.

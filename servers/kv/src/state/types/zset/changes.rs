@@ -8,7 +8,6 @@ use core::iter::once;
 use resp::encode::Encoder;
 
 use super::answer::{Shown, encode_nested, encode_pair, encode_range};
-use super::combine::Operator;
 use super::interval::{Cut, End, Interval};
 use super::members::Pair;
 use super::operation::{Rule, Shape};
@@ -16,6 +15,7 @@ use super::{Score, SortedSet, SortedSetChange, cost};
 use crate::state::operation::Strings;
 use crate::state::store::member::Member;
 use crate::state::store::{Audience, Effect, Estimate, Outcome, Store, WrongType, count};
+use crate::state::types::set::Operator;
 use crate::state::types::{CollectionChange, Context};
 
 /// The members that a pop removed from a sorted set, kept for its reply.
@@ -156,11 +156,12 @@ impl<'a> CollectionChange<'a> for SortedSetChange<'a> {
             Self::StoreRange { source, selection } => {
                 let source = store.get::<SortedSet>(source, now)?;
                 let set = source.map(|set| set.range(selection.ranks(set)).collect());
-                put(store, key, set.unwrap_or_default())
+                let set: SortedSet = set.unwrap_or_default();
+                store.put_collection(key, set.len(), set)
             }
             Self::StoreCombined { combination } => {
-                let pairs = combination.open(store, now)?.pairs();
-                put(store, key, SortedSet::from_iter(pairs))
+                let set = SortedSet::from_iter(combination.open(store, now)?.pairs());
+                store.put_collection(key, set.len(), set)
             }
             Self::StoreSorted { destination, sort } => sort.store(store, key, destination)?,
         })
@@ -239,12 +240,4 @@ fn pop(
     };
     set.remove_range(ranks.clone());
     (pairs, Effect::of_removal(ranks.len(), set.len()))
-}
-
-/// Replaces the value of `key` with `set`, or removes the key if the set is empty. The outcome is
-/// the number of members.
-fn put(store: &mut Store, key: &[u8], set: SortedSet) -> Outcome {
-    let len = set.len();
-    store.put_collection(key, (len > 0).then_some(set));
-    count(len)
 }

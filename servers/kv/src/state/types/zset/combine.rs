@@ -13,6 +13,7 @@ use super::size::Size;
 use crate::base::timestamp::Timestamp;
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 use crate::state::store::{Store, Value, WrongType};
+use crate::state::types::set::Operator;
 
 /// The arguments of `ZUNION`, `ZINTER` or `ZDIFF`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,13 +23,6 @@ pub struct Combination<'a> {
     /// The factor for the scores of each key, as the client wrote it. Empty if all are 1.
     pub(super) weights: Strings<'a>,
     pub(super) aggregate: Aggregate,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Operator {
-    Union,
-    Intersection,
-    Difference,
 }
 
 /// How the scores that a member has in several operands are merged (`AGGREGATE`).
@@ -42,11 +36,6 @@ pub(super) enum Aggregate {
 // The `layout!` lists define the encoding: the number of each variant, and the order of the fields.
 // They must never change, because existing logs have to stay readable.
 layout!(struct Combination<'a> { operator, keys, weights, aggregate });
-layout!(enum Operator {
-    1 Union {}
-    2 Intersection {}
-    3 Difference {}
-});
 layout!(enum Aggregate {
     1 Sum {}
     2 Min {}

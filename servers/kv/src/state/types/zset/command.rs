@@ -6,7 +6,7 @@
 //! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use super::answer::Shown;
-use super::combine::{Aggregate, Combination, Operator};
+use super::combine::{Aggregate, Combination};
 use super::interval::{Cut, End, Interval, Selection};
 use super::operation::{Rule, Shape};
 use super::{Score, SortedSet, SortedSetChange as Change, SortedSetRead as Read, sort};
@@ -14,6 +14,7 @@ use crate::state::command::table::{Specification, commands};
 use crate::state::command::{CommandError, Parsed, Scan, Words, is, signed};
 use crate::state::operation::Strings;
 use crate::state::types::Registered;
+use crate::state::types::set::Operator;
 
 pub(super) const COMMANDS: &[Specification] = commands! {
     "zadd" -4 SortedSet Write First "NX XX GT LT CH INCR" add, "Gives members scores.";

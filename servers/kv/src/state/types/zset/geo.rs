@@ -15,12 +15,12 @@ use core::f64::consts::FRAC_PI_2;
 use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
 
-use resp::Protocol;
 use resp::decode::Args;
 use resp::encode::Encoder;
 
 use super::members::Pair;
 use super::operation::Rule;
+use super::score::encode_double;
 use super::size::Size;
 use super::{Score, SortedSet, changes, cost};
 use crate::base::budget::ITEM;
@@ -301,11 +301,7 @@ fn encode_distance(length: f64, encoder: &mut Encoder<'_>) {
 fn encode_point(point: Point, encoder: &mut Encoder<'_>) {
     encoder.array(2);
     for text in point.map(|degrees| format!("{degrees:.17}")) {
-        let text = text.trim_end_matches('0').trim_end_matches('.');
-        match encoder.protocol() {
-            Protocol::Resp2 => encoder.bulk(text.as_bytes()),
-            Protocol::Resp3 => encoder.encoded(format!(",{text}\r\n").as_bytes()),
-        }
+        encode_double(text.trim_end_matches('0').trim_end_matches('.'), encoder);
     }
 }
 

@@ -8,6 +8,7 @@ use core::ops::Range;
 
 use super::{Score, SortedSet};
 use crate::state::operation::{DecodeError, Layout, layout};
+use crate::state::types::ranks_between;
 
 /// A boundary between neighbouring members: one end of a range of scores or names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,14 +108,13 @@ impl Cut<'_> {
 impl Interval<'_> {
     /// The ranks in the interval, clamped to the set. Empty if the ends are in the wrong order.
     pub(super) fn ranks(self, set: &SortedSet) -> Range<usize> {
-        let len = set.len() as i64;
-        let absolute = |rank: i64| if rank < 0 { rank + len } else { rank };
-        let [start, end] = match self {
-            Self::Ranks { first, last } => [absolute(first), absolute(last).saturating_add(1)]
-                .map(|rank| rank.clamp(0, len) as usize),
-            Self::Between { min, max } => [min.rank(set), max.rank(set)],
-        };
-        start..end.max(start)
+        match self {
+            Self::Ranks { first, last } => ranks_between(first, last, set.len()),
+            Self::Between { min, max } => {
+                let start = min.rank(set);
+                start..start.max(max.rank(set))
+            }
+        }
     }
 }
 

@@ -75,15 +75,19 @@ impl Score {
         float::decimal(self.value(), 17)
     }
 
-    /// Writes the score as a reply: a string in RESP2, and a double in RESP3.
+    /// Writes the score as a reply.
     pub fn encode(self, encoder: &mut Encoder<'_>) {
-        if !encoder.spend(ITEM / 2) {
-            return;
+        if encoder.spend(ITEM / 2) {
+            encode_double(&self.text(), encoder);
         }
-        match encoder.protocol() {
-            Protocol::Resp2 => encoder.bulk(self.text().as_bytes()),
-            Protocol::Resp3 => encoder.encoded(format!(",{}\r\n", self.text()).as_bytes()),
-        }
+    }
+}
+
+/// Writes the text of a number as a string in RESP2, and as a double in RESP3.
+pub(super) fn encode_double(text: &str, encoder: &mut Encoder<'_>) {
+    match encoder.protocol() {
+        Protocol::Resp2 => encoder.bulk(text.as_bytes()),
+        Protocol::Resp3 => encoder.encoded(format!(",{text}\r\n").as_bytes()),
     }
 }
 

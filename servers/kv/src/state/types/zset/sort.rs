@@ -14,7 +14,7 @@ use super::{Score, SortedSet, SortedSetChange, SortedSetRead};
 use crate::state::answer::{bulks, limited};
 use crate::state::command::{CommandError, Parsed, Words};
 use crate::state::operation::{DecodeError, Layout, layout};
-use crate::state::store::{Outcome, Store, Value, WrongType, count};
+use crate::state::store::{Outcome, Store, Value, WrongType};
 use crate::state::types::Registered;
 use crate::state::types::list::List;
 
@@ -119,10 +119,8 @@ impl Sort {
         let Some(items) = self.sorted(store.held(key, store.clock()))? else {
             return Ok(Outcome::Failed(NOT_A_NUMBER.into()));
         };
-        let len = items.len();
         let list = List::from_iter(items);
-        store.put_collection(destination, (len > 0).then_some(list));
-        Ok(count(len))
+        Ok(store.put_collection(destination, list.len(), list))
     }
 
     /// How often each item appears in the result.

@@ -113,7 +113,7 @@ fn cost(set: &SortedSet, requests: &str) -> usize {
     let mut store = Store::default();
     let mut draft = Draft::default();
     let stamp = Timestamp(1);
-    store.put_collection(b"z", Some(set.clone()));
+    store.put_collection(b"z", set.len(), set.clone());
     for request in requests.split(", ").map(|words| format!("{words}\r\n")) {
         for_each_request(request.as_bytes(), |args| match parse(args) {
             Ok(Command::Write(write)) => _ = draft.add(&write.change(stamp.into())),
