@@ -5,13 +5,11 @@
 //! [`Ticket`].
 
 use core::net::SocketAddr;
-use std::io;
 use std::rc::Rc;
 use std::time::Instant;
 
 use node_io::Complaints;
 use node_io::tls::Tls;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
 use crate::base::stream::Stream;
@@ -70,7 +68,7 @@ impl Port {
             let shared = Rc::clone(&shared);
             async move {
                 let (serve, secure, complaints) = &*shared;
-                match accept(stream, secure.as_ref()).await {
+                match Stream::accept(stream, secure.as_ref()).await {
                     Ok(stream) => serve(stream, address, ticket).await,
                     Err(error) => {
                         // A failed handshake ends only this connection.
@@ -81,13 +79,5 @@ impl Port {
             }
         };
         self.port.accept(serving).await;
-    }
-}
-
-/// Completes the TLS handshake, if the port requires one.
-async fn accept(stream: TcpStream, secure: Option<&(TlsAcceptor, Vec<u8>)>) -> io::Result<Stream> {
-    match secure {
-        None => Stream::accept(stream, None, b"").await,
-        Some((acceptor, hint)) => Stream::accept(stream, Some(acceptor), hint).await,
     }
 }

@@ -33,18 +33,18 @@ pub enum Stream {
 }
 
 impl Stream {
-    /// Accepts a connection. If TLS is required, a plaintext client is sent `hint`.
+    /// Accepts a connection. If TLS is required, `secure` has the acceptor, and the hint that a
+    /// plaintext client is sent.
     ///
     /// # Errors
     /// The socket failed, the client does not use TLS, or the handshake failed or timed out.
     pub async fn accept(
         stream: TcpStream,
-        acceptor: Option<&TlsAcceptor>,
-        hint: &[u8],
+        secure: Option<&(TlsAcceptor, Vec<u8>)>,
     ) -> io::Result<Self> {
         // The server batches its replies itself, so Nagle's algorithm would only delay them.
         stream.set_nodelay(true)?;
-        let Some(acceptor) = acceptor else {
+        let Some((acceptor, hint)) = secure else {
             return Ok(Self::Plain(stream));
         };
 

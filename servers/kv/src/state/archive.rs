@@ -15,7 +15,7 @@ use std::fs;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
 use crate::state::store::Store;
@@ -44,12 +44,10 @@ impl fmt::Display for Origin {
             size,
             checksum,
         } = self.snapshot;
-        let group = self.group;
-        let index = last.index;
-        let term = last.term;
         write!(
             formatter,
-            "{group:016x} {index} {term} {size} {checksum:08x}"
+            "{:016x} {} {} {size} {checksum:08x}",
+            self.group, last.index, last.term
         )
     }
 }
@@ -112,19 +110,20 @@ pub fn read(path: &Path) -> anyhow::Result<(Origin, Store)> {
     let bytes = fs::read(path).with_context(|| format!("cannot read {shown}"))?;
 
     // Parse the first line. Only the beginning of the file is searched for its end.
-    let head = bytes
-        .get(..LINE_BYTES_MAX.min(bytes.len()))
-        .unwrap_or_default();
-    let end = head.iter().position(|byte| *byte == b'\n');
-    let line = end.and_then(|end| core::str::from_utf8(bytes.get(..end)?).ok());
-    let fields = line.and_then(|line| line.strip_prefix(MAGIC));
-    let fields = fields.ok_or_else(|| anyhow!("{shown} is no backup of this program"))?;
+    let end = bytes
+        .iter()
+        .take(LINE_BYTES_MAX)
+        .position(|byte| *byte == b'\n');
+    let parts = end.and_then(|end| {
+        let fields = str::from_utf8(&bytes[..end]).ok()?.strip_prefix(MAGIC)?;
+        Some((fields, &bytes[end + 1..]))
+    });
+    let (fields, map) = parts.with_context(|| format!("{shown} is no backup of this program"))?;
     let origin: Origin = fields
         .parse()
         .with_context(|| format!("{shown} is damaged"))?;
 
     // The rest is the map. Loading it verifies the checksum at its end.
-    let map = end.and_then(|end| bytes.get(end + 1..)).unwrap_or_default();
     if map.len() as u64 != origin.snapshot.size {
         let len = map.len();
         let size = origin.snapshot.size;
