@@ -89,7 +89,9 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
     /// Whether its changes carry a time of their own in the log.
     const IS_TIMED: bool = false;
 
+    /// A write as it is stored in the log, without its first key.
     type Change<'a>: CollectionChange<'a>;
+    /// A read, without its first key.
     type Read<'a>: CollectionRead<'a>;
 
     /// The number of items that blocking pops can take from this value.

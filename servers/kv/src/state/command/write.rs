@@ -225,7 +225,10 @@ impl<'a> Write<'a> {
     /// node serves all slots of a group.
     pub fn first_key(&self) -> Option<&'a [u8]> {
         match *self {
-            Self::Set { key, .. } | Self::Publish { channel: key, .. } => Some(key),
+            // The most common write is spared the conversion below.
+            Self::Set { key, .. } => Some(key),
+            // A change names no key for a message, which is redirected by its channel.
+            Self::Publish { channel, .. } => Some(channel),
             _ => self.change(Now::default()).own_keys().next(),
         }
     }

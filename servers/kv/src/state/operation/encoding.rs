@@ -143,12 +143,7 @@ impl<'a> Change<'a> {
             Change::SetMany(strings) | Change::SetManyNew(strings) | Change::Delete(strings) => {
                 strings.put(out)
             }
-            Change::Append { key, value }
-            | Change::Publish {
-                channel: key,
-                message: value,
-                ..
-            } => {
+            Change::Append { key, value } => {
                 key.put(out);
                 out.extend_from_slice(value);
             }
@@ -195,6 +190,12 @@ impl<'a> Change<'a> {
             Change::Shard(change) => change.put(out),
             Change::Part(part) => part.put(out),
             Change::Clear | Change::EnforceBudget | Change::RaiseBounds => {}
+            Change::Publish {
+                channel, message, ..
+            } => {
+                channel.put(out);
+                out.extend_from_slice(message);
+            }
             Change::Address { node, peer, client } => {
                 node.put(out);
                 peer.as_bytes().put(out);
@@ -297,9 +298,14 @@ impl<'a> Change<'a> {
 /// Decodes the condition of an `Expire`. Version 1 of the log lacks `IfExpiringEarlier`, so that
 /// condition has its own kind, `EXPIRE_BOTH`, which allows no other condition.
 fn expire_condition(kind: u8, flags: u8) -> Result<ExpireCondition, DecodeError> {
-    let condition = Layout::take(&mut &[flags][..])?;
-    let fits_kind = (condition == ExpireCondition::IfExpiringEarlier) == (kind == EXPIRE_BOTH);
-    fits_kind
-        .then_some(condition)
-        .ok_or(DecodeError::Flags(flags))
+    let condition = ExpireCondition::take(&mut [flags].as_slice())?;
+    let expected_kind = match condition {
+        ExpireCondition::IfExpiringEarlier => EXPIRE_BOTH,
+        _ => EXPIRE,
+    };
+    if kind == expected_kind {
+        Ok(condition)
+    } else {
+        Err(DecodeError::Flags(flags))
+    }
 }

@@ -99,6 +99,7 @@ pub enum ExpireCondition {
     IfExpiringEarlier,
 }
 
+// These numbers are in the log, and must never change.
 layout!(enum ExpireCondition {
     0 Always {}
     1 IfPersistent {}

@@ -273,12 +273,16 @@ fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
     let key = words.word()?;
     // These commands have a single key, so the list of other keys is empty.
     let others = words.take(0).into();
-    let count = words.pop_count()?;
+    let (count, shape) = match words.pop_count()? {
+        None => (1, Shape::Pair),
+        Some(count) => (count, Shape::Pairs),
+    };
+
     let change = Change::Pop {
         others,
         from,
-        count: count.unwrap_or(1),
-        shape: count.map_or(Shape::Pair, |_| Shape::Pairs),
+        count,
+        shape,
     };
     SortedSet::write(key, change)
 }
