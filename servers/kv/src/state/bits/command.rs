@@ -6,18 +6,21 @@
 
 use super::{BitChange, BitRead, Operator, Span, field};
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{Command, CommandError, Parsed, Read, Words, Write, integer, is};
+use crate::state::command::{
+    Command, CommandError, Parsed, Read, Words, integer, is, signed, untimed,
+};
+use crate::state::operation::Change;
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
     "setbit" 4 Bitmap Write First "" set, "Sets or clears a bit, and returns what it was.";
-    "getbit" 3 Bitmap ReadOnly First "" get, "Returns a bit.";
+    "getbit" 3 Bitmap ReadOnly First "" |mut words| read(words.word()?, BitRead::Get(offset(words.word()?, 1)?)), "Returns a bit.";
     "bitcount" -2 Bitmap ReadOnly First "BYTE BIT" count, "Counts the bits that are set.";
     "bitpos" -3 Bitmap ReadOnly First "BYTE BIT" find, "Finds the first bit that is set or clear.";
     "bitop" -4 Bitmap Write AllButFirst "AND OR XOR NOT" combine, "Combines strings bit by bit, and stores the result.";
     "bitfield" -2 Bitmap Write First "GET SET INCRBY OVERFLOW" fields::<true>, "Reads and changes whole numbers of any width in a string.";
     "bitfield_ro" -2 Bitmap ReadOnly First "GET" fields::<false>, "Reads whole numbers of any width in a string.";
     "pfadd" -2 HyperLogLog Write First "" observe, "Counts elements in a HyperLogLog.";
-    "pfcount" -2 HyperLogLog ReadOnly All "" distinct, "Estimates how many distinct elements HyperLogLogs have counted.";
+    "pfcount" -2 HyperLogLog ReadOnly All "" |mut words| read(words.word()?, BitRead::Distinct(words.rest())), "Estimates how many distinct elements HyperLogLogs have counted.";
     "pfmerge" -2 HyperLogLog Write All "" merge, "Adds to a HyperLogLog what others have counted.";
 };
 
@@ -26,7 +29,7 @@ fn read<'a>(key: &'a [u8], read: BitRead<'a>) -> Parsed<'a> {
 }
 
 fn write<'a>(key: &'a [u8], change: BitChange<'a>) -> Parsed<'a> {
-    Ok(Command::Write(Write::Bits(key, change)))
+    untimed(Change::Bits(key, change))
 }
 
 /// Parses an offset in units of `width` bits, and returns it in bits.
@@ -39,13 +42,8 @@ pub(super) fn offset(word: &[u8], width: i64) -> Result<u32, CommandError> {
 
 /// Parses `[start [end [BYTE | BIT]]]`.
 fn span(mut words: Words<'_>) -> Result<Span, CommandError> {
-    let mut position = || {
-        words
-            .next()
-            .map(|word| integer(word).ok_or(CommandError::NotAnInteger))
-    };
-    let first = position().unwrap_or(Ok(0))?;
-    let last = position().transpose()?;
+    let first = words.next().map_or(Ok(0), signed)?;
+    let last = words.next().map(signed).transpose()?;
     // The bits for each position. The default is `BYTE`.
     let unit = match words.next() {
         Some(word) if is(word, "BIT") => 1,
@@ -67,13 +65,8 @@ fn set(mut words: Words<'_>) -> Parsed<'_> {
                 bit: bit == b"1",
             },
         ),
-        _ => Err(CommandError::Other("bit is not an integer or out of range")),
+        _ => Err("bit is not an integer or out of range".into()),
     }
-}
-
-/// Parses `GETBIT key offset`.
-fn get(mut words: Words<'_>) -> Parsed<'_> {
-    read(words.word()?, BitRead::Get(offset(words.word()?, 1)?))
 }
 
 /// Parses `BITCOUNT key [start end [BYTE | BIT]]`.
@@ -90,14 +83,13 @@ fn count(mut words: Words<'_>) -> Parsed<'_> {
 fn find(mut words: Words<'_>) -> Parsed<'_> {
     match (words.word()?, words.integer()?) {
         (key, bit @ 0..=1) => read(key, BitRead::Find(bit == 1, span(words)?)),
-        _ => Err(CommandError::Other("The bit argument must be 1 or 0.")),
+        _ => Err("The bit argument must be 1 or 0.".into()),
     }
 }
 
 /// Parses `BITOP operator destination source…`.
 fn combine(mut words: Words<'_>) -> Parsed<'_> {
-    let name = words.word()?;
-    let key = words.word()?;
+    let [name, key] = words.array()?;
     let sources = words.rest().into();
     let operator = match name.to_ascii_uppercase().as_slice() {
         b"AND" => Operator::And,
@@ -105,9 +97,7 @@ fn combine(mut words: Words<'_>) -> Parsed<'_> {
         b"XOR" => Operator::Xor,
         b"NOT" if words.rest().len() == 1 => Operator::Not,
         b"NOT" => {
-            return Err(CommandError::Other(
-                "BITOP NOT must be called with a single source key.",
-            ));
+            return Err("BITOP NOT must be called with a single source key.".into());
         }
         _ => return Err(CommandError::Syntax),
     };
@@ -125,9 +115,7 @@ fn fields<const MAY_WRITE: bool>(mut words: Words<'_>) -> Parsed<'_> {
     } else if MAY_WRITE {
         write(key, BitChange::Fields { words })
     } else {
-        Err(CommandError::Other(
-            "BITFIELD_RO only supports the GET subcommand",
-        ))
+        Err("BITFIELD_RO only supports the GET subcommand".into())
     }
 }
 
@@ -136,11 +124,6 @@ fn observe(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let elements = words.rest().into();
     write(key, BitChange::Observe { elements })
-}
-
-/// Parses `PFCOUNT key…`.
-fn distinct(mut words: Words<'_>) -> Parsed<'_> {
-    read(words.word()?, BitRead::Distinct(words.rest()))
 }
 
 /// Parses `PFMERGE destination source…`.

@@ -7,20 +7,14 @@
 
 use super::{
     Backup, Cluster, Command, CommandError, Credentials, Describe, Parsed, Protocol, Raft, Session,
-    Transaction, Words, integer, is, shard, unsigned,
+    Words, help_or_unknown, integer, is, shard, signed, unsigned,
 };
 use crate::state::operation::Strings;
 
 pub(super) fn ping(mut words: Words<'_>) -> Parsed<'_> {
     let echoed = words.next();
-    words
-        .end()
-        .map_err(|_| CommandError::Arity("ping".into()))?;
+    words.end().map_err(|_| CommandError::arity("ping"))?;
     Ok(Command::Session(Session::Ping(echoed)))
-}
-
-pub(super) fn echo(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Echo(words.word()?)))
 }
 
 /// Parses `HELLO [version [AUTH user password] [SETNAME name]]`.
@@ -30,7 +24,7 @@ pub(super) fn hello(mut words: Words<'_>) -> Parsed<'_> {
         Some(b"2") => Some(Protocol::Resp2),
         Some(b"3") => Some(Protocol::Resp3),
         Some(word) if integer(word).is_some() => return Err(CommandError::Protocol),
-        Some(_) => return Err(CommandError::ProtocolNumber),
+        Some(_) => return Err("Protocol version is not an integer or out of range".into()),
     };
 
     let mut credentials = None;
@@ -69,51 +63,11 @@ pub(super) fn auth(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Session(Session::Auth(credentials)))
 }
 
-pub(super) fn multi(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Multi))
-}
-
-pub(super) fn exec(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Exec))
-}
-
-pub(super) fn discard(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Discard))
-}
-
-pub(super) fn watch(words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Watch(words.rest())))
-}
-
-pub(super) fn unwatch(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Transaction(Transaction::Unwatch))
-}
-
 pub(super) fn select(mut words: Words<'_>) -> Parsed<'_> {
     match words.integer()? {
         0 => Ok(Command::Session(Session::Select)),
-        _ => Err(CommandError::Database),
+        _ => Err("SELECT is not allowed in cluster mode".into()),
     }
-}
-
-pub(super) fn read_only(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::ReadOnly))
-}
-
-pub(super) fn read_write(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::ReadWrite))
-}
-
-pub(super) fn asking(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Asking))
-}
-
-pub(super) fn quit(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Quit))
-}
-
-pub(super) fn reset(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Session(Session::Reset))
 }
 
 pub(super) fn cluster(mut words: Words<'_>) -> Parsed<'_> {
@@ -131,8 +85,7 @@ pub(super) fn cluster(mut words: Words<'_>) -> Parsed<'_> {
         b"SETSLOT" | b"ADDSLOTS" | b"ADDSLOTSRANGE" | b"DELSLOTS" | b"DELSLOTSRANGE" => {
             return Err(shard::USE_KV_CLUSTER);
         }
-        b"HELP" => return Ok(Command::Describe(Describe::Help("CLUSTER"))),
-        _ => return Err(CommandError::subcommand("CLUSTER", word)),
+        _ => return help_or_unknown("CLUSTER", word),
     };
     words.end().map_err(|_| arity())?;
     Ok(Command::Cluster(command))
@@ -153,8 +106,7 @@ pub(super) fn describe(mut words: Words<'_>) -> Parsed<'_> {
                 return Err(CommandError::arity_of("command", word));
             }
             b"GETKEYS" => Describe::Keys(words.rest()),
-            b"HELP" => Describe::Help("COMMAND"),
-            _ => return Err(CommandError::subcommand("COMMAND", word)),
+            _ => return help_or_unknown("COMMAND", word),
         },
     ))
 }
@@ -176,7 +128,7 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
                 ))
             }
             (Some(name), Some(micros), None) if is(name, "slowlog-log-slower-than") => {
-                let micros = integer(micros).ok_or(CommandError::NotAnInteger)?;
+                let micros = signed(micros)?;
                 Ok(Command::SlowLog(super::SlowLog::SetThreshold(micros)))
             }
             (Some(name), Some(_), _) => Err(CommandError::option(
@@ -185,64 +137,44 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
             )),
             _ => Err(CommandError::arity_of("config", word)),
         },
-        b"HELP" => Ok(Command::Describe(Describe::Help("CONFIG"))),
-        _ => Err(CommandError::subcommand("CONFIG", word)),
+        _ => help_or_unknown("CONFIG", word),
     }
-}
-
-pub(super) fn info(words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Info(words.rest()))
-}
-
-pub(super) fn role(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Role)
-}
-
-pub(super) fn time(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Time)
 }
 
 /// Parses `RAFT.NODE`, which adds, removes, demotes or promotes a member.
 pub(super) fn raft_node(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
-    let command = if is(word, "ADD") {
-        Raft::Add {
+    let command = match word.to_ascii_uppercase().as_slice() {
+        b"ADD" => Raft::Add {
             id: words.unsigned()?,
             incarnation: words.unsigned()?,
             peer: words.text()?,
             client: words.text()?,
-        }
-    } else if is(word, "REMOVE") {
-        Raft::Remove {
+        },
+        b"REMOVE" => Raft::Remove {
             id: words.unsigned()?,
-        }
-    } else if is(word, "DEMOTE") {
-        Raft::Demote {
+        },
+        b"DEMOTE" => Raft::Demote {
             id: words.unsigned()?,
-        }
-    } else if is(word, "PROMOTE") {
-        Raft::Promote {
+        },
+        b"PROMOTE" => Raft::Promote {
             id: words.unsigned()?,
-        }
-    } else {
-        return Err(CommandError::subcommand("RAFT.NODE", word));
+        },
+        _ => return Err(CommandError::subcommand("RAFT.NODE", word)),
     };
     words.end()?;
     Ok(Command::Raft(command))
 }
 
 pub(super) fn raft_transfer_leader(mut words: Words<'_>) -> Parsed<'_> {
-    let to = match words.next() {
-        None => None,
-        Some(word) => Some(unsigned(word)?),
-    };
+    let to = words.next().map(unsigned).transpose()?;
     words.end()?;
     Ok(Command::Raft(Raft::Transfer { to }))
 }
 
 /// Parses `RAFT.BACKUP`. The number of arguments selects the request, and `place` is a log index.
-pub(super) fn raft_backup(mut words: Words<'_>) -> Parsed<'_> {
-    let numbers = core::iter::from_fn(|| words.next()).map(unsigned);
+pub(super) fn raft_backup(words: Words<'_>) -> Parsed<'_> {
+    let numbers = words.rest().iter().map(unsigned);
     let numbers = numbers.collect::<Result<Vec<_>, _>>()?;
     let question = match *numbers.as_slice() {
         [] => Backup::Begin,
@@ -257,14 +189,6 @@ pub(super) fn raft_backup(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Raft(Raft::Backup(question)))
 }
 
-pub(super) fn raft_info(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Raft(Raft::Info))
-}
-
-pub(super) fn raft_status(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Raft(Raft::Status))
-}
-
 /// `RAFT.NOOP` deletes no keys: a write that goes through the log and changes nothing.
 pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::Delete(Strings::from(&[][..]))))
@@ -273,10 +197,4 @@ pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
 /// `RAFT.UPGRADE` commits an entry that raises the log's version, and with it the size limits.
 pub(super) fn raft_upgrade(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::RaiseBounds))
-}
-
-/// `RAFT.TRIAL` writes an entry that builds without the feature cannot decode, to test upgrades.
-#[cfg(feature = "trial")]
-pub(super) fn raft_trial(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Write(super::Write::Trial))
 }

@@ -5,18 +5,17 @@
 //! over the arguments after the command's name. Most of these commands become a `ValueChange`,
 //! which every replica applies to the key's current value.
 
-use super::{Command, CommandError, Parsed, Read, When, Words, Write};
-use crate::state::operation::ValueChange;
+use super::{Command, CommandError, Parsed, Read, When, Words, Write, untimed};
+use crate::state::operation::{Change, ValueChange};
 use crate::state::store::Dump;
 
 fn change<'a>(key: &'a [u8], change: ValueChange<'a>) -> Parsed<'a> {
-    Ok(Command::Write(Write::Value(key, change)))
+    untimed(Change::Value(key, change))
 }
 
 /// Parses `INCRBYFLOAT key increment`. The increment stays text until the write is applied.
 pub(super) fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let by = words.word()?;
+    let [key, by] = words.array()?;
     change(key, ValueChange::AddDecimal { by })
 }
 
@@ -33,15 +32,13 @@ pub(super) fn overwrite(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let offset = words.integer()?;
     let part = words.word()?;
-    let offset =
-        u64::try_from(offset).map_err(|_| CommandError::Other("offset is out of range"))?;
+    let offset = u64::try_from(offset).map_err(|_| "offset is out of range")?;
     change(key, ValueChange::Overwrite { offset, part })
 }
 
 /// Parses `RENAME key destination`, or `RENAMENX` if `REPLACES` is false.
 pub(super) fn rename<const REPLACES: bool>(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let to = words.word()?;
+    let [key, to] = words.array()?;
     change(
         key,
         ValueChange::Rename {
@@ -54,22 +51,17 @@ pub(super) fn rename<const REPLACES: bool>(mut words: Words<'_>) -> Parsed<'_> {
 /// Parses `COPY key destination [DB 0] [REPLACE]`.
 pub(super) fn copy(mut words: Words<'_>) -> Parsed<'_> {
     const ONE_DATABASE: &str = "Copying to another database is not allowed in cluster mode";
-    let key = words.word()?;
-    let to = words.word()?;
+    let [key, to] = words.array()?;
     let mut replaces = false;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"REPLACE" => replaces = true,
             b"DB" if words.integer()? == 0 => {}
-            b"DB" => return Err(CommandError::Other(ONE_DATABASE)),
+            b"DB" => return Err(ONE_DATABASE.into()),
             _ => return Err(CommandError::Syntax),
         }
     }
     change(key, ValueChange::Copy { to, replaces })
-}
-
-pub(super) fn dump(mut words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Read(Read::Dump(words.word()?)))
 }
 
 /// Parses `RESTORE key ttl payload` and its options. The TTL is in milliseconds, and is a Unix time
@@ -90,7 +82,7 @@ pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {
         }
     }
     if millis < 0 {
-        return Err(CommandError::Other("Invalid TTL value, must be >= 0"));
+        return Err("Invalid TTL value, must be >= 0".into());
     }
 
     // A TTL of 0 means no expiry.

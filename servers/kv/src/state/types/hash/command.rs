@@ -6,26 +6,26 @@
 
 use super::{Hash, HashChange};
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{CommandError, Parsed, Words, is, keys};
+use crate::state::command::{Parsed, Scan, Words, keys};
 use crate::state::operation::decimal;
 use crate::state::types::Registered;
 use resp::decode::Args;
 
 pub(super) const COMMANDS: &[Specification] = commands! {
-    "hget" 3 Hash ReadOnly First "" get, "Returns the value of a field.";
-    "hset" -4 Hash Write First "" set, "Gives fields values.";
-    "hgetall" 2 Hash ReadOnly First "" all, "Returns all fields and their values.";
-    "hmget" -3 Hash ReadOnly First "" get_many, "Returns the values of fields.";
-    "hmset" -4 Hash Write First "" set_many, "Gives fields values.";
+    "hget" 3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Get(words.word()?)), "Returns the value of a field.";
+    "hset" -4 Hash Write First "" set::<true>, "Gives fields values.";
+    "hgetall" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::All(Shown::Both)), "Returns all fields and their values.";
+    "hmget" -3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::GetMany(words.rest())), "Returns the values of fields.";
+    "hmset" -4 Hash Write First "" set::<false>, "Gives fields values.";
     "hsetnx" 4 Hash Write First "" set_new, "Gives a field a value unless it has one.";
     "hdel" -3 Hash Write First "" delete, "Removes fields.";
     "hincrby" 4 Hash Write First "" add, "Adds to the whole number in a field.";
     "hincrbyfloat" 4 Hash Write First "" add_decimal, "Adds to the decimal number in a field.";
-    "hexists" 3 Hash ReadOnly First "" exists, "Returns whether there is such a field.";
-    "hlen" 2 Hash ReadOnly First "" size, "Counts the fields.";
-    "hstrlen" 3 Hash ReadOnly First "" length, "Returns how long the value of a field is.";
-    "hkeys" 2 Hash ReadOnly First "" fields, "Returns all fields.";
-    "hvals" 2 Hash ReadOnly First "" values, "Returns the values of all fields.";
+    "hexists" 3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Exists(words.word()?)), "Returns whether there is such a field.";
+    "hlen" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Size), "Counts the fields.";
+    "hstrlen" 3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Length(words.word()?)), "Returns how long the value of a field is.";
+    "hkeys" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::All(Shown::Field)), "Returns all fields.";
+    "hvals" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::All(Shown::Value)), "Returns the values of all fields.";
     "hscan" -3 Hash ReadOnly First "MATCH COUNT NOVALUES" scan, "Returns some fields, and where to go on.";
     "hrandfield" -2 Hash ReadOnly First "WITHVALUES" sample, "Returns fields by chance.";
 };
@@ -50,16 +50,7 @@ pub enum HashRead<'a> {
     /// `HRANDFIELD` with a count. If the count is negative, a field may be drawn more than once.
     Sample(i64, Shown),
     /// `HSCAN`.
-    Scan {
-        /// The cursor that the previous call returned, or 0 to start a scan.
-        cursor: u64,
-        /// `COUNT`.
-        count: u64,
-        /// `MATCH`.
-        pattern: Option<&'a [u8]>,
-        /// `NOVALUES`.
-        shown: Shown,
-    },
+    Scan(Scan<'a>),
 }
 
 /// Which parts of each field a reply contains.
@@ -73,27 +64,22 @@ pub enum Shown {
     Both,
 }
 
-/// `HSET`.
-fn set(mut words: Words<'_>) -> Parsed<'_> {
+/// `HSET`, or, without `IS_COUNTED`, `HMSET`, which differs only in its reply.
+fn set<const IS_COUNTED: bool>(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let pairs = keys::pairs(words, "hset")?;
-    let is_counted = true;
-    Hash::write(key, HashChange::Set { pairs, is_counted })
-}
-
-/// `HMSET`, which differs from `HSET` only in its reply.
-fn set_many(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let pairs = keys::pairs(words, "hmset")?;
-    let is_counted = false;
-    Hash::write(key, HashChange::Set { pairs, is_counted })
+    let pairs = keys::pairs(words, if IS_COUNTED { "hset" } else { "hmset" })?;
+    Hash::write(
+        key,
+        HashChange::Set {
+            pairs,
+            is_counted: IS_COUNTED,
+        },
+    )
 }
 
 /// `HSETNX`.
 fn set_new(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let field = words.word()?;
-    let value = words.word()?;
+    let [key, field, value] = words.array()?;
     Hash::write(key, HashChange::SetNew { field, value })
 }
 
@@ -105,58 +91,21 @@ fn delete(mut words: Words<'_>) -> Parsed<'_> {
 
 /// `HINCRBY`.
 fn add(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let field = words.word()?;
+    let [key, field] = words.array()?;
     let by = words.integer()?;
     Hash::write(key, HashChange::Add { field, by })
 }
 
 /// `HINCRBYFLOAT`.
 fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let field = words.word()?;
-    let by = words.word()?;
+    let [key, field, by] = words.array()?;
 
     // The log stores the increment as text, so it is only validated here.
     match decimal(by).map(f64::is_finite) {
         Some(true) => Hash::write(key, HashChange::AddDecimal { field, by }),
-        Some(false) => Err(CommandError::Other("value is NaN or Infinity")),
-        None => Err(CommandError::Other("value is not a valid float")),
+        Some(false) => Err("value is NaN or Infinity".into()),
+        None => Err("value is not a valid float".into()),
     }
-}
-
-fn get(mut words: Words<'_>) -> Parsed<'_> {
-    Hash::read(words.word()?, HashRead::Get(words.word()?))
-}
-
-fn get_many(mut words: Words<'_>) -> Parsed<'_> {
-    Hash::read(words.word()?, HashRead::GetMany(words.rest()))
-}
-
-fn exists(mut words: Words<'_>) -> Parsed<'_> {
-    Hash::read(words.word()?, HashRead::Exists(words.word()?))
-}
-
-/// `HSTRLEN`.
-fn length(mut words: Words<'_>) -> Parsed<'_> {
-    Hash::read(words.word()?, HashRead::Length(words.word()?))
-}
-
-/// `HLEN`.
-fn size(mut words: Words<'_>) -> Parsed<'_> {
-    Hash::read(words.word()?, HashRead::Size)
-}
-
-fn fields(mut words: Words<'_>) -> Parsed<'_> {
-    Hash::read(words.word()?, HashRead::All(Shown::Field))
-}
-
-fn values(mut words: Words<'_>) -> Parsed<'_> {
-    Hash::read(words.word()?, HashRead::All(Shown::Value))
-}
-
-fn all(mut words: Words<'_>) -> Parsed<'_> {
-    Hash::read(words.word()?, HashRead::All(Shown::Both))
 }
 
 /// `HRANDFIELD key [count [WITHVALUES]]`.
@@ -167,10 +116,10 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     }
 
     let count = words.integer()?;
-    let shown = match words.next() {
-        None => Shown::Field,
-        Some(word) if is(word, "WITHVALUES") => Shown::Both,
-        Some(_) => return Err(CommandError::Syntax),
+    let shown = if words.flag("WITHVALUES")? {
+        Shown::Both
+    } else {
+        Shown::Field
     };
     words.end()?;
 
@@ -179,26 +128,8 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 
 /// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let cursor = keys::cursor(&mut words)?;
-
-    let mut count = keys::SCAN_COUNT;
-    let mut pattern = None;
-    let mut shown = Shown::Both;
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
-            b"COUNT" => count = keys::scan_count(&mut words)?,
-            b"MATCH" => pattern = Some(words.word()?),
-            b"NOVALUES" => shown = Shown::Field,
-            _ => return Err(CommandError::Syntax),
-        }
-    }
-
-    let scan = HashRead::Scan {
-        cursor,
-        count,
-        pattern,
-        shown,
-    };
-    Hash::read(key, scan)
+    Hash::read(
+        words.word()?,
+        HashRead::Scan(Scan::parse(words, Some("NOVALUES"))?),
+    )
 }

@@ -9,7 +9,10 @@ use resp::encode::Encoder;
 use super::cost::compare_steps;
 use super::{End, List};
 use crate::base::budget::VISIT;
-use crate::state::answer::limited;
+use crate::base::timestamp::Timestamp;
+use crate::state::answer::limit_or_all;
+use crate::state::store::{Store, WrongType};
+use crate::state::types::CollectionRead;
 
 /// A read of one list. A negative index counts from the right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,49 +40,52 @@ pub struct Search<'a> {
     pub(super) len_max: u64,
 }
 
-/// Writes the reply to a read. A missing key is passed as an empty list.
-pub(super) fn read(list: &List, read: &ListRead<'_>, encoder: &mut Encoder<'_>) {
-    let range = |first, last| {
-        list.items
-            .range(list.ranks(first, last))
-            .map(|(_, item)| &**item)
-    };
+impl CollectionRead<'_> for ListRead<'_> {
+    /// A missing key counts as an empty list.
+    fn answer(
+        &self,
+        store: &Store,
+        key: &[u8],
+        now: Timestamp,
+        encoder: &mut Encoder<'_>,
+    ) -> Result<(), WrongType> {
+        let empty = List::default();
+        let list = store.get(key, now)?.unwrap_or(&empty);
+        let range = |first, last| {
+            list.items
+                .range(list.ranks(first, last))
+                .map(|(_, item)| &**item)
+        };
 
-    match *read {
-        ListRead::Size => encoder.count(list.len()),
-        ListRead::Get(index) => encoder.bulk_or_null(range(index, index).next()),
-        ListRead::Range(first, last) => {
-            let items = range(first, last);
-            if encoder.spend(items.len().saturating_mul(VISIT)) {
-                encoder.array(items.len());
-                items.for_each(|item| encoder.bulk(item));
+        match *self {
+            Self::Size => encoder.count(list.len()),
+            Self::Get(index) => encoder.bulk_or_null(range(index, index).next()),
+            Self::Range(first, last) => {
+                let items = range(first, last);
+                if encoder.spend(items.len().saturating_mul(VISIT)) {
+                    encoder.array(items.len());
+                    items.for_each(|item| encoder.bulk(item));
+                }
             }
+            Self::Search(ref wanted) => search(list, wanted, encoder),
         }
-        ListRead::Search(ref wanted) => search(list, wanted, encoder),
+        Ok(())
     }
 }
 
 /// Answers `LPOS`, paying for each comparison as it goes.
 fn search(list: &List, search: &Search<'_>, encoder: &mut Encoder<'_>) {
-    // For `COUNT` and `MAXLEN`, 0 means no limit.
-    let limit = |count| {
-        if count == 0 {
-            usize::MAX
-        } else {
-            limited(count, usize::MAX)
-        }
-    };
     let budget = encoder.left();
-    let count = limit(search.count.unwrap_or(1));
+    let count = limit_or_all(search.count.unwrap_or(1));
 
     // Collect at most one match more than the budget can pay for. That is enough to fail the
     // request, and bounds the memory.
     let ranks: Vec<usize> = list
         .walk(End::by_sign(search.rank), 0)
-        .take(limit(search.len_max))
+        .take(limit_or_all(search.len_max))
         .take_while(|(_, item)| encoder.spend(compare_steps(item, search.item)))
         .filter_map(|(rank, item)| (**item == *search.item).then_some(rank))
-        .skip(limit(search.rank.unsigned_abs()) - 1)
+        .skip(limit_or_all(search.rank.unsigned_abs()) - 1)
         .take(count.min(budget / VISIT + 1))
         .collect();
     encoder.spend(ranks.len() * VISIT);

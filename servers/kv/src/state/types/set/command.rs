@@ -10,7 +10,7 @@ use super::Operator::{self, Difference, Intersection, Union};
 use super::{Set, SetChange, SetRead};
 use crate::state::answer::limited;
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{CommandError, Parsed, Words, is, keys};
+use crate::state::command::{CommandError, Parsed, Scan, Words};
 use crate::state::types::Registered;
 
 pub(super) const COMMANDS: &[Specification] = commands! {
@@ -20,8 +20,8 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "smove" 4 Set Write FirstTwo "" move_member, "Moves a member to another set.";
     "scard" 2 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::Size), "Counts the members.";
     "smembers" 2 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::All), "Returns all members.";
-    "sismember" 3 Set ReadOnly First "" has, "Returns whether there is such a member.";
-    "smismember" -3 Set ReadOnly First "" has_each, "Returns for each member whether it is there.";
+    "sismember" 3 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::Has(words.word()?)), "Returns whether there is such a member.";
+    "smismember" -3 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::HasEach(words.rest())), "Returns for each member whether it is there.";
     "srandmember" -2 Set ReadOnly First "" sample, "Returns random members.";
     "sscan" -3 Set ReadOnly First "MATCH COUNT" scan, "Returns some members, and where to go on.";
     "sunion" -2 Set ReadOnly All "" |words| combine(words, Union), "Returns the union of sets.";
@@ -56,20 +56,8 @@ fn pop(mut words: Words<'_>) -> Parsed<'_> {
 
 /// `SMOVE source destination member`.
 fn move_member(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let to = words.word()?;
-    let member = words.word()?;
+    let [key, to, member] = words.array()?;
     Set::write(key, SetChange::Move { to, member })
-}
-
-/// `SISMEMBER`.
-fn has(mut words: Words<'_>) -> Parsed<'_> {
-    Set::read(words.word()?, SetRead::Has(words.word()?))
-}
-
-/// `SMISMEMBER`.
-fn has_each(mut words: Words<'_>) -> Parsed<'_> {
-    Set::read(words.word()?, SetRead::HasEach(words.rest()))
 }
 
 /// `SRANDMEMBER key [count]`.
@@ -80,7 +68,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     match words.rest().len() {
         0 => Set::read(key, SetRead::Sample(None)),
         1 => match words.integer()? {
-            i64::MIN => Err(CommandError::Other(RANGE)),
+            i64::MIN => Err(RANGE.into()),
             count => Set::read(key, SetRead::Sample(Some(count))),
         },
         _ => Err(CommandError::Syntax),
@@ -88,9 +76,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let (cursor, count, pattern) = keys::member_scan(words)?;
-    Set::read(key, SetRead::Scan(cursor, count, pattern))
+    Set::read(words.word()?, SetRead::Scan(Scan::parse(words, None)?))
 }
 
 /// `SUNION`, `SINTER` and `SDIFF`.
@@ -107,19 +93,9 @@ fn count_common(mut words: Words<'_>) -> Parsed<'_> {
     let keys = words.take(count);
     // The request must have as many keys as it announces.
     let key = keys.at(0).filter(|_| keys.len() == count);
-    let key = key.ok_or(CommandError::Keys("greater than number of args"))?;
+    let key = key.ok_or(CommandError::TOO_MANY_KEYS)?;
 
-    let mut limit = 0;
-    while let Some(option) = words.next() {
-        if !is(option, "LIMIT") {
-            return Err(CommandError::Syntax);
-        }
-        limit = words.at_least(0, "LIMIT can't be negative")?;
-    }
-
-    // A limit of 0 means no limit.
-    let limit = if limit == 0 { u64::MAX } else { limit };
-    Set::read(key, SetRead::CountCommon(keys, limit))
+    Set::read(key, SetRead::CountCommon(keys, words.count_limit()?))
 }
 
 /// `SUNIONSTORE`, `SINTERSTORE` and `SDIFFSTORE`. The first key is the destination.

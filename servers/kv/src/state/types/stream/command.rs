@@ -5,13 +5,9 @@
 //! parser and summary. The arity includes the name, and a negative one is a minimum. The command
 //! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
-use core::time::Duration;
-
 use super::{GroupRead, Id, Keep, Stream, StreamChange, Trim, group_command};
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{
-    Block, Command, CommandError, Parsed, Read, Words, Write, integer, is, keys,
-};
+use crate::state::command::{Block, Command, CommandError, Parsed, Read, Words, Write, is, keys};
 use crate::state::types::Registered;
 use resp::decode::Args;
 
@@ -26,7 +22,7 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "xreadgroup" -7 Stream Write Streams "COUNT BLOCK NOACK" read_group, "Hands entries to one consumer of a group.";
     "xack" -4 Stream Write First "" group_command::acknowledge, "Says that a consumer is done with entries.";
     "xread" -4 Stream ReadOnly Streams "COUNT BLOCK" follow, "Returns the entries behind an id, or waits for some.";
-    "xlen" 2 Stream ReadOnly First "" size, "Counts the entries.";
+    "xlen" 2 Stream ReadOnly First "" |mut words| Stream::read(words.word()?, StreamRead::Size), "Counts the entries.";
     "xrange" -4 Stream ReadOnly First "COUNT" range, "Returns the entries between two ids, oldest first.";
     "xrevrange" -4 Stream ReadOnly First "COUNT" reversed, "Returns the entries between two ids, newest first.";
     "xtrim" -4 Stream Write First "MAXLEN MINID LIMIT" trim, "Removes the oldest entries.";
@@ -180,7 +176,7 @@ impl TrimOptions {
         }
         if self.keep.is_some() {
             let text = "syntax error, MAXLEN and MINID options at the same time are not compatible";
-            return Err(CommandError::Other(text));
+            return Err(text.into());
         }
 
         // `~` or `=` counts as a modifier only if another word follows it.
@@ -214,13 +210,13 @@ impl TrimOptions {
                 return Ok(keep.map(|keep| Trim { keep, roughly }));
             }
         };
-        Err(CommandError::Other(text))
+        Err(text.into())
     }
 }
 
 /// `XADD key [NOMKSTREAM] [trimming options] id field value...`.
 fn add(mut words: Words<'_>) -> Parsed<'_> {
-    let arity = || CommandError::Arity("xadd".into());
+    let arity = || CommandError::arity("xadd");
     let key = words.word()?;
     let mut trimming = TrimOptions::default();
     let mut creates = true;
@@ -247,9 +243,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
         return Err(arity());
     }
     if (millis, sequence) == (Some(0), Some(0)) {
-        return Err(CommandError::Other(
-            "The ID specified in XADD must be greater than 0-0",
-        ));
+        return Err("The ID specified in XADD must be greater than 0-0".into());
     }
 
     let change = StreamChange::Add {
@@ -298,7 +292,7 @@ fn set_id(mut words: Words<'_>) -> Parsed<'_> {
     }
     if last < deleted {
         let text = "The ID specified in XSETID is smaller than the provided max_deleted_entry_id";
-        return Err(CommandError::Other(text));
+        return Err(text.into());
     }
 
     let change = StreamChange::SetId {
@@ -309,22 +303,14 @@ fn set_id(mut words: Words<'_>) -> Parsed<'_> {
     Stream::write(key, change)
 }
 
-fn size(mut words: Words<'_>) -> Parsed<'_> {
-    Stream::read(words.word()?, StreamRead::Size)
-}
-
 fn range(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let lower = words.word()?;
-    let upper = words.word()?;
+    let [key, lower, upper] = words.array()?;
     Stream::read(key, StreamRead::Range(span(lower, upper, words)?))
 }
 
 /// `XREVRANGE`, which names the upper bound first.
 fn reversed(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let upper = words.word()?;
-    let lower = words.word()?;
+    let [key, upper, lower] = words.array()?;
     Stream::read(key, StreamRead::Reversed(span(lower, upper, words)?))
 }
 
@@ -333,10 +319,7 @@ fn span(lower: &[u8], upper: &[u8], mut words: Words<'_>) -> Result<Span, Comman
     let start = start(lower)?;
     let end = end(upper)?;
     let mut count = u64::MAX;
-    while let Some(option) = words.next() {
-        if !is(option, "COUNT") {
-            return Err(CommandError::Syntax);
-        }
+    while words.flag("COUNT")? {
         count = at_least_zero(&mut words)?;
     }
     Ok(Span { start, end, count })
@@ -365,7 +348,7 @@ fn read_options<'a>(
     loop {
         match words.word()?.to_ascii_uppercase().as_slice() {
             b"COUNT" => count = or_all(at_least_zero(&mut words)?),
-            b"BLOCK" => block = Some(timeout(words.word()?)?),
+            b"BLOCK" => block = Some(words.timeout_millis()?),
             b"GROUP" => member = Some((words.word()?, words.word()?)),
             b"NOACK" => is_tracked = false,
             b"STREAMS" if !words.rest().is_empty() => break,
@@ -376,7 +359,7 @@ fn read_options<'a>(
     // After `STREAMS` come all keys, and then all ids.
     let rest = words.rest();
     if rest.len() % 2 == 1 {
-        return Err(CommandError::Other(unbalanced));
+        return Err(unbalanced.into());
     }
     let keys = rest.first(rest.len() / 2);
     let ids = rest.skip(rest.len() / 2);
@@ -389,64 +372,43 @@ fn read_options<'a>(
     })
 }
 
-/// Parses the milliseconds of `BLOCK`, where 0 means forever.
-fn timeout(word: &[u8]) -> Result<Block, CommandError> {
-    match integer(word).map(u64::try_from) {
-        Some(Ok(0)) => Ok(Block::Forever),
-        Some(Ok(millis)) => Ok(Block::For(Duration::from_millis(millis))),
-        Some(Err(_)) => Err(CommandError::Other("timeout is negative")),
-        None => Err(CommandError::Other(
-            "timeout is not an integer or out of range",
-        )),
-    }
-}
-
 /// `XREAD`.
 fn follow(words: Words<'_>) -> Parsed<'_> {
     let unbalanced = "Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.";
-    let ReadOptions {
-        follow,
-        block,
-        member,
-        is_tracked,
-    } = read_options(words, unbalanced)?;
+    let options = read_options(words, unbalanced)?;
+    let follow = options.follow;
 
-    if member.is_some() {
-        return Err(CommandError::Other(
-            "The GROUP option is only supported by XREADGROUP. You called XREAD instead.",
-        ));
+    if options.member.is_some() {
+        return Err(
+            "The GROUP option is only supported by XREADGROUP. You called XREAD instead.".into(),
+        );
     }
-    if !is_tracked {
-        return Err(CommandError::Other(
-            "The NOACK option is only supported by XREADGROUP. You called XREAD instead.",
-        ));
+    if !options.is_tracked {
+        return Err(
+            "The NOACK option is only supported by XREADGROUP. You called XREAD instead.".into(),
+        );
     }
 
     follow.ids.iter().try_for_each(|word| match word {
         b"$" | b"+" => Ok(()),
-        b">" => Err(CommandError::Other(
-            "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
-        )),
+        b">" => Err("The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.".into()),
         word => id(word).map(drop),
     })?;
-    Ok(Command::Read(Read::Follow(follow, block)))
+    Ok(Command::Read(Read::Follow(follow, options.block)))
 }
 
 /// `XREADGROUP`. It is a write, because the group records its deliveries.
 fn read_group(words: Words<'_>) -> Parsed<'_> {
     let unbalanced = "Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.";
-    let ReadOptions {
-        follow,
-        block,
-        member,
-        is_tracked,
-    } = read_options(words, unbalanced)?;
+    let options = read_options(words, unbalanced)?;
+    let follow = options.follow;
 
-    let (group, consumer) =
-        member.ok_or(CommandError::Other("Missing GROUP option for XREADGROUP"))?;
+    let (group, consumer) = options
+        .member
+        .ok_or("Missing GROUP option for XREADGROUP")?;
     follow.ids.iter().try_for_each(|word| match word {
         b">" => Ok(()),
-        [sign @ (b'$' | b'+')] => Err(CommandError::GroupStart(char::from(*sign))),
+        [sign @ (b'$' | b'+')] => Err(meaningless_start(char::from(*sign))),
         word => id(word).map(drop),
     })?;
 
@@ -454,9 +416,18 @@ fn read_group(words: Words<'_>) -> Parsed<'_> {
         group,
         consumer,
         count: follow.count,
-        is_tracked,
+        is_tracked: options.is_tracked,
         keys: follow.keys.into(),
         ids: follow.ids.into(),
     };
-    Ok(Command::Write(Write::ReadGroup(read, block)))
+    Ok(Command::Write(Write::ReadGroup(read, options.block)))
+}
+
+/// The error for `XREADGROUP` with the id `$` or `+`, which only `XREAD` takes.
+fn meaningless_start(sign: char) -> CommandError {
+    CommandError::Quoting(format!(
+        "The {sign} ID is meaningless in the context of XREADGROUP: you want to read the history of \
+         this consumer by specifying a proper ID, or use the > ID to get new messages. The {sign} ID would \
+         just return an empty result set."
+    ))
 }

@@ -6,23 +6,23 @@
 //! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
 use super::answer::Shown;
-use super::combine::{Aggregate, Combination, Operator};
+use super::combine::{Aggregate, Combination};
 use super::interval::{Cut, End, Interval, Selection};
 use super::operation::{Rule, Shape};
 use super::{Score, SortedSet, SortedSetChange as Change, SortedSetRead as Read, sort};
-use crate::state::answer::limited;
 use crate::state::command::table::{Specification, commands};
-use crate::state::command::{CommandError, Parsed, Words, integer, is, keys};
+use crate::state::command::{CommandError, Parsed, Scan, Words, is, signed};
 use crate::state::operation::Strings;
 use crate::state::types::Registered;
+use crate::state::types::set::Operator;
 
 pub(super) const COMMANDS: &[Specification] = commands! {
     "zadd" -4 SortedSet Write First "NX XX GT LT CH INCR" add, "Gives members scores.";
     "zincrby" 4 SortedSet Write First "" increment, "Adds to the score of a member.";
     "zrem" -3 SortedSet Write First "" remove, "Removes members.";
-    "zcard" 2 SortedSet ReadOnly First "" size, "Counts the members.";
-    "zscore" 3 SortedSet ReadOnly First "" score, "Returns the score of a member.";
-    "zmscore" -3 SortedSet ReadOnly First "" scores, "Returns the scores of members.";
+    "zcard" 2 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Size), "Counts the members.";
+    "zscore" 3 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Score(words.word()?)), "Returns the score of a member.";
+    "zmscore" -3 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Scores(words.rest())), "Returns the scores of members.";
     "zrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Min), "Counts the members before one.";
     "zrevrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Max), "Counts the members after one.";
     "zcount" 4 SortedSet ReadOnly First "" |words| count(words, By::Score), "Counts the members between two scores.";
@@ -42,8 +42,8 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "zpopmax" -2 SortedSet Write First "" |words| pop(words, End::Max), "Takes the members with the highest scores.";
     "bzpopmin" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Min), "Takes the lowest member, or waits for one.";
     "bzpopmax" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Max), "Takes the highest member, or waits for one.";
-    "zmpop" -4 SortedSet Write Counted "MIN MAX COUNT" pop_many, "Takes members from the first key that has any.";
-    "bzmpop" -5 SortedSet Write Counted "MIN MAX COUNT" pop_many_or_wait, "Takes members from the first key that has any, or waits.";
+    "zmpop" -4 SortedSet Write Counted "MIN MAX COUNT" pop_many::<false>, "Takes members from the first key that has any.";
+    "bzmpop" -5 SortedSet Write Counted "MIN MAX COUNT" pop_many::<true>, "Takes members from the first key that has any, or waits.";
     "zunion" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES"
         |words| combine(words, Operator::Union, "zunion"), "Returns a union.";
     "zinter" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES"
@@ -149,18 +149,6 @@ fn remove(mut words: Words<'_>) -> Parsed<'_> {
     SortedSet::write(key, Change::Remove { members })
 }
 
-fn size(mut words: Words<'_>) -> Parsed<'_> {
-    SortedSet::read(words.word()?, Read::Size)
-}
-
-fn score(mut words: Words<'_>) -> Parsed<'_> {
-    SortedSet::read(words.word()?, Read::Score(words.word()?))
-}
-
-fn scores(mut words: Words<'_>) -> Parsed<'_> {
-    SortedSet::read(words.word()?, Read::Scores(words.rest()))
-}
-
 fn rank(mut words: Words<'_>, from: End) -> Parsed<'_> {
     SortedSet::read(words.word()?, Read::Rank(words.word()?, from))
 }
@@ -181,10 +169,10 @@ fn remove_range(mut words: Words<'_>, by: By) -> Parsed<'_> {
 /// Parses the two ends of a range.
 fn interval<'a>(by: By, min: &'a [u8], max: &'a [u8]) -> Checked<Interval<'a>> {
     if by == By::Rank {
-        let (first, last) = integer(min)
-            .zip(integer(max))
-            .ok_or(CommandError::NotAnInteger)?;
-        return Ok(Interval::Ranks { first, last });
+        return Ok(Interval::Ranks {
+            first: signed(min)?,
+            last: signed(max)?,
+        });
     }
     let min = cut(by, min, End::Min)?;
     let max = cut(by, max, End::Max)?;
@@ -202,9 +190,7 @@ fn cut(by: By, word: &[u8], end: End) -> Checked<Cut<'_>> {
         (_, b"-") => Ok(Cut::Start),
         (_, b"+") => Ok(Cut::End),
         (_, [b'(' | b'[', name @ ..]) => Ok(Cut::Name { name, is_behind }),
-        _ => Err(CommandError::Other(
-            "min or max not valid string range item",
-        )),
+        _ => Err("min or max not valid string range item".into()),
     }
 }
 
@@ -217,8 +203,7 @@ fn range(mut words: Words<'_>, fixed: Option<(By, End)>) -> Parsed<'_> {
 }
 
 fn store_range(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let source = words.word()?;
+    let [key, source] = words.array()?;
     let (selection, _) = selection(words, None, Shown::Member)?;
     SortedSet::write(key, Change::StoreRange { source, selection })
 }
@@ -229,8 +214,7 @@ fn selection(
     fixed: Option<(By, End)>,
     allowed: Shown,
 ) -> Checked<(Selection<'_>, Shown)> {
-    let start = words.word()?;
-    let stop = words.word()?;
+    let [start, stop] = words.array()?;
 
     let (mut by, mut from) = fixed.unzip();
     let mut shown = Shown::Member;
@@ -289,13 +273,9 @@ fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
     let key = words.word()?;
     // These commands have a single key, so the list of other keys is empty.
     let others = words.take(0).into();
-    let (count, shape) = match words.rest().len() {
-        0 => (1, Shape::Pair),
-        1 => (
-            words.at_least(0, "value is out of range, must be positive")?,
-            Shape::Pairs,
-        ),
-        _ => return Err(CommandError::Syntax),
+    let (count, shape) = match words.pop_count()? {
+        None => (1, Shape::Pair),
+        Some(count) => (count, Shape::Pairs),
     };
 
     let change = Change::Pop {
@@ -320,49 +300,25 @@ fn pop_or_wait(mut words: Words<'_>, from: End) -> Parsed<'_> {
     SortedSet::blocking(key, change, words.timeout()?)
 }
 
-/// `ZMPOP`.
-fn pop_many(words: Words<'_>) -> Parsed<'_> {
-    let (key, change) = counted_pop(words)?;
-    SortedSet::write(key, change)
-}
-
-/// `BZMPOP`.
-fn pop_many_or_wait(mut words: Words<'_>) -> Parsed<'_> {
+/// `ZMPOP`, or, with `WAITS`, `BZMPOP`.
+fn pop_many<const WAITS: bool>(mut words: Words<'_>) -> Parsed<'_> {
     // The timeout comes first, but an error in the other arguments takes precedence.
-    let timeout = words.timeout();
-    let (key, change) = counted_pop(words)?;
-    SortedSet::blocking(key, change, timeout?)
-}
-
-/// Parses the arguments that `ZMPOP` and `BZMPOP` share. Returns the first key and the change.
-fn counted_pop(mut words: Words<'_>) -> Checked<(&[u8], Change<'_>)> {
-    let key_count = words.at_least(1, "numkeys should be greater than 0")?;
-    let key = words.word()?;
-    let others = words.take(limited(key_count - 1, usize::MAX)).into();
-
-    let from = match words.word()? {
-        word if is(word, "MIN") => End::Min,
-        word if is(word, "MAX") => End::Max,
-        _ => return Err(CommandError::Syntax),
-    };
-    let count = match words.next() {
-        None => 1,
-        Some(word) if is(word, "COUNT") => words.at_least(1, "count should be greater than 0")?,
-        Some(_) => return Err(CommandError::Syntax),
-    };
-    words.end()?;
-
+    let timeout = WAITS.then(|| words.timeout());
+    let (key, others, from, count) = words.counted_pop(&[("MIN", End::Min), ("MAX", End::Max)])?;
     let change = Change::Pop {
         others,
         from,
         count,
         shape: Shape::KeyAndPairs,
     };
-    Ok((key, change))
+    match timeout {
+        None => SortedSet::write(key, change),
+        Some(timeout) => SortedSet::blocking(key, change, timeout?),
+    }
 }
 
 /// `ZUNION`, `ZINTER` and `ZDIFF`. `name` is the command's name, for errors.
-fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> Parsed<'a> {
+fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &str) -> Parsed<'a> {
     let (key, mut combination) = operands(&mut words, operator, name)?;
     let mut shown = Shown::Member;
     while let Some(option) = words.next() {
@@ -376,7 +332,7 @@ fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> 
 }
 
 /// `ZUNIONSTORE`, `ZINTERSTORE` and `ZDIFFSTORE`. The first key is the destination.
-fn store<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> Parsed<'a> {
+fn store<'a>(mut words: Words<'a>, operator: Operator, name: &str) -> Parsed<'a> {
     let key = words.word()?;
     let (_, mut combination) = operands(&mut words, operator, name)?;
     while let Some(option) = words.next() {
@@ -388,17 +344,7 @@ fn store<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> Pa
 /// `ZINTERCARD`.
 fn count_common(mut words: Words<'_>) -> Parsed<'_> {
     let (key, combination) = operands(&mut words, Operator::Intersection, "zintercard")?;
-    let mut limit = 0;
-    while let Some(option) = words.next() {
-        if !is(option, "LIMIT") {
-            return Err(CommandError::Syntax);
-        }
-        limit = words.at_least(0, "LIMIT can't be negative")?;
-    }
-
-    // A limit of 0 means no limit.
-    let limit = (limit > 0).then_some(limit);
-    SortedSet::read(key, Read::CountCommon(combination, limit))
+    SortedSet::read(key, Read::CountCommon(combination, words.count_limit()?))
 }
 
 /// Parses a number of keys, and then the keys. Returns the first key, and their combination with
@@ -406,10 +352,12 @@ fn count_common(mut words: Words<'_>) -> Parsed<'_> {
 fn operands<'a>(
     words: &mut Words<'a>,
     operator: Operator,
-    name: &'static str,
+    name: &str,
 ) -> Checked<(&'a [u8], Combination<'a>)> {
     let count @ 1.. = usize::try_from(words.integer()?).unwrap_or(0) else {
-        return Err(CommandError::NoInput(name));
+        return Err(CommandError::Quoting(format!(
+            "at least 1 input key is needed for '{name}' command"
+        )));
     };
     let keys = words.take(count);
     let first = keys.at(0).filter(|_| keys.len() == count);
@@ -438,12 +386,11 @@ fn score_option<'a>(
             refuse_if(is_wrong, "weight value is not a float")
         }
         b"AGGREGATE" => {
-            combination.aggregate = match words.word()?.to_ascii_uppercase().as_slice() {
-                b"SUM" => Aggregate::Sum,
-                b"MIN" => Aggregate::Min,
-                b"MAX" => Aggregate::Max,
-                _ => return Err(CommandError::Syntax),
-            };
+            combination.aggregate = words.one_of(&[
+                ("SUM", Aggregate::Sum),
+                ("MIN", Aggregate::Min),
+                ("MAX", Aggregate::Max),
+            ])?;
             Ok(())
         }
         _ => Err(CommandError::Syntax),
@@ -459,10 +406,10 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 
     let count = words.integer()?;
     // With scores the reply has twice as many items, so the count may be only half as large.
-    let (shown, count_max) = match words.next() {
-        None => (Shown::Member, i64::MAX),
-        Some(word) if is(word, "WITHSCORES") => (Shown::Both, i64::MAX / 2),
-        Some(_) => return Err(CommandError::Syntax),
+    let (shown, count_max) = if words.flag("WITHSCORES")? {
+        (Shown::Both, i64::MAX / 2)
+    } else {
+        (Shown::Member, i64::MAX)
     };
     words.end()?;
     refuse_if(
@@ -473,7 +420,5 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let key = words.word()?;
-    let (cursor, count, pattern) = keys::member_scan(words)?;
-    SortedSet::read(key, Read::Scan(cursor, count, pattern))
+    SortedSet::read(words.word()?, Read::Scan(Scan::parse(words, None)?))
 }
