@@ -67,7 +67,7 @@ pub struct Node {
     /// The engine has had input since its last turn, or has work left.
     is_due: Cell<bool>,
     /// Wakes the event loop.
-    loop_waker: RefCell<Option<Waker>>,
+    loop_waker: RefCell<Waker>,
     /// Connections whose request found no room.
     stalled: RefCell<Vec<Waker>>,
     /// Connections whose request waits for this node to catch up. Room does not help them.
@@ -117,7 +117,7 @@ impl Node {
             password,
             network,
             is_due: Cell::new(true),
-            loop_waker: RefCell::default(),
+            loop_waker: RefCell::new(Waker::noop().clone()),
             stalled: RefCell::default(),
             postponed: RefCell::default(),
             failure: RefCell::default(),
@@ -239,10 +239,8 @@ impl Node {
 
     /// Schedules a turn of the engine, after the tasks that are ready now.
     pub fn notify(&self) {
-        if !self.is_due.replace(true)
-            && let Some(waker) = self.loop_waker.borrow().as_ref()
-        {
-            waker.wake_by_ref();
+        if !self.is_due.replace(true) {
+            self.loop_waker.borrow().wake_by_ref();
         }
     }
 
@@ -298,13 +296,7 @@ impl Node {
 
             // Wait for input to the engine, a report of the storage thread, or the deadline.
             poll_fn(|context| {
-                let mut loop_waker = self.loop_waker.borrow_mut();
-                if !loop_waker
-                    .as_ref()
-                    .is_some_and(|known| known.will_wake(context.waker()))
-                {
-                    *loop_waker = Some(context.waker().clone());
-                }
+                self.loop_waker.borrow_mut().clone_from(context.waker());
                 let mut is_due = self.is_due.get();
                 while let Poll::Ready(Some(done)) = reports.poll_recv(context) {
                     self.record_failure(self.engine.borrow_mut().report(done));
