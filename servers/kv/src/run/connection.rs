@@ -20,7 +20,7 @@ mod waiting;
 use core::future::poll_fn;
 use core::net::SocketAddr;
 use core::pin::Pin;
-use core::task::{Context, Poll};
+use core::task::{Context, Poll, ready};
 use core::time::Duration;
 use std::io;
 use std::rc::Rc;
@@ -117,25 +117,22 @@ pub(crate) async fn run(
 
 /// Counts a client while it lives, and unregisters it when dropped. That also covers a task that is
 /// cancelled to make room for another client.
-struct ClientGuard {
-    node: Rc<Node>,
+struct ClientGuard<'a> {
+    node: &'a Node,
     id: u64,
 }
 
-impl ClientGuard {
-    fn new(node: &Rc<Node>, id: u64) -> Self {
+impl<'a> ClientGuard<'a> {
+    fn new(node: &'a Node, id: u64) -> Self {
         node.with_engine(|engine| {
             engine.count_clients(engine.clients() + 1);
             engine.metrics().connections.inc();
         });
-        Self {
-            node: Rc::clone(node),
-            id,
-        }
+        Self { node, id }
     }
 }
 
-impl Drop for ClientGuard {
+impl Drop for ClientGuard<'_> {
     fn drop(&mut self) {
         self.node.clients.remove(self.id);
         self.node
@@ -286,13 +283,8 @@ impl Connection {
                 Pin::new(&mut *stream).poll_write(context, bytes)
             });
             // TLS may buffer the bytes that it was given.
-            let sent = match sent {
-                Poll::Ready(Ok(())) => Pin::new(&mut self.stream).poll_flush(context),
-                unsent => unsent,
-            };
-            if let Poll::Ready(Err(error)) = sent {
-                return Poll::Ready(Err(error));
-            }
+            let is_sent =
+                sent?.is_ready() && Pin::new(&mut self.stream).poll_flush(context)?.is_ready();
             client
                 .subscriber
                 .borrow()
@@ -300,7 +292,7 @@ impl Connection {
                 .for_each(Subscriber::account_unread);
 
             // Decide whether to end, to wait, to take more requests, or to read more input.
-            let has_pending = sent.is_pending() || self.outbox.waiting() > 0 || self.is_blocked();
+            let has_pending = !is_sent || self.outbox.waiting() > 0 || self.is_blocked();
             match (self.state, pause) {
                 (State::Closing, _) if has_pending => return Poll::Pending,
                 (State::Closing, _) => return Poll::Ready(Ok(())),
@@ -323,11 +315,8 @@ impl Connection {
                 (State::Open, Pause::NothingLeft) => {}
             }
 
-            match self.poll_read(context) {
-                Poll::Ready(Ok(0)) => self.state = State::Closing,
-                Poll::Ready(Ok(_)) => {}
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                Poll::Pending => return Poll::Pending,
+            if ready!(self.poll_read(context))? == 0 {
+                self.state = State::Closing;
             }
         }
     }
@@ -428,16 +417,11 @@ impl Connection {
 
         let room = self.buffer.get_mut(self.end..).unwrap_or_default();
         let mut room = ReadBuf::new(room);
-        match Pin::new(&mut self.stream).poll_read(context, &mut room) {
-            Poll::Ready(Ok(())) => {
-                let len = room.filled().len();
-                self.end += len;
-                self.has_input_ended = len == 0;
-                Poll::Ready(Ok(len))
-            }
-            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-            Poll::Pending => Poll::Pending,
-        }
+        ready!(Pin::new(&mut self.stream).poll_read(context, &mut room))?;
+        let len = room.filled().len();
+        self.end += len;
+        self.has_input_ended = len == 0;
+        Poll::Ready(Ok(len))
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) struct Forwarder {
     upstream: Upstream,
     /// A copy of the client's only unanswered request, if this node has taken it as the leader. It
     /// is forwarded if this node loses its leadership and refuses the request.
-    fallback: Option<Request>,
+    pub(super) fallback: Option<Request>,
     /// While no leader takes the requests: when the search for one began, and the earliest time of
     /// the next dial.
     search: Option<(Instant, Instant)>,
@@ -120,11 +120,6 @@ impl Forwarder {
     pub(super) fn execute(&mut self, transaction: Request) {
         self.queue.watch = Watch::None;
         self.push(transaction);
-    }
-
-    /// Sets the request to forward if the next reply in the outbox is a redirection.
-    pub(super) fn set_fallback(&mut self, request: Option<Request>) {
-        self.fallback = request;
     }
 
     /// Ends any blocking request early, because the client's connection is closing.

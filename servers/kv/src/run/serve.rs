@@ -85,7 +85,7 @@ impl Service<'_> {
         // The fallback is a copy of the previous request, kept to be forwarded if this node loses
         // its leadership. It is valid only while that request is the client's latest.
         if let Some(forwarder) = &mut forwarder {
-            forwarder.set_fallback(None);
+            forwarder.fallback = None;
         }
         if args.is_empty() {
             return PROCEED;

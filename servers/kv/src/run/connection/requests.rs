@@ -121,14 +121,11 @@ fn rejection_text(error: Option<ProtocolError>, limits: &Limits) -> String {
         return "TRYAGAIN there is no room for so long a request now".into();
     };
 
-    let limit = match error {
-        ProtocolError::ArgumentCount => Some(("arguments", limits.args_max)),
-        ProtocolError::BulkLength => Some(("bytes in an argument", limits.bulk_len_max)),
-        ProtocolError::RequestLength => Some(("bytes", limits.request_len_max)),
-        _ => None,
+    let (what, max) = match error {
+        ProtocolError::ArgumentCount => ("arguments", limits.args_max),
+        ProtocolError::BulkLength => ("bytes in an argument", limits.bulk_len_max),
+        ProtocolError::RequestLength => ("bytes", limits.request_len_max),
+        _ => return format!("ERR {error}"),
     };
-    match limit {
-        Some((what, max)) => format!("ERR {error} (there may be at most {max} {what})"),
-        None => format!("ERR {error}"),
-    }
+    format!("ERR {error} (there may be at most {max} {what})")
 }

@@ -251,18 +251,14 @@ impl Queue {
     /// Handles the node's next reply. After an error the connection has to be closed.
     pub(super) fn handle_reply(&mut self, reply: &[u8]) -> Result<(), ReplyError> {
         let connection = &mut self.connection;
-        let is_opaque = self
-            .requests
-            .get(connection.refused)
-            .is_some_and(|(request, _)| request.is_opaque);
+        let (request, _) = self.requests.get(connection.refused).ok_or(ReplyError)?;
 
         // The node has taken none of the requests in flight, so they count as unsent. The next line
         // then returns the error that closes the connection.
-        if reply == FAREWELL && !is_opaque {
+        if reply == FAREWELL && !request.is_opaque {
             connection.in_flight.clear();
         }
         let preamble = connection.in_flight.front_mut().ok_or(ReplyError)?;
-        let (request, _) = self.requests.get(connection.refused).ok_or(ReplyError)?;
         let is_refusal = connection.moved.is_none() && request.is_refused_by(reply);
 
         // The client does not see the replies of the preamble, such as `QUEUED`.
@@ -315,11 +311,7 @@ impl Queue {
                 reply_to.refuse(UNCERTAIN);
             } else if request.kind == Kind::Guarded {
                 // The watch ended with the connection, so `EXEC` fails as if a key had changed.
-                reply_to
-                    .outbox
-                    .fill(reply_to.place, reply_to.protocol, |encoder| {
-                        encoder.null_array()
-                    });
+                reply_to.try_again(None);
             } else if Some(index) < last_uncertain || (index < sent && request.kind == Kind::Tail) {
                 // A repetition would run after a later write, or would skip entries of a stream.
                 if request.kind == Kind::Watch {

@@ -170,7 +170,7 @@ impl Service<'_> {
             let load = self.outbox.load();
             let is_alone = load.waiting + load.unread == 0;
             if is_alone && matches!(command, Command::Read(_) | Command::Write(_)) {
-                forwarder.set_fallback(Some(request()));
+                forwarder.fallback = Some(request());
             }
             // A blocking request is likely to see the leadership end, so it waits until it can have
             // a fallback.
