@@ -145,8 +145,7 @@ impl Service<'_> {
             // A local read on a node that still lacks its data does not block. It gets `LOADING`
             // from the ordinary read below.
             Command::Read(Read::Follow(follow, Some(block)))
-                if self.session.consistency() != Consistency::Local
-                    || !self.engine.common().may_lack_data() =>
+                if !self.is_local() || !self.engine.common().may_lack_data() =>
             {
                 self.block(Blocked::follow(&follow, block, self.session))
             }
@@ -155,9 +154,14 @@ impl Service<'_> {
                 self.block(blocked)
             }
             Command::Write(Write::Blocking(key, change, block)) => {
-                let session = &*self.session;
                 let demands = &self.node.demands;
-                self.block(Blocked::pop(args, (key, change), block, session, demands))
+                self.block(Blocked::pop(
+                    args,
+                    (key, change),
+                    block,
+                    self.session,
+                    demands,
+                ))
             }
             Command::Write(write) => self.write(&write),
             Command::Read(read) => self.read(&read, args),
@@ -200,10 +204,20 @@ impl Service<'_> {
         PROCEED
     }
 
+    /// Whether the client has sent `READONLY`, which allows stale reads from this node.
+    fn is_local(&self) -> bool {
+        self.session.consistency() == Consistency::Local
+    }
+
+    /// Answers with an error, and leaves an open transaction as it is.
+    fn error(&self, text: &str) -> Served {
+        self.reply(|encoder| encoder.error(text))
+    }
+
     /// Answers with an error, which also aborts an open transaction.
     fn refuse(&mut self, text: &str) -> Served {
         self.session.transaction.refuse();
-        self.reply(|encoder| encoder.error(text))
+        self.error(text)
     }
 
     /// Answers with a redirection to the leader, which also aborts an open transaction.
@@ -226,14 +240,16 @@ impl Service<'_> {
     fn read(&mut self, read: &Read<'_>, args: Args<'_>) -> Served {
         let engine = &*self.engine;
         let key = read.first_key();
-        match self.session.consistency() {
-            // A follower answers a read without a key itself, because a redirection needs a slot.
-            Consistency::Linearizable if key.is_some() || engine.leads() => {
-                let question = PendingRead::One(args.to_owned());
-                served(self.admission().read(question, key))
-            }
-            _ if engine.lacks_data() => self.reply(|encoder| encoder.error(LOADING)),
-            _ => self.reply(|encoder| answer::read(engine.store(), read, engine.time(), encoder)),
+        // A follower answers a read without a key itself, because a redirection needs a slot.
+        if !self.is_local() && (key.is_some() || engine.leads()) {
+            served(
+                self.admission()
+                    .read(PendingRead::One(args.to_owned()), key),
+            )
+        } else if engine.lacks_data() {
+            self.error(LOADING)
+        } else {
+            self.reply(|encoder| answer::read(engine.store(), read, engine.time(), encoder))
         }
     }
 

@@ -182,7 +182,7 @@ impl Service<'_> {
                 Request::script(bytes, kind, protocol, forwarder.watch())
             }
             // After `READONLY` this node runs `EVALSHA_RO`, and needs the script too.
-            Command::Script(_) if self.session.consistency() == Consistency::Local => {
+            Command::Script(_) if self.is_local() => {
                 if !self.node.effort.has_time() {
                     return Some(Served::NoRoom);
                 }
@@ -207,8 +207,7 @@ impl Service<'_> {
         let queue = transaction.queue.as_ref()?;
         let watches_here = transaction.watching.count() > 0;
         let may_write = queue.is_speculative || !queue.draft.is_empty();
-        let is_local = self.session.consistency() == Consistency::Local;
-        let runs_here = self.engine.leads() || (is_local && (watches_here || !may_write));
+        let runs_here = self.engine.leads() || (self.is_local() && (watches_here || !may_write));
 
         // This node answers a transaction that is already aborted, and one that it can run itself
         // unless the leader holds a watch for it.

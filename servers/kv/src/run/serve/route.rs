@@ -156,10 +156,7 @@ impl Service<'_> {
             self.engine.store().shard()?;
             return Some(self.refuse(CROSSSLOT));
         }
-        match gate::judge(self.engine, span.slot?, access) {
-            Verdict::Pass => None,
-            verdict => self.apply_verdict(verdict),
-        }
+        self.apply_verdict(gate::judge(self.engine, span.slot?, access))
     }
 
     /// Makes the request wait, or refuses it, as the gate has decided. `None` if it may pass.

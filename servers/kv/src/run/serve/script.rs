@@ -17,11 +17,10 @@ use hashring::handoff::Access;
 use resp::Protocol;
 use resp::encode::Encoder;
 
-use super::{PROCEED, Served, Service, served};
+use super::{Served, Service, served};
 use crate::base::budget::{EXCEEDED, STEPS_MAX};
 use crate::base::outbox::Job;
 use crate::io::script::{Ahead, Attempt, Excess, Scripts};
-use crate::io::session::Consistency;
 use crate::replicate::long::must_raise_bounds;
 use crate::replicate::replica::Outlook;
 use crate::state::answer::{PendingRead, PrecomputedReply, Reply, for_each_request};
@@ -47,7 +46,7 @@ impl Service<'_> {
             requests: request.into(),
             is_transaction: false,
         };
-        if call.is_read_only && self.session.consistency() == Consistency::Local {
+        if call.is_read_only && self.is_local() {
             return self.run_locally(&job, call.keys.at(0));
         }
         self.run(&job, call.keys.at(0), &Watching::default())
@@ -114,7 +113,7 @@ impl Service<'_> {
     /// Runs a read-only script on this node's applied map, which may be stale.
     fn run_locally(&mut self, job: &Job, key: Option<&[u8]>) -> Served {
         if self.engine.lacks_data() {
-            return self.reply(|encoder| encoder.error(crate::replicate::common::LOADING));
+            return self.error(crate::replicate::common::LOADING);
         }
         if !self.node.effort.has_time() {
             return Served::NoRoom;
@@ -133,8 +132,7 @@ impl Service<'_> {
                 precomputed.reply
             }
         };
-        self.reply(|encoder| encoder.encoded(&reply));
-        PROCEED
+        self.reply(|encoder| encoder.encoded(&reply))
     }
 
     /// Routes a job by the hash slots of the keys that it has touched, which may be more than it
@@ -144,29 +142,27 @@ impl Service<'_> {
         key: Option<&[u8]>,
         speculation: &Speculation,
     ) -> Option<Served> {
-        match speculation {
-            Speculation::Known(_) => None,
-            Speculation::Read(draft, _) => self.route_draft(key.map(slot_of), draft, Access::Read),
-            Speculation::Written(draft, _) => {
-                self.route_draft(key.map(slot_of), draft, Access::Write)
-            }
-        }
+        let (draft, access) = match speculation {
+            Speculation::Known(_) => return None,
+            Speculation::Read(draft, _) => (draft, Access::Read),
+            Speculation::Written(draft, _) => (draft, Access::Write),
+        };
+        self.route_draft(key.map(slot_of), draft, access)
     }
 
     /// Runs a job against the view `ahead`, without changing the map or the log.
     fn speculate(&mut self, job: &Job, watching: &Watching, ahead: &mut Ahead) -> Speculation {
         let start = Instant::now();
         self.node.scripts.borrow().begin();
+        let protocol = self.session.protocol();
+        let mut reply = Vec::new();
         let Some(answers) = self.answer_local_commands(job) else {
-            let mut reply = Vec::new();
-            Encoder::new(&mut reply, self.session.protocol()).error(EXCEEDED);
+            Encoder::new(&mut reply, protocol).error(EXCEEDED);
             return Speculation::Known(reply);
         };
 
         let engine = &*self.engine;
-        let protocol = self.session.protocol();
         let mut attempt = Attempt::new(engine.store(), ahead, engine.hub(), engine.time());
-        let mut reply = Vec::new();
         // If a write in flight changes a watched key, `EXEC` fails with a null reply.
         if !watching.keys().all(|key| attempt.watch(key)) {
             Encoder::new(&mut reply, protocol).null_array();

@@ -16,16 +16,14 @@ use super::{Served, Service, served};
 use crate::base::backlog::KEPT_BYTES_MAX;
 use crate::base::budget::{EXCEEDED, STEPS_MAX};
 use crate::base::outbox::Job;
-use crate::io::session::Consistency;
 use crate::replicate::common::LOADING;
 use crate::replicate::gate;
-use crate::replicate::replica::Taken;
 use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::{
     Command, PubSub, Script as ScriptCommand, Session, Transaction, Write,
 };
 use crate::state::store::STRING_BYTES_MAX;
-use crate::state::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
+use crate::state::transaction::{self, QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
 
 impl Service<'_> {
     /// Serves a command that opens, ends or guards a transaction.
@@ -33,36 +31,38 @@ impl Service<'_> {
         let transaction = &mut self.session.transaction;
         let is_open = transaction.queue.is_some();
         match command {
-            Transaction::Multi if is_open => {
-                self.reply(|encoder| encoder.error("ERR MULTI calls can not be nested"))
-            }
+            Transaction::Multi if is_open => self.error("ERR MULTI calls can not be nested"),
             Transaction::Multi => {
                 transaction.queue = Some(Queue::default());
                 self.reply(|encoder| encoder.ok())
             }
-            Transaction::Watch(_) if is_open => {
-                self.reply(|encoder| encoder.error("ERR WATCH inside MULTI is not allowed"))
-            }
+            Transaction::Watch(_) if is_open => self.error("ERR WATCH inside MULTI is not allowed"),
             Transaction::Watch(keys) => self.watch(keys),
-            Transaction::Discard if !is_open => {
-                self.reply(|encoder| encoder.error("ERR DISCARD without MULTI"))
-            }
+            Transaction::Discard if !is_open => self.error("ERR DISCARD without MULTI"),
             Transaction::Discard | Transaction::Unwatch => {
                 *transaction = Default::default();
                 self.reply(|encoder| encoder.ok())
             }
-            Transaction::Exec => self.execute(),
+            Transaction::Exec if !is_open => self.error("ERR EXEC without MULTI"),
+            Transaction::Exec => {
+                // The transaction is put back if the request has to be tried again.
+                let mut transaction = core::mem::take(transaction);
+                let served = self.execute(&mut transaction);
+                if let Served::NoRoom = served {
+                    self.session.transaction = transaction;
+                }
+                served
+            }
         }
     }
 
     /// Queues a command until `EXEC`, or refuses it and aborts the transaction.
     pub(super) fn queue(&mut self, command: &Command<'_>, request: &[u8]) -> Served {
-        let is_local = self.session.consistency() == Consistency::Local;
         // `key` is `Some` if the command needs the leader. The inner option is the key whose hash
         // slot a redirection names.
         let key = match command {
             Command::Write(write) => Some(write.first_key()),
-            Command::Read(read) if !is_local => read.first_key().map(Some),
+            Command::Read(read) if !self.is_local() => read.first_key().map(Some),
             Command::Script(ScriptCommand::Run(call)) => Some(call.keys.at(0)),
             Command::Raft(_)
             | Command::Shard(_)
@@ -93,19 +93,18 @@ impl Service<'_> {
 
     /// Serves `WATCH`.
     fn watch(&mut self, keys: Args<'_>) -> Served {
-        let is_local = self.session.consistency() == Consistency::Local;
-        if !is_local && self.engine.other_leader().is_some() {
+        if !self.is_local() && self.engine.other_leader().is_some() {
             return self.redirect(keys.at(0));
         }
 
         if self.session.transaction.watching.count() + keys.len() > WATCHED_MAX {
             let text = format!("ERR a client may watch at most {WATCHED_MAX} keys");
-            return self.reply(|encoder| encoder.error(&text));
+            return self.error(&text);
         }
         let size: usize = keys.iter().map(<[u8]>::len).sum();
         if self.session.transaction.watching.size() + size > QUEUED_BYTES_MAX {
             let text = format!("ERR watched keys may have at most {QUEUED_BYTES_MAX} bytes");
-            return self.reply(|encoder| encoder.error(&text));
+            return self.error(&text);
         }
 
         // The client's own earlier writes must not count as changes, so wait until they are
@@ -125,17 +124,11 @@ impl Service<'_> {
         self.reply(|encoder| encoder.ok())
     }
 
-    /// Serves `EXEC`. The transaction is taken out of the session, and put back if the request has
-    /// to be tried again.
-    fn execute(&mut self) -> Served {
-        let mut transaction = core::mem::take(&mut self.session.transaction);
-        let Some(queue) = &mut transaction.queue else {
-            self.session.transaction = transaction;
-            return self.reply(|encoder| encoder.error("ERR EXEC without MULTI"));
-        };
+    /// Serves `EXEC` for an open transaction, which has been taken out of the session.
+    fn execute(&mut self, transaction: &mut transaction::Transaction) -> Served {
+        let queue = transaction.queue.get_or_insert_default();
         if queue.is_refused {
-            let text = "EXECABORT Transaction discarded because of previous errors.";
-            return self.reply(|encoder| encoder.error(text));
+            return self.error("EXECABORT Transaction discarded because of previous errors.");
         }
 
         let may_write = queue.is_speculative || !queue.draft.is_empty();
@@ -149,9 +142,6 @@ impl Service<'_> {
         if gate::is_sharded(self.engine.common())
             && let Some(served) = self.route_draft(transaction.slot, &queue.draft, access)
         {
-            if let Served::NoRoom = served {
-                self.session.transaction = transaction;
-            }
             return served;
         }
 
@@ -168,11 +158,7 @@ impl Service<'_> {
                 requests: queue.requests[..].into(),
                 is_transaction: true,
             };
-            let served = self.run(&job, None, watching);
-            if let Served::NoRoom = served {
-                self.session.transaction = transaction;
-            }
-            return served;
+            return self.run(&job, None, watching);
         }
 
         // Answer the commands that concern only this node now. They share one budget with the check
@@ -184,39 +170,29 @@ impl Service<'_> {
             self.answer_within(&mut left, command, reply);
         });
         if left.is_none() {
-            return self.reply(|encoder| encoder.error(EXCEEDED));
+            return self.error(EXCEEDED);
         }
 
-        let is_local = self.session.consistency() == Consistency::Local;
         // A write that is still in flight may change a watched key, so record the current values as
         // conditions of the transaction.
-        if !queue.draft.is_empty() || !is_local {
+        if !queue.draft.is_empty() || !self.is_local() {
             watching.require(self.engine.store(), now.time, &mut queue.draft);
         }
 
         // A transaction with changes or conditions goes through the log. One that only reads is
         // served as a single read would be.
         let plan = queue.plan.clone();
-        let taken = if !queue.draft.is_empty() {
+        if !queue.draft.is_empty() {
             let write = Write::Transaction(queue.draft.transaction());
-            let reply = Reply::Each(plan);
-            self.admission().write(&write, reply)
-        } else if plan.has_reads() && !is_local {
-            let question = PendingRead::Each(plan);
-            self.admission().read(question, None)
+            served(self.admission().write(&write, Reply::Each(plan)))
+        } else if plan.has_reads() && !self.is_local() {
+            served(self.admission().read(PendingRead::Each(plan), None))
         } else if plan.has_reads() && self.engine.is_loading() {
-            Taken::NoRoom
+            Served::NoRoom
         } else if plan.has_reads() && self.engine.lacks_data() {
-            return self.reply(|encoder| encoder.error(LOADING));
+            self.error(LOADING)
         } else {
-            let store = self.engine.store();
-            self.reply(|encoder| plan.answer(store, now, encoder));
-            Taken::Yes
-        };
-
-        if taken == Taken::NoRoom {
-            self.session.transaction = transaction;
+            self.reply(|encoder| plan.answer(self.engine.store(), now, encoder))
         }
-        served(taken)
     }
 }
