@@ -10,13 +10,12 @@
 //! time for each and the size of the request head, and takes one request per connection, with no
 //! body.
 
-use core::convert::Infallible;
 use core::time::Duration;
 use std::rc::Rc;
 
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
-use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
+use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -41,9 +40,7 @@ const TIME_MAX: Duration = Duration::from_secs(10);
 /// The limit on the head of a request.
 const HEAD_BYTES_MAX: usize = 8 * 1024;
 
-const PLAIN: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-/// The content type of Prometheus's text format.
-const EXPOSITION: HeaderValue = HeaderValue::from_static(prometheus::TEXT_FORMAT);
+const PLAIN: &str = "text/plain; charset=utf-8";
 
 /// Serves one connection until it ends, times out, or is evicted to make room for another.
 pub async fn run(
@@ -52,10 +49,7 @@ pub async fn run(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     ticket: Ticket,
 ) {
-    let service = service_fn(|request: Request<Incoming>| {
-        let (node, access) = (&node, &access);
-        async move { Ok::<_, Infallible>(answer(node, access, &request).await) }
-    });
+    let service = service_fn(|request| answer(&node, &access, request));
     let connection = http1::Builder::new()
         .keep_alive(false)
         .max_buf_size(HEAD_BYTES_MAX)
@@ -75,35 +69,43 @@ pub async fn run(
 async fn answer(
     node: &Node,
     access: &Access,
-    request: &Request<Incoming>,
-) -> Response<Full<Bytes>> {
-    let method = request.method();
-    if method != Method::GET && method != Method::HEAD {
-        let mut refused = plain(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD\n");
-        let allowed = HeaderValue::from_static("GET, HEAD");
-        refused.headers_mut().insert(ALLOW, allowed);
-        return refused;
-    }
-
-    match request.uri().path() {
-        "/livez" => plain(StatusCode::OK, "ok\n"),
-        "/readyz" => match node.obstacle() {
-            None => plain(StatusCode::OK, "ok\n"),
-            Some(text) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("{text}\n")),
-        },
-        "/ok-to-stop" => match ask_ok_to_stop(node, access, request.uri().query()).await {
-            Ok(()) => plain(StatusCode::OK, "ok\n"),
-            Err(error) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("{error:#}\n")),
-        },
+    request: Request<Incoming>,
+) -> hyper::http::Result<Response<Full<Bytes>>> {
+    let verdict = |obstacle: Option<String>| match obstacle {
+        None => (StatusCode::OK, "ok\n".into()),
+        Some(text) => (StatusCode::SERVICE_UNAVAILABLE, text + "\n"),
+    };
+    let is_allowed = [Method::GET, Method::HEAD].contains(request.method());
+    let mut content_type = PLAIN;
+    let (status, text) = match request.uri().path() {
+        _ if !is_allowed => (StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD\n".into()),
+        "/livez" => verdict(None),
+        "/readyz" => verdict(node.obstacle()),
+        "/ok-to-stop" => {
+            let asked = ask_ok_to_stop(node, access, request.uri().query()).await;
+            verdict(asked.err().map(|error| format!("{error:#}")))
+        }
         "/metrics" => match node.metrics() {
-            Ok(text) => respond(StatusCode::OK, EXPOSITION, text),
-            Err(error) => plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
+            Ok(text) => {
+                content_type = prometheus::TEXT_FORMAT;
+                (StatusCode::OK, text)
+            }
+            Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
         },
-        _ => plain(
+        _ => (
             StatusCode::NOT_FOUND,
-            "there are /metrics, /livez, /readyz and /ok-to-stop\n",
+            "there are /metrics, /livez, /readyz and /ok-to-stop\n".into(),
         ),
+    };
+
+    let mut response = Response::builder()
+        .status(status)
+        .header(CONTENT_TYPE, content_type)
+        .header(CACHE_CONTROL, "no-store");
+    if !is_allowed {
+        response = response.header(ALLOW, "GET, HEAD");
     }
+    response.body(text.into())
 }
 
 /// Asks whether this node may be stopped, by connecting to its own client port. The error says why
@@ -121,21 +123,4 @@ async fn ask_ok_to_stop(node: &Node, access: &Access, query: Option<&str>) -> an
     ok_to_stop::ask(&own_address, &access, id, small_groups)
         .await
         .map(drop)
-}
-
-fn plain(status: StatusCode, text: impl Into<Bytes>) -> Response<Full<Bytes>> {
-    respond(status, PLAIN, text)
-}
-
-fn respond(
-    status: StatusCode,
-    content_type: HeaderValue,
-    text: impl Into<Bytes>,
-) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(text.into()));
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, content_type);
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response
 }
