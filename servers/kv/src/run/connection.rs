@@ -76,7 +76,7 @@ pub(crate) async fn run(
     ticket: Ticket,
 ) {
     let id = node.next_client_id();
-    let session = ClientSession::new(id, node.password());
+    let session = ClientSession::new(id, node.password.as_ref());
     let mut connection = Connection::new(session, stream, Rc::clone(&routing));
     if routing.forward.is_some() {
         let share = node.backlog.share();

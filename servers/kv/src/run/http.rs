@@ -119,7 +119,7 @@ async fn ask_ok_to_stop(node: &Node, access: &Access, query: Option<&str>) -> an
         ..access.clone()
     };
 
-    let id = Some(node.id().value());
+    let id = Some(node.id.value());
     ok_to_stop::ask(&own_address, &access, id, small_groups)
         .await
         .map(drop)

@@ -20,7 +20,7 @@ mod peers;
 mod turns;
 
 use core::cell::{Cell, RefCell};
-use core::future::{Future, poll_fn};
+use core::future::poll_fn;
 use core::task::{Poll, Waker};
 use std::pin::pin;
 use std::rc::Rc;
@@ -60,10 +60,13 @@ const IDLE_TIME: core::time::Duration = core::time::Duration::from_secs(3600);
 #[derive(Debug)]
 pub struct Node {
     engine: RefCell<Box<dyn Replica>>,
-    id: NodeId,
-    group: GroupId,
-    password: Option<Password>,
-    network: Network,
+    /// This node's id within its group.
+    pub(crate) id: NodeId,
+    pub(crate) group: GroupId,
+    /// The client password, if one is set.
+    pub(crate) password: Option<Password>,
+    /// The state that the node's peer connections share.
+    pub(crate) network: Network,
     /// The engine has had input since its last turn, or has work left.
     is_due: Cell<bool>,
     /// Wakes the event loop.
@@ -135,26 +138,6 @@ impl Node {
         })
     }
 
-    /// This node's id within its group.
-    pub fn id(&self) -> NodeId {
-        self.id
-    }
-
-    /// The id of this node's group.
-    pub fn group(&self) -> GroupId {
-        self.group
-    }
-
-    /// The client password, if one is set.
-    pub fn password(&self) -> Option<&Password> {
-        self.password.as_ref()
-    }
-
-    /// The state that the node's peer connections share.
-    pub fn network(&self) -> &Network {
-        &self.network
-    }
-
     /// The node's metrics, in the text format of Prometheus.
     ///
     /// # Errors
@@ -163,14 +146,14 @@ impl Node {
         self.look(|engine| {
             // The peer layer counts refusals itself, so bring the metric up to its count.
             let refusals = &engine.metrics().refusals;
-            refusals.inc_by(self.network.peers().refusals() - refusals.get());
+            refusals.inc_by(self.network.peers.refusals() - refusals.get());
             engine.metrics().text(&engine.facts(), &self.usage(engine))
         })
     }
 
     /// The node's certificates, if it has any.
     pub(crate) fn tls(&self) -> Option<&Tls> {
-        match &self.network.peers().settings().security {
+        match &self.network.peers.settings().security {
             Security::Tls(tls) => Some(tls),
             _ => None,
         }
@@ -261,7 +244,7 @@ impl Node {
 
     /// Wakes the tasks that have called `stall`.
     pub(super) fn wake_stalled(&self) {
-        let mut stalled = core::mem::take(&mut *self.stalled.borrow_mut());
+        let mut stalled = self.stalled.take();
         // The first task to be woken may take all the room again, so rotate the order.
         let shift = stalled.len().min(1);
         stalled.rotate_left(shift);
@@ -318,8 +301,7 @@ impl Node {
 
             // Run the turn. A write that is too long for one entry adds its next part to the log.
             self.look(|engine| engine.metrics().turns.inc());
-            let pumped = self.engine.borrow_mut().pump();
-            let has_room = pumped?;
+            let has_room = self.engine.borrow_mut().pump()?;
             let has_long_write_advanced = long::advance(&mut **self.engine.borrow_mut());
             turns.end();
             self.look(gate::after_turn);

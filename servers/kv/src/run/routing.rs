@@ -98,7 +98,7 @@ impl Routing {
 
             leaderless_ticks = 0;
             node.look(|engine| self.announce(engine, leader, &mut master));
-            if leader == node.id().value() {
+            if leader == node.id.value() {
                 led_until = Some(Instant::now());
             } else if let (Some(until), None) = (led_until, &self.forward) {
                 // This node has led before, and does not forward. Clients that cannot follow

@@ -274,7 +274,9 @@ impl Service<'_> {
         match command {
             Command::Session(command) => {
                 let mut out = Vec::new();
-                let next = self.session.answer(command, self.node.password(), &mut out);
+                let next = self
+                    .session
+                    .answer(command, self.node.password.as_ref(), &mut out);
                 encoder.encoded(&out);
                 if *command == Session::Reset {
                     self.client.subscriber.take();

@@ -100,10 +100,8 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
     // This drops all tasks, and with them their references to the node.
     drop(local);
     // Dropping the last clone waits for the disk, so keep one for the blocking thread below.
-    let peers = node.network().peers().clone();
-    let Some(storage) = node.into_storage() else {
-        bail!("the storage is left open");
-    };
+    let peers = node.network.peers.clone();
+    let storage = node.into_storage().context("the storage is left open")?;
 
     // A hung disk must not keep a second signal from ending the process.
     let closing = async {
@@ -139,7 +137,8 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let security = options.protection.security(tls.clone());
     let reloaded = security.clone();
     on_hangup(move || reloaded.reload_certificates())?;
-    let routing = options.routing();
+    let forward = options.forwards.then(|| options.access());
+    let routing = Routing::new(forward, options.sentinel_name.clone());
 
     // Replay the log, and open the ports. A node whose group was replaced by a restore or a
     // recovery must not start.
@@ -147,7 +146,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
     let identity = restored.identity().clone();
     let network = Network::open(restored.folder(), identity, &settings.peer(), security)?;
-    if let Some(stop @ Stop::Replaced { .. }) = network.peers().stop() {
+    if let Some(stop @ Stop::Replaced { .. }) = network.peers.stop() {
         return Err(network.stop_error(stop, &settings));
     }
 
@@ -214,7 +213,7 @@ async fn run_engine(
     clients: Port,
     stopped: oneshot::Receiver<()>,
 ) -> anyhow::Result<()> {
-    node.network().wait_for_earlier_group().await;
+    node.network.wait_for_earlier_group().await;
     node.check_stop();
     spawn_local(Rc::clone(&routing).follow(Rc::clone(&node)));
 
@@ -261,13 +260,6 @@ impl Options {
         }
     }
 
-    fn routing(&self) -> Rc<Routing> {
-        Routing::new(
-            self.forwards.then(|| self.access()),
-            self.sentinel_name.clone(),
-        )
-    }
-
     /// Checks that the node exposes no port without the protection that its operator has chosen.
     fn check(&self, settings: &Settings) -> anyhow::Result<()> {
         let protection = &self.protection;
@@ -303,32 +295,29 @@ impl Ports {
         let refusal = b"-ERR max number of clients reached\r\n";
         // A client whose requests are forwarded takes a second file, for its link to the leader.
         let clients_max = files::clients_max(OTHERS_MAX, 1 + usize::from(options.forwards))?;
-        let clients = Port::open(settings.listen, "clients", clients_max, refusal).await?;
+        let mut clients = Port::open(settings.listen, "clients", clients_max, refusal).await?;
         let at = settings.peer_listen;
         let peers = TcpListener::bind(at).await;
         let peers = peers.with_context(|| format!("cannot listen at {at} for other nodes"))?;
-        let metrics = match options.metrics {
+        let mut metrics = match options.metrics {
             Some(at) => Some(Port::open(at, "metrics", http::CONNECTIONS_MAX, b"").await?),
             None => None,
         };
 
-        let Some(tls) = tls else {
-            return Ok(Self {
-                clients,
-                peers,
-                metrics,
-            });
-        };
+        if let Some(tls) = tls {
+            clients = clients.secure(tls, connection::NO_TLS);
+            metrics = metrics.map(|port| port.secure(tls, http::NO_TLS));
+        }
         Ok(Self {
-            clients: clients.secure(tls, connection::NO_TLS),
+            clients,
             peers,
-            metrics: metrics.map(|port| port.secure(tls, http::NO_TLS)),
+            metrics,
         })
     }
 
     /// Starts the tasks for peers, other shards and metrics, and returns the port for clients.
     fn serve(self, node: &Rc<Node>, access: Access) -> anyhow::Result<Port> {
-        let mut listener = Listener::new(node.network().peers(), self.peers)?;
+        let mut listener = Listener::new(&node.network.peers, self.peers)?;
         // Other shards connect to the peer port too. The listener diverts them by their first byte.
         shard::start(node, listener.divert());
         spawn_local(incoming::listen(Rc::clone(node), listener));

@@ -29,7 +29,8 @@ const STEPS_PER_REDIAL: u32 = 10;
 /// The state that all peer connections of a node share.
 #[derive(Debug)]
 pub struct Network {
-    peers: Peers,
+    /// The node's knowledge of itself and its peers.
+    pub(crate) peers: Peers,
     /// The handshake of earlier releases.
     legacy_handshake: Arc<LegacyHandshake>,
     /// The node's data directory.
@@ -79,11 +80,6 @@ impl Network {
             folder,
             start,
         })
-    }
-
-    /// The node's knowledge of itself and its peers.
-    pub fn peers(&self) -> &Peers {
-        &self.peers
     }
 
     /// At the first start after `kv init` or `kv restore`, waits long enough for every running

@@ -27,17 +27,22 @@ use crate::io::transport::handshake::Welcome;
 const NON_MEMBER_TIME_MAX: Duration = Duration::from_secs(60);
 
 impl Node {
-    /// Starts a sending task for each member that has none.
+    /// Creates a link and starts a sending task for each other member that has none.
     pub(crate) fn dial_members(self: &Rc<Self>) {
-        for (member, link) in self.add_links() {
-            spawn_local(run(Rc::clone(self), member, link));
+        let mut engine = self.engine.borrow_mut();
+        for member in engine.members() {
+            if member != self.id
+                && let Some(link) = engine.links().add(member)
+            {
+                spawn_local(run(Rc::clone(self), member, link));
+            }
         }
     }
 }
 
 /// Dials `peer` and sends its frames, and redials after each failure, until the link is removed.
 pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
-    let mut dialer = Dialer::new(node.network().peers(), Some(peer));
+    let mut dialer = Dialer::new(&node.network.peers, Some(peer));
     let mut last_connected = Instant::now();
     let mut attempt = 0;
     while link.is_wanted.get() {
@@ -51,7 +56,7 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
 
                 let closed = send(&mut connection, &link).await;
                 link.disconnect();
-                node.unreachable(peer);
+                node.record_failure(node.with_engine(|engine| engine.unreachable(peer)));
                 last_connected = Instant::now();
                 attempt = 0;
                 if closed != Closed::Replaced {
@@ -70,7 +75,9 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
         };
 
         attempt += 1;
-        if last_connected.elapsed() > NON_MEMBER_TIME_MAX && !node.is_member(peer) {
+        if last_connected.elapsed() > NON_MEMBER_TIME_MAX
+            && !node.look(|engine| engine.members().contains(&peer))
+        {
             node.remove_link(peer);
         }
 
@@ -93,8 +100,9 @@ async fn connect(
     peer: NodeId,
     attempt: usize,
 ) -> Result<(Connection, Welcome), Closed> {
-    let address_and_hello = node.address_and_hello(peer, attempt);
-    let (address, hello) = address_and_hello.ok_or(Closed::Lost(ErrorKind::NotFound))?;
+    let (address, hello) = node
+        .address_and_hello(peer, attempt)
+        .ok_or(Closed::Lost(ErrorKind::NotFound))?;
     let connection = dial(dialer, &address, &hello).await?;
 
     let welcome = Welcome::decode(&connection.peer().application);

@@ -65,15 +65,10 @@ impl Node {
     /// Makes the event loop end with an error if a peer's handshake has shown that this node must
     /// not run.
     pub fn check_stop(&self) {
-        if let Some(stop) = self.network.peers().stop() {
+        if let Some(stop) = self.network.peers.stop() {
             let error = self.look(|engine| self.network.stop_error(stop, engine.settings()));
             self.record_failure(Err(error));
         }
-    }
-
-    /// Tells the engine that the connection to a peer broke.
-    pub fn unreachable(&self, peer: NodeId) {
-        self.record_failure(self.with_engine(|engine| engine.unreachable(peer)));
     }
 
     /// Handles the hello of a peer that has connected, so that it can be answered even if it is no
@@ -84,11 +79,6 @@ impl Node {
         let added = engine.links().add_non_member(hello.from.node, members);
         engine.greet(hello);
         added
-    }
-
-    /// Whether a node is a member of the group, as far as known here.
-    pub fn is_member(&self, peer: NodeId) -> bool {
-        self.look(|engine| engine.members().contains(&peer))
     }
 
     /// Removes the link to a peer, which ends its sending task.
@@ -121,20 +111,6 @@ impl Node {
     pub(super) fn publish_members(&self, has_caught_up: bool) {
         let mut members = self.look(|engine| engine.members());
         members.retain(|member| has_caught_up || *member != self.id);
-        self.network.peers().set_members(members);
-    }
-
-    /// Creates a link for each other member that has none, and returns the new links.
-    pub(crate) fn add_links(&self) -> Vec<(NodeId, Rc<Link>)> {
-        let mut engine = self.engine.borrow_mut();
-        let mut members = engine.members();
-        members.retain(|member| *member != self.id);
-        let links = engine.links();
-        let added = members
-            .into_iter()
-            .map(|member| (member, links.add(member)));
-        added
-            .filter_map(|(member, link)| Some((member, link?)))
-            .collect()
+        self.network.peers.set_members(members);
     }
 }

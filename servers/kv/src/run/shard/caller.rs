@@ -180,7 +180,7 @@ impl<'a> Caller<'a> {
             self.contacts.get(next).cloned()
         })?;
 
-        let dialing = Link::dial(self.node.id().value(), (id, &address), self.node.tls());
+        let dialing = Link::dial(self.node.id.value(), (id, &address), self.node.tls());
         Some(
             with_timeout(dialing)
                 .await

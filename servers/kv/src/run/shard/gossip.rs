@@ -192,7 +192,7 @@ pub(super) async fn learn(node: &Node, theirs: &View) -> Answer {
 /// Begins the shard's recovery if `kv recover` or a restore has given its group a new id. The shard
 /// may then have forgotten moves, and has to hear from the other shards.
 pub(super) async fn recover(node: &Node) -> Answer {
-    let group = node.group().value();
+    let group = node.group.value();
     let recorded = node.look(|engine| engine.store().shard().map(Shard::group));
     if recorded.is_some_and(|recorded| recorded != group) {
         propose(node, ShardChange::Recover { group }).await?;

@@ -140,7 +140,7 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
             }
             // A new cluster gets a random id.
             let cluster = seed();
-            let group = node.group().value();
+            let group = node.group.value();
             return propose(node, ShardChange::Create { cluster, group }).await;
         }
         (Shard::Join(cluster, contact), Err(_)) => return join(node, cluster, contact).await,
@@ -229,7 +229,7 @@ async fn join(node: &Node, cluster: u64, (id, address): (u64, &str)) -> Answer {
     }
 
     // An interrupted attempt may have reserved an id for this group already.
-    let group = node.group().value();
+    let group = node.group.value();
     let reserved = theirs
         .peers
         .iter()

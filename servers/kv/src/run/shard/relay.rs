@@ -206,7 +206,7 @@ impl Sender<'_> {
         let Some(published @ 1..) = self.published() else {
             return Ok(());
         };
-        let group = self.node.group().value();
+        let group = self.node.group.value();
         let expected: Option<u64> = match self.caller.call(Request::Expected { group }).await {
             Err(why) if why.starts_with(UNREADABLE) => None,
             body => Layout::take(&mut &body?[..]).map_err(unreadable)?,
@@ -279,7 +279,7 @@ impl Sender<'_> {
     /// Sends a batch, with numbers if both shards support them. Fails if the batch is to be
     /// repeated.
     async fn transmit(&mut self, batch: &Batch) -> Answer {
-        let group = self.node.group().value();
+        let group = self.node.group.value();
         if batch.first.is_some() || self.has_gap {
             let change = ShardChange::Relay {
                 origin: batch.first.map(|first| (group, first)),

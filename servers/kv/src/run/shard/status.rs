@@ -61,13 +61,13 @@ pub(super) fn answer(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_
         .since_cross_slot()
         .map(|ago| ago.as_secs().to_string());
     line("cluster", &cluster.unwrap_or_default());
-    line("group", &format!("{:016x}", node.group().value()));
+    line("group", &format!("{:016x}", node.group.value()));
     line("leads", &u8::from(engine.leads()));
     line("keys", &store.len());
     line("bytes", &store.used_memory());
     line(
         "node",
-        &format!("{}@{}", node.id().value(), engine.settings().peer()),
+        &format!("{}@{}", node.id.value(), engine.settings().peer()),
     );
     line("crossed", &crossed.unwrap_or_default());
     if let Some(view) = store.view(None) {
