@@ -43,7 +43,7 @@ use crate::run::node::Node;
 use crate::state::answer::Reply;
 use crate::state::command::Write;
 use crate::state::operation::{ShardChange, Strings};
-use crate::state::store::View;
+use crate::state::store::{Shard, View};
 
 /// How often the tasks check the leadership and the plans.
 const TICK: Duration = Duration::from_millis(100);
@@ -96,6 +96,11 @@ fn is_in_charge(engine: &dyn Replica) -> bool {
         && !engine.common().gate.is_cut_off.get()
 }
 
+/// Calls `look` with this shard's replicated state. Returns `None` if the group is no shard.
+fn with_shard<T>(node: &Node, look: impl FnOnce(&Shard) -> T) -> Option<T> {
+    node.look(|engine| engine.store().shard().map(look))
+}
+
 /// This shard's current view of itself and its cluster. Fails if the group is no shard.
 fn view(node: &Node) -> Answer<View> {
     let view = node.look(|engine| engine.store().view(engine.topology().leader));
@@ -104,7 +109,7 @@ fn view(node: &Node) -> Answer<View> {
 
 /// Puts a change into the log, and waits until it is applied.
 async fn propose(node: &Node, change: ShardChange<'_>) -> Answer {
-    outcome(&*submit(node, &Write::Shard(change)).await).await
+    commit(node, Write::Shard(change)).await
 }
 
 /// Raises the log to [`Version::SEVENTH`]. Fails unless all members can read that version.
@@ -112,22 +117,28 @@ async fn raise_version(node: &Node) -> Answer {
     if node.look(|engine| engine.store().version()) >= Version::SEVENTH {
         return Ok(());
     }
-    outcome(&*submit(node, &Write::RaiseBounds).await).await
+    commit(node, Write::RaiseBounds).await
 }
 
 /// Commits a no-op, which proves that this node leads and has applied all earlier commits.
 async fn barrier(node: &Node) -> Answer {
-    let no_op = Write::Delete(Strings::from(&[][..]));
-    outcome(&*submit(node, &no_op).await).await
+    commit(node, Write::Delete(Strings::from(&[][..]))).await
+}
+
+/// Submits a write, and waits for its outcome.
+async fn commit(node: &Node, write: Write<'_>) -> Answer {
+    outcome(&*submit(node, |_| write).await).await
 }
 
 /// Passes a write to the engine as soon as there is room. Returns the outbox for its reply.
-async fn submit(node: &Node, write: &Write<'_>) -> Rc<Outbox> {
+/// `write` makes it anew for each attempt.
+async fn submit<'a>(node: &Node, write: impl Fn(&mut dyn Replica) -> Write<'a>) -> Rc<Outbox> {
     let outbox = &Rc::default();
-    let protocol = Protocol::Resp2;
     poll_fn(|context| {
-        let taken =
-            node.with_engine(|engine| engine.write(write, Reply::Outcome, outbox, protocol));
+        let taken = node.with_engine(|engine| {
+            let write = write(engine);
+            engine.write(&write, Reply::Outcome, outbox, Protocol::Resp2)
+        });
         if taken == Taken::NoRoom {
             node.stall(context.waker());
             return Poll::Pending;

@@ -11,7 +11,7 @@
 use hashring::handoff::Move;
 
 use super::request::Need;
-use super::{Answer, propose, raise_version};
+use super::{Answer, propose, raise_version, with_shard};
 use crate::base::version::Version;
 use crate::run::node::Node;
 use crate::state::operation::ShardChange;
@@ -37,7 +37,7 @@ fn reserve(node: &Node, move_id: (u16, u64), bytes: u64) -> Answer {
 
 /// Prepares for a batch: raises the log's version if the keys need that, and reserves their memory.
 pub(super) async fn accept(node: &Node, need: Need) -> Answer {
-    let own_id = node.look(|engine| Some(engine.store().shard()?.id()));
+    let own_id = with_shard(node, |own| own.id());
     let outdated = || outdated(own_id.unwrap_or_default());
     match Version::new(need.version) {
         version if version > Version::SEVENTH => return Err(outdated()),

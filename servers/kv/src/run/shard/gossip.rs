@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::caller::Caller;
 use super::request::{Request, UNREADABLE};
-use super::{Answer, TICK, is_in_charge, mover, propose, relay, view};
+use super::{Answer, TICK, is_in_charge, mover, propose, relay, view, with_shard};
 use crate::io::clients::Client;
 use crate::io::slots::Health;
 use crate::run::node::Node;
@@ -44,10 +44,7 @@ fn idle_interval(others: usize) -> Duration {
 
 /// The ids of the other shards. `None` if this group is no shard.
 pub(super) fn others(node: &Node) -> Option<Vec<u16>> {
-    node.look(|engine| {
-        let peers = engine.store().shard()?.peers();
-        Some(peers.map(|peer| peer.id).collect())
-    })
+    with_shard(node, |own| own.peers().map(|peer| peer.id).collect())
 }
 
 /// Once the group is a shard, starts the mover and keeps a task for each other shard.
@@ -58,7 +55,7 @@ pub(super) async fn run(node: Rc<Node>) {
     loop {
         if let Some(others) = others(&node) {
             mover.get_or_insert_with(|| spawn_local(mover::run(Rc::clone(&node))));
-            if node.look(|engine| engine.store().shard().is_some_and(Shard::is_removed)) {
+            if with_shard(&node, Shard::is_removed) == Some(true) {
                 // Other shards no longer relay their messages to a removed shard.
                 node.clients.dismiss(Client::is_subscriber);
             }
@@ -149,17 +146,18 @@ async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered_at: 
     let members = match caller.call(Request::Health).await {
         // No answer: keep the last known health for a while, and then count all members as failed.
         Err(why) if !why.starts_with(UNREADABLE) => {
-            let members =
-                node.look(|engine| Some(engine.store().shard()?.peer(id)?.members.clone()));
-            let Some(members) = members.filter(|_| answered_at.elapsed() > SILENCE_MAX) else {
+            let failed = node.look(|engine| {
+                let members = engine.store().shard()?.peer(id)?.members.iter();
+                Some(
+                    members
+                        .map(|(member, _)| (*member, Health::Failed))
+                        .collect(),
+                )
+            });
+            if failed.is_none() || answered_at.elapsed() <= SILENCE_MAX {
                 return;
-            };
-            Some(
-                members
-                    .iter()
-                    .map(|(member, _)| (*member, Health::Failed))
-                    .collect(),
-            )
+            }
+            failed
         }
         // An earlier release cannot read the request. It is alive, but its health is unknown.
         answer => {
@@ -193,8 +191,7 @@ pub(super) async fn learn(node: &Node, theirs: &View) -> Answer {
 /// may then have forgotten moves, and has to hear from the other shards.
 pub(super) async fn recover(node: &Node) -> Answer {
     let group = node.group.value();
-    let recorded = node.look(|engine| engine.store().shard().map(Shard::group));
-    if recorded.is_some_and(|recorded| recorded != group) {
+    if with_shard(node, Shard::group).is_some_and(|recorded| recorded != group) {
         propose(node, ShardChange::Recover { group }).await?;
     }
     Ok(())

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::caller::with_timeout;
 use super::link::Link;
 use super::request::{Envelope, Request, Response, encode, unreadable};
-use super::{Answer, arrivals, barrier, gossip, is_in_charge, propose, relay, view};
+use super::{Answer, arrivals, barrier, gossip, is_in_charge, propose, relay, view, with_shard};
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 use crate::state::operation::{Layout, ShardChange};
@@ -85,21 +85,17 @@ fn is_hang_up(error: &anyhow::Error) -> bool {
 /// it starts or joins. Fails if the request is for another cluster.
 async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<Option<(Link, Vec<u8>)>> {
     let mut link = Link::accept(stream, node.tls()).await?;
-    let cluster = node.look(|engine| Some(engine.store().shard()?.cluster()));
+    let cluster = with_shard(node, |own| own.cluster());
     if let Some(frame) = link.receive_for(cluster).await? {
         return Ok(Some((link, frame)));
     }
 
     let refusal = node.look(|engine| match cluster {
-        Some(_) => Some(failure(&refusal(
-            engine,
-            "ERR",
-            "belongs to another cluster",
-        ))),
+        Some(_) => Some(failure(&refusal(engine, "belongs to another cluster"))),
         // This node may not have applied the entry that made its group a shard, or may have applied
         // it only during the handshake.
         None if !is_in_charge(engine) || engine.store().shard().is_some() => None,
-        None => Some(failure(&refusal(engine, "ERR", "is no shard"))),
+        None => Some(failure(&refusal(engine, "is no shard"))),
     });
     let is_foreign = refusal.is_some();
     link.send(&refusal.unwrap_or_else(|| node.look(not_leader)))
@@ -146,9 +142,9 @@ fn not_leader(engine: &dyn Replica) -> Vec<u8> {
     encode(&Response::NotLeader { leader })
 }
 
-/// Formats an error with this RESP `code` that names this node's peer address.
-fn refusal(engine: &dyn Replica, code: &str, why: &str) -> String {
-    format!("{code} the group at {} {why}", engine.settings().peer())
+/// Formats an error that names this node's peer address.
+fn refusal(engine: &dyn Replica, why: &str) -> String {
+    format!("ERR the group at {} {why}", engine.settings().peer())
 }
 
 /// Checks that a request is meant for this shard and that this node may serve it, and returns the
@@ -163,7 +159,7 @@ async fn respond(node: &Node, mut frame: &[u8]) -> Answer<Vec<u8>> {
             // After a recovery or restore, the groups differ until `Recover` is committed.
             Ok(is_in_charge(engine) && own.group() == engine.group().value())
         }
-        _ => Err(refusal(engine, "ERR", "is another shard")),
+        _ => Err(refusal(engine, "is another shard")),
     })?;
     if !can_serve && !matches!(envelope.request, Request::Health) {
         return Ok(node.look(not_leader));
@@ -173,7 +169,7 @@ async fn respond(node: &Node, mut frame: &[u8]) -> Answer<Vec<u8>> {
     Ok(encode(&Response::Done { body }))
 }
 
-/// Carries out a request, and returns the body of the response.
+/// Carries out a request, and returns the body of the response, which is empty for a change.
 async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
     use ShardChange::{Admit, Drop, Piece, Relay, Take};
     match request {
@@ -181,38 +177,32 @@ async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
             if let Some(theirs) = theirs {
                 gossip::learn(node, &View::from_bytes(theirs).map_err(unreadable)?).await?;
             }
-            Ok(view(node)?.to_bytes())
+            return Ok(view(node)?.to_bytes());
         }
-        Request::Health => Ok(node.look(|engine| encode(&engine.common().health.members()))),
+        Request::Health => return Ok(node.look(|engine| encode(&engine.common().health.members()))),
         Request::Survey => {
             barrier(node).await?;
-            Ok(view(node)?.to_bytes())
+            return Ok(view(node)?.to_bytes());
         }
-        Request::Commit {
-            change: change @ (Admit { .. } | Take { .. } | Drop { .. }),
-        } => propose(node, change).await.map(|()| Vec::new()),
-        Request::Commit {
-            change: piece @ Piece { .. },
-        } => arrivals::store(node, piece, None)
-            .await
-            .map(|()| Vec::new()),
-        Request::Offer { need, piece } => match piece {
-            Some(piece) => arrivals::store(node, piece, Some(need)).await,
-            None => arrivals::accept(node, need).await,
-        }
-        .map(|()| Vec::new()),
-        Request::Commit {
-            change: change @ Relay { .. },
-        } => relay::accept(node, change).await.map(|()| Vec::new()),
         Request::Expected { group } => {
-            let expected = node.look(|engine| engine.store().shard()?.expected(group));
-            Ok(encode(&expected))
+            return Ok(encode(
+                &with_shard(node, |own| own.expected(group)).flatten(),
+            ));
         }
-        // Only this shard's own leader may propose the other changes.
-        Request::Commit { .. } => Err("ERR a shard decides that for itself".into()),
-        Request::Arrival { of } => arrivals::confirm(node, &of),
-        Request::Publish { group, messages } => relay::deliver(node, group, messages)
-            .await
-            .map(|()| Vec::new()),
+        Request::Arrival { of } => return arrivals::confirm(node, &of),
+
+        Request::Commit { change } => match change {
+            Admit { .. } | Take { .. } | Drop { .. } => propose(node, change).await?,
+            Piece { .. } => arrivals::store(node, change, None).await?,
+            Relay { .. } => relay::accept(node, change).await?,
+            // Only this shard's own leader may propose the other changes.
+            _ => return Err("ERR a shard decides that for itself".into()),
+        },
+        Request::Offer { need, piece } => match piece {
+            Some(piece) => arrivals::store(node, piece, Some(need)).await?,
+            None => arrivals::accept(node, need).await?,
+        },
+        Request::Publish { group, messages } => relay::deliver(node, group, messages).await?,
     }
+    Ok(Vec::new())
 }

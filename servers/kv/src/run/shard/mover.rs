@@ -25,7 +25,7 @@ use super::arrivals::{is_refusal, outdated};
 use super::caller::Caller;
 use super::request::{Need, Request, UNREADABLE};
 use super::troubles::{Stage, Troubles};
-use super::{Answer, TICK, gossip, is_in_charge, propose, raise_version, view};
+use super::{Answer, TICK, gossip, is_in_charge, propose, raise_version, view, with_shard};
 use crate::base::version::Version;
 use crate::run::node::Node;
 use crate::state::operation::{Plan, ShardChange};
@@ -197,14 +197,11 @@ impl<'a> Mover<'a> {
 
     /// The targets of all plans and unfinished moves.
     fn targets(&self) -> Vec<u16> {
-        let targets = self.node.look(|engine| {
-            let shard = engine.store().shard()?;
-            let moves = shard
-                .parked()
-                .map(|(of, _)| of)
-                .chain(shard.outgoing().map(|(of, _)| of));
+        let targets = with_shard(self.node, |shard| {
+            let parked = shard.parked().map(|(of, _)| of.target);
+            let outgoing = shard.outgoing().map(|(of, _)| of.target);
             let planned = shard.plans().iter().map(|plan| plan.target);
-            Some(planned.chain(moves.map(|of| of.target)).collect())
+            planned.chain(parked).chain(outgoing).collect()
         });
         targets.unwrap_or_default()
     }
@@ -224,7 +221,7 @@ impl<'a> Mover<'a> {
         }
 
         let cargo = node.look(|engine| engine.store().cargo_of(slots));
-        let source = node.look(|engine| engine.store().shard().map_or(0, Shard::id));
+        let source = with_shard(node, Shard::id).unwrap_or(0);
         // Measuring the keys may take long, so it is done on another thread.
         let need = spawn_blocking(move || need_of(&cargo, source, number)).await;
         self.is_target_old = false;
@@ -319,13 +316,11 @@ impl<'a> Mover<'a> {
 
     /// Sets aside a move whose decision cannot be delivered, if moves to other shards wait for it.
     async fn park(&self, of: Move) -> Answer {
-        let is_in_the_way = self.node.look(|engine| {
-            engine.store().shard().is_some_and(|shard| {
-                let mut targets = shard.plans().iter().map(|plan| plan.target);
-                targets.any(|target| target != of.target && !shard.is_parked(target))
-            })
+        let is_in_the_way = with_shard(self.node, |shard| {
+            let mut targets = shard.plans().iter().map(|plan| plan.target);
+            targets.any(|target| target != of.target && !shard.is_parked(target))
         });
-        if !is_in_the_way {
+        if is_in_the_way != Some(true) {
             return Ok(());
         }
         // `Park` needs version 7 of the log.

@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 
 use super::caller::{Caller, contacts};
 use super::request::Request;
-use super::{Answer, barrier, gossip, propose, status, view};
+use super::{Answer, barrier, gossip, propose, status, view, with_shard};
 use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::version::Version;
 use crate::io::settings::seed;
@@ -71,16 +71,8 @@ pub(crate) fn handle(
         }
         _ => {
             let args = args.to_owned();
-            let outbox = Rc::clone(outbox);
-            let place = outbox.reserve(args.size());
-            queue.waiting.borrow_mut().push_back((
-                args,
-                ReplyHandle {
-                    outbox,
-                    place,
-                    protocol,
-                },
-            ));
+            let reply_to = ReplyHandle::reserve(outbox, args.size(), protocol);
+            queue.waiting.borrow_mut().push_back((args, reply_to));
             queue.added.notify_one();
         }
     }
@@ -183,8 +175,13 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
         }
         Shard::Pause(millis) => propose(node, ShardChange::Pause { millis }).await,
         Shard::Leave => {
-            let shard = own_view.own.id;
-            propose(node, ShardChange::Remove { shard }).await
+            propose(
+                node,
+                ShardChange::Remove {
+                    shard: own_view.own.id,
+                },
+            )
+            .await
         }
         Shard::Forget(shard) if Caller::of(node, shard).is_running().await => Err(format!(
             "ERR shard {shard} is not lost, because a node of it answers: use `kv cluster remove`, or \
@@ -197,11 +194,6 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
         #[cfg(feature = "trial")]
         Shard::Hold(_) => Ok(()),
     }
-}
-
-/// Whether this shard owns the slot.
-fn holds(node: &Node, slot: u16) -> bool {
-    node.look(|engine| engine.store().shard().is_some_and(|own| own.holds(slot)))
 }
 
 /// Makes this empty group a shard of `cluster`, through the node with this id and peer address.
@@ -257,7 +249,8 @@ async fn join(node: &Node, cluster: u64, (id, address): (u64, &str)) -> Answer {
 /// Makes this shard the owner of slots whose data is lost, after checking that no other shard owns
 /// them or is moving them.
 async fn adopt(node: &Node, slots: SlotList<'_>) -> Answer {
-    let wanted = ranges(slots.slots().filter(|slot| !holds(node, *slot)));
+    let is_wanted = |slot: &u16| with_shard(node, |own| own.holds(*slot)) != Some(true);
+    let wanted = ranges(slots.slots().filter(is_wanted));
     // The owners of all slots as this shard knows them, and the ids of the other shards.
     let claims = || Answer::Ok((view(node)?.runs, gossip::others(node).unwrap_or_default()));
 
@@ -290,16 +283,11 @@ async fn adopt(node: &Node, slots: SlotList<'_>) -> Answer {
 
 /// One of `slots` that the shard with this view owns or is moving, if there is any.
 fn first_in_use(view: &View, slots: Slots) -> Option<u16> {
-    let held = view
-        .runs
-        .iter()
-        .filter(|run| run.is_held)
-        .map(|run| run.slots);
     let moves = view
         .incoming
         .iter()
         .chain(view.outgoing.iter().map(|(of, _)| of));
-    let mut used = held.chain(moves.map(|of| of.slots));
+    let mut used = status::owned_slots(view).chain(moves.map(|of| of.slots));
     used.find(|range| range.first <= slots.last && slots.first <= range.last)
         .map(|range| range.first.max(slots.first))
 }

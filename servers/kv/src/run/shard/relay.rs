@@ -13,25 +13,20 @@
 //! for numbered messages and `deliver` for unnumbered ones.
 
 use core::cell::RefMut;
-use core::future::poll_fn;
-use core::task::Poll;
 use core::time::Duration;
 use std::rc::Rc;
 use std::time::Instant;
 
-use resp::Protocol;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 use super::caller::{Caller, UNREACHABLE};
 use super::request::{Request, UNREADABLE, encode, unreadable};
-use super::{Answer, TICK, outcome, propose, raise_version};
+use super::{Answer, TICK, outcome, propose, raise_version, submit, with_shard};
 use crate::base::outbox::Outbox;
 use crate::base::version::Version;
 use crate::io::pubsub::{Cursor, Hub, Outgoing};
-use crate::replicate::replica::Taken;
 use crate::run::node::Node;
-use crate::state::answer::Reply;
 use crate::state::command::Write;
 use crate::state::operation::{Layout, ShardChange};
 
@@ -92,12 +87,7 @@ pub(super) async fn send(node: Rc<Node>, id: u16) {
 
     let mut added = sender.outgoing().added.subscribe();
     let mut failing_since = None;
-    while node.look(|engine| {
-        engine
-            .store()
-            .shard()
-            .is_some_and(|own| own.peer(id).is_some())
-    }) {
+    while with_shard(&node, |own| own.peer(id).is_some()) == Some(true) {
         let since = failing_since.take().unwrap_or_else(Instant::now);
         match sender.step().await {
             Ok(true) => {}
@@ -145,9 +135,8 @@ impl Sender<'_> {
     fn lose(&mut self, count: u64, why: &str) {
         if count > 0 {
             let sharding = &self.node.sharding;
-            let id = self.id;
             sharding.lost_messages.update(|lost| lost + count);
-            let text = format!("shard {id} misses published messages: {why}");
+            let text = format!("shard {} misses published messages: {why}", self.id);
             sharding.complaints.report(Instant::now(), &text);
             self.has_gap = true;
         }
@@ -373,31 +362,21 @@ pub(super) async fn deliver(node: &Node, group: u64, mut messages: &[u8]) -> Ans
 /// again, so it gets a `Relay`. The form is chosen when the entry is made, because the version may
 /// rise during the wait for room.
 async fn publish(node: &Node, (channel, message): (&[u8], &[u8])) -> Rc<Outbox> {
-    let outbox = Rc::default();
     let messages = &encode(&(channel, message));
-    poll_fn(|context| {
-        let taken = node.with_engine(|engine| {
-            let write = if engine.links().version() >= Version::SEVENTH {
-                Write::Shard(ShardChange::Relay {
-                    origin: None,
-                    has_gap: false,
-                    messages,
-                })
-            } else {
-                Write::Publish {
-                    channel,
-                    message,
-                    is_sharded: false,
-                }
-            };
-            engine.write(&write, Reply::Outcome, &outbox, Protocol::Resp2)
-        });
-        if taken == Taken::NoRoom {
-            node.stall(context.waker());
-            return Poll::Pending;
+    submit(node, |engine| {
+        if engine.links().version() >= Version::SEVENTH {
+            Write::Shard(ShardChange::Relay {
+                origin: None,
+                has_gap: false,
+                messages,
+            })
+        } else {
+            Write::Publish {
+                channel,
+                message,
+                is_sharded: false,
+            }
         }
-        Poll::Ready(())
     })
-    .await;
-    outbox
+    .await
 }

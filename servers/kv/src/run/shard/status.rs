@@ -19,7 +19,7 @@ use crate::state::operation::ShardChange;
 use crate::state::store::{ALL_SLOTS, Shard, Store, View};
 
 /// The ranges of slots that the shard with this view owns.
-fn owned_slots(view: &View) -> impl Iterator<Item = Slots> {
+pub(super) fn owned_slots(view: &View) -> impl Iterator<Item = Slots> {
     view.runs
         .iter()
         .filter(|run| run.is_held)
@@ -85,14 +85,15 @@ pub(super) fn answer(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_
 
 /// Writes the fields that only a shard has.
 fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn Display)) {
-    let state = if engine.store().shard().is_some_and(|own| own.is_removed()) {
+    let shard = engine.store().shard();
+    let state = if shard.is_some_and(Shard::is_removed) {
         "removed"
     } else if gate::is_recovering(engine) {
         "recovering"
     } else {
         "serving"
     };
-    let parked = engine.store().shard().into_iter().flat_map(Shard::parked);
+    let parked = shard.into_iter().flat_map(Shard::parked);
     let parked = Vec::from_iter(parked.map(|(of, decision)| match decision {
         ShardChange::Take { .. } => (of, Phase::Given),
         _ => (of, Phase::Thawed),
@@ -134,11 +135,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
     );
     line("arriving", &view.incoming.len());
     // The arriving moves that their source has not decided yet, as `source=slots`.
-    let copies = engine
-        .store()
-        .shard()
-        .into_iter()
-        .flat_map(Shard::undecided);
+    let copies = shard.into_iter().flat_map(Shard::undecided);
     let copies = copies.map(|of| format!("{}={}", of.source, format_range(of.slots)));
     line("copies", &Vec::from_iter(copies).join(" "));
 
