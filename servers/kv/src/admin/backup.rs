@@ -15,6 +15,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, anyhow, bail};
+use crc32fast::Hasher;
 use tokio::time::sleep;
 
 use super::cluster::shard::{Shard, call};
@@ -87,12 +88,10 @@ pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Re
         .and_then(|folder| folder.sync_all())
         .with_context(|| format!("{shown} is written, but its folder cannot be synced"))?;
 
-    let group = origin.group;
-    let last = origin.snapshot.last;
-    let size = origin.snapshot.size;
+    let Origin { group, snapshot } = origin;
     Ok(format!(
-        "{shown} holds a snapshot of group {group:016x} as of entry {}, {size} bytes",
-        last.index
+        "{shown} holds a snapshot of group {group:016x} as of entry {}, {} bytes",
+        snapshot.last.index, snapshot.size
     ))
 }
 
@@ -122,11 +121,8 @@ async fn find_leader(mut member: Endpoint, access: &Access) -> anyhow::Result<Co
             Err(text) => text,
         };
 
-        let words: Vec<&str> = text.split(' ').collect();
-        match words.as_slice() {
-            ["MOVED", _, address] => {
-                member = address.parse().map_err(|error: String| anyhow!(error))?
-            }
+        match Vec::from_iter(text.split(' '))[..] {
+            ["MOVED", _, address] => member = address.parse().map_err(anyhow::Error::msg)?,
             ["CLUSTERDOWN" | "TRYAGAIN" | "LOADING", ..] => {}
             _ => bail!("{member} refuses: {text}"),
         }
@@ -167,7 +163,7 @@ async fn download(node: &mut Connection, origin: &Origin, path: &Path) -> anyhow
     let index = snapshot.last.index.to_string();
     let checksum = snapshot.checksum.to_string();
     let mut len = 0;
-    let mut verifier = Verifier::default();
+    let mut hasher = Hasher::new();
     while len < snapshot.size {
         let words = ["RAFT.BACKUP", &index, &checksum, &len.to_string()];
         let chunk = ask(node, &words).await?.map_err(|text| anyhow!(text))?;
@@ -175,37 +171,20 @@ async fn download(node: &mut Connection, origin: &Origin, path: &Path) -> anyhow
             bail!("it ends after {len} bytes");
         }
         len += chunk.len() as u64;
-        verifier.update(&chunk);
+        hasher.update(&chunk);
         file.write_all(&chunk)?;
     }
 
-    if !verifier.check() {
+    if !is_intact(hasher) {
         bail!("the snapshot was corrupted in transit or at the leader");
     }
     Ok(file.sync_all()?)
 }
 
-/// Verifies a snapshot chunk by chunk. Its last four bytes are the CRC-32 of all bytes before them.
-#[derive(Default)]
-struct Verifier {
-    hasher: crc32fast::Hasher,
-    /// The last four bytes so far. They are not hashed yet, because they may be the checksum.
-    tail: Vec<u8>,
-}
-
-impl Verifier {
-    fn update(&mut self, chunk: &[u8]) {
-        self.tail.extend_from_slice(chunk);
-        let body_len = self.tail.len().saturating_sub(size_of::<u32>());
-        self.hasher
-            .update(self.tail.get(..body_len).unwrap_or_default());
-        self.tail.drain(..body_len);
-    }
-
-    /// Whether the last four bytes are the checksum of all bytes before them.
-    fn check(self) -> bool {
-        self.hasher.finalize().to_le_bytes().as_slice() == self.tail
-    }
+/// Whether the last four of the hashed bytes are the CRC-32 of all bytes before them, as in a
+/// snapshot. Exactly then the CRC-32 of the whole is a constant, the *residue*.
+fn is_intact(hasher: Hasher) -> bool {
+    hasher.finalize() == 0x2144_df1c
 }
 
 #[cfg(test)]
@@ -220,9 +199,9 @@ mod tests {
         ]
         .concat();
         let is_right = |map: &[u8], len| {
-            let mut verifier = Verifier::default();
-            map.chunks(len).for_each(|chunk| verifier.update(chunk));
-            verifier.check()
+            let mut hasher = Hasher::new();
+            map.chunks(len).for_each(|chunk| hasher.update(chunk));
+            is_intact(hasher)
         };
         for len in 1..=map.len() {
             assert!(is_right(&map, len));
