@@ -5,7 +5,6 @@
 //! reachable: a partitioned node still reports its old role, while the leader shows how long it has
 //! been silent.
 
-use core::fmt::Write as _;
 use std::collections::BTreeMap;
 
 use anyhow::{anyhow, bail};
@@ -49,10 +48,8 @@ pub async fn table(member: &Endpoint, access: &Access) -> anyhow::Result<String>
 fn check_one_group(first: &Status, answers: &Answers) -> anyhow::Result<()> {
     let group = |status: &Status| status.field("group").unwrap_or("?").to_owned();
     for (id, status) in answers {
-        if let Some(other) = status
-            .as_ref()
-            .ok()
-            .filter(|status| group(status) != group(first))
+        if let Ok(other) = status
+            && group(other) != group(first)
         {
             bail!(
                 "this member belongs to group {}, but the node at the address of its node {id} belongs \
@@ -80,15 +77,13 @@ fn draw(first: &Status, answers: &Answers) -> String {
     let reference = leader.unwrap_or(first);
 
     let mut out = format!("group {}", reference.field("group").unwrap_or("?"));
-    // Writing into a string cannot fail.
-    let _ = match leader {
-        Some(leader) => writeln!(
-            out,
-            ", led by node {} in term {}",
+    out += &match leader {
+        Some(leader) => format!(
+            ", led by node {} in term {}\n",
             leader.field("id").unwrap_or("?"),
             leader.field("term").unwrap_or("?")
         ),
-        None => writeln!(out, ", and no reachable member is its leader"),
+        None => ", and no reachable member is its leader\n".into(),
     };
 
     // The less obvious columns:
@@ -114,7 +109,7 @@ fn draw(first: &Status, answers: &Answers) -> String {
         "clients at",
         "release",
     ];
-    let mut rows = vec![headers.map(str::to_owned)];
+    let mut rows = Vec::new();
 
     let mut notes = Vec::from_iter(reference.field("health").map(str::to_owned));
     if let Some(Ok(Founding::Restoring { members, .. })) =
@@ -137,28 +132,17 @@ fn draw(first: &Status, answers: &Answers) -> String {
         rows.push(row(member, own));
     }
 
-    draw_rows(&rows, &mut out);
-    for text in &notes {
-        let _ = writeln!(out, "{text}");
-    }
+    out += &draw_rows(headers, rows);
+    out.extend(notes.into_iter().map(|note| note + "\n"));
     out
 }
 
 /// One member's row. `member` is the leader's view of it, or the first node's if there is no
 /// leader. `own` is the member's own status, if it answered.
-fn row(member: &Member, own: Option<&Status>) -> [String; 15] {
-    let own_field = |name| {
-        own.and_then(|own| own.field(name))
-            .unwrap_or("-")
-            .to_owned()
-    };
+fn row(member: &Member, own: Option<&Status>) -> [Option<String>; 15] {
+    let own_field = |name| own?.field(name);
     // The first release reports no versions, and has only version 1.
-    let version = |name| {
-        own.map_or("-", |own| own.field(name).unwrap_or("1"))
-            .to_owned()
-    };
-    let leader_field = |name| member.field(name).unwrap_or("-").to_owned();
-    let release = own.map_or("-", |own| own.field("release").unwrap_or(EARLIER_RELEASE));
+    let version = |name| Some(own?.field(name).unwrap_or("1"));
     let window = own.and_then(|own| {
         let used = own.number("window-used")?;
         let len = own.number("window")?;
@@ -167,42 +151,49 @@ fn row(member: &Member, own: Option<&Status>) -> [String; 15] {
     let contact = member
         .field("contact-ms")
         .map(|millis| format!("{millis} ms"));
+    // A diverged node of an earlier release keeps running. The leader does not know why it gets no
+    // answer, so the mode would mislead.
+    let mode = member
+        .field("mode")
+        .filter(|_| own_field("role") != Some("diverged"));
 
     [
-        member.id.clone(),
-        member.standing.to_lowercase(),
+        Some(member.id.as_str()),
+        Some(&member.standing.to_lowercase()),
         own_field("role"),
         own_field("term"),
         own_field("commit"),
         own_field("applied"),
-        leader_field("lag"),
-        match own_field("role").as_str() {
-            // A diverged node of an earlier release keeps running. The leader does not know why it
-            // gets no answer, so the mode would mislead.
-            "diverged" => "-".into(),
-            _ => leader_field("mode"),
-        },
-        contact.unwrap_or_else(|| "-".into()),
-        window.unwrap_or_else(|| "-".into()),
+        member.field("lag"),
+        mode,
+        contact.as_deref(),
+        window.as_deref(),
         own_field("snapshot"),
         version("version"),
         version("reads"),
-        leader_field("client"),
-        release.to_owned(),
+        member.field("client"),
+        own.map(|own| own.field("release").unwrap_or(EARLIER_RELEASE)),
     ]
+    .map(|cell| cell.map(str::to_owned))
 }
 
-/// Appends the rows to `out`, with each column padded to its widest cell.
-pub(super) fn draw_rows<const COLUMNS: usize>(rows: &[[String; COLUMNS]], out: &mut String) {
-    let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
-    let widths: [usize; COLUMNS] = core::array::from_fn(width);
-    for row in rows {
-        let cells = row.iter().zip(widths);
-        let line: Vec<String> = cells
-            .map(|(cell, width)| format!("{cell:width$}"))
-            .collect();
-        let _ = writeln!(out, "{}", line.join("  ").trim_end());
+/// Formats a table, with each column padded to its widest cell. An unknown value is shown as `-`.
+pub(super) fn draw_rows<const COLUMNS: usize>(
+    headers: [&str; COLUMNS],
+    rows: Vec<[Option<String>; COLUMNS]>,
+) -> String {
+    let mut lines = vec![String::new(); 1 + rows.len()];
+    for (column, header) in headers.into_iter().enumerate() {
+        let cells = rows.iter().map(|row| row[column].as_deref().unwrap_or("-"));
+        let width = cells.clone().map(str::len).fold(header.len(), usize::max);
+        for (line, cell) in lines.iter_mut().zip([header].into_iter().chain(cells)) {
+            *line += &format!("{cell:width$}  ");
+        }
     }
+    lines
+        .iter()
+        .flat_map(|line| [line.trim_end(), "\n"])
+        .collect()
 }
 
 #[cfg(test)]

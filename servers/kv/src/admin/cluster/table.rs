@@ -34,7 +34,7 @@ impl Cluster<'_> {
         let headers = [
             "shard", "leader", "members", "keys", "MiB", "slots", "ranges",
         ];
-        let mut rows = vec![headers.map(str::to_owned)];
+        let mut rows = Vec::new();
         let mut notes = String::new();
         for number in self.shards.keys() {
             // Prefer the shard's own status. If it is unavailable, use another shard's hint.
@@ -45,7 +45,7 @@ impl Cluster<'_> {
                 .find_map(|status| status.shards.get(number));
             let slots = own.map(|own| &own.slots).or(hint.map(|hint| &hint.slots));
 
-            let cells = [
+            rows.push([
                 Some(number.to_string()),
                 // An unavailable shard shows no leader, whatever the other shards believe.
                 own.and(hint)
@@ -59,8 +59,7 @@ impl Cluster<'_> {
                 slots
                     .filter(|slots| !slots.is_empty())
                     .map(ToString::to_string),
-            ];
-            rows.push(cells.map(|cell| cell.unwrap_or_else(|| "-".into())));
+            ]);
 
             let note = own.map_or_else(|| "unavailable".into(), Status::activity);
             if !note.is_empty() {
@@ -68,8 +67,10 @@ impl Cluster<'_> {
             }
         }
 
-        let mut out = format!("cluster {:016x}\n", self.id);
-        draw_rows(&rows, &mut out);
-        out + &notes
+        format!(
+            "cluster {:016x}\n{}{notes}",
+            self.id,
+            draw_rows(headers, rows)
+        )
     }
 }
