@@ -72,11 +72,9 @@ impl StoppedNode {
                 (survivor, index, base, Log::Raft(Box::new(raft)))
             }
             Kind::Paxos { group, incarnation } => {
-                let directory = &mut node.directory;
-                let settings = &node.settings;
                 let (member, index, base) = paxos::setup::replay(
-                    directory,
-                    settings,
+                    &mut node.directory,
+                    &node.settings,
                     (group, incarnation),
                     Timing::DEFAULT,
                 )?;
@@ -178,14 +176,10 @@ pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
 pub fn salvage(directory: &Path, window_len: usize, path: &Path) -> anyhow::Result<String> {
     let stopped = StoppedNode::read(directory, window_len)?;
     let mut store = stopped.whole_map()?;
-    let JournalSummary {
-        group,
-        last: (term, index),
-        ..
-    } = stopped.survivor;
+    let (term, index) = stopped.survivor.last;
     let term = Term::new(u32::try_from(term).unwrap_or(u32::MAX));
     let last = EntryId::new(LogIndex::new(index), term);
-    archive::write(path, group.value(), last, &mut store)?;
+    archive::write(path, stopped.survivor.group.value(), last, &mut store)?;
     Ok(format!(
         "{} holds the {} keys of this node; `kv export` prints them, and `kv restore` serves them",
         path.display(),

@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, bail, ensure};
 use clocks::Instant;
 use hashring::Key;
 use node_io::peer::tokio::dial;
@@ -303,8 +303,10 @@ fn bootstrap_raft(
 
     // Save the map as the snapshot at that entry, and compact the log up to it.
     while raft.poll_committed().is_some() {}
-    let last = raft.entry(raft.delivered()).map(|entry| entry.id);
-    let last = last.ok_or_else(|| anyhow!("the bootstrap node has no entry"))?;
+    let last = raft
+        .entry(raft.delivered())
+        .context("the bootstrap node has no entry")?
+        .id;
     let saved = directory.snapshots().save(&store.freeze(), last)?;
     raft.compact(last.index, saved.size, saved.checksum)?;
     directory.store(|folder| succession.store(folder, raft.group().value()))?;

@@ -175,16 +175,16 @@ fn check_files(files: &[Contents], shards: &BTreeSet<Number>) -> anyhow::Result<
             ensure!(is_latest, "slot {slot} moved after its shard was saved");
         }
     }
-    check_partition(&Vec::from_iter(files.iter().map(|file| file.slots.clone())))
+    check_partition(files.iter().map(|file| &file.slots))
 }
 
 /// Checks that each slot is in exactly one of the sets.
 ///
 /// # Errors
 /// Names the first slot that is in no set, or in several.
-pub fn check_partition(owned: &[SlotSet]) -> anyhow::Result<()> {
+pub fn check_partition<'a>(owned: impl Iterator<Item = &'a SlotSet> + Clone) -> anyhow::Result<()> {
     for slot in 0..SLOTS {
-        let owners = owned.iter().filter(|slots| slots.contains(slot)).count();
+        let owners = owned.clone().filter(|slots| slots.contains(slot)).count();
         ensure!(owners == 1, "slot {slot} has {owners} owners");
     }
     Ok(())

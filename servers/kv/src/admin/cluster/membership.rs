@@ -63,10 +63,8 @@ pub async fn create(
 /// are asked, because each knows only of the requests that it has served.
 async fn check_no_cross_slot_requests(group: &Shard, access: &Access) -> anyhow::Result<()> {
     for member in &group.members {
-        if let Ok(Status {
-            crossed: Some(seconds),
-            ..
-        }) = Status::of(member, access).await
+        if let Ok(status) = Status::of(member, access).await
+            && let Some(seconds) = status.crossed
         {
             bail!(
                 "{seconds} s ago a request at {member} used keys of different slots, which a shard refuses with \
@@ -305,7 +303,10 @@ impl Cluster<'_> {
             // A shard that has received a complete batch from the lost one keeps those keys.
             for (number, status) in &survey.up {
                 let copied = match status.copies.get(lost) {
-                    Some(copy) => format!("takes its copy of {copy} from shard {lost}"),
+                    Some(copy) => {
+                        slots = slots.iter().filter(|slot| !copy.contains(*slot)).collect();
+                        format!("takes its copy of {copy} from shard {lost}")
+                    }
                     // An earlier release reports only how many batches are arriving.
                     None if status.arriving > status.copies.len() => {
                         format!("takes any complete copy of slots from shard {lost}")
@@ -315,13 +316,6 @@ impl Cluster<'_> {
                 (self.report)(&format!(
                     "shard {number} {copied}, which may lack later writes"
                 ));
-                let is_copied = |slot: &u16| {
-                    status
-                        .copies
-                        .get(lost)
-                        .is_some_and(|copy| copy.contains(*slot))
-                };
-                slots = slots.iter().filter(|slot| !is_copied(slot)).collect();
             }
         }
 

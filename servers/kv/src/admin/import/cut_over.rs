@@ -172,9 +172,8 @@ impl Import<'_> {
         let lasting = target_lasting.saturating_sub(1);
         if lasting != source_lasting {
             findings.obstacles.push(format!(
-                "the source has {} keys without an expiry, and the target {lasting}: another \
-                 client writes to one of them",
-                source_lasting
+                "the source has {source_lasting} keys without an expiry, and the target {lasting}: \
+                 another client writes to one of them"
             ));
         }
         let count = lasting + target_expiring;

@@ -172,9 +172,10 @@ impl<'a> Workers<'a> {
         let work = || work().inspect_err(|_| lock(&chunks).clear());
         thread::scope(|scope| {
             let threads = Vec::from_iter((0..threads).map(|_| scope.spawn(work)));
-            let mut results = threads.into_iter().map(|thread| thread.join());
-            results.try_for_each(|result| {
-                result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            threads.into_iter().try_for_each(|thread| {
+                thread
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             })
         })
     }

@@ -103,9 +103,7 @@ fn check_converged(nodes: &[Node]) -> anyhow::Result<()> {
 
     // Each slot has exactly one owner.
     let leaders = nodes.iter().filter(|node| node.status.leads);
-    check_partition(&Vec::from_iter(
-        leaders.map(|node| node.status.slots.clone()),
-    ))?;
+    check_partition(leaders.map(|node| &node.status.slots))?;
 
     // Every node knows the slots of every shard as that shard's own nodes report them.
     for (node, other) in nodes
