@@ -10,6 +10,7 @@
 use core::mem::take;
 use core::ops::Range;
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::io;
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -109,9 +110,11 @@ impl Side {
 
     /// Makes the error for a failed connection. Once this end has been reached, it is [`Lost`],
     /// which is retried. Before that it is final, and has advice on the options.
-    fn lost(&self, node: &Endpoint, reason: impl ToString) -> anyhow::Error {
+    fn lost(&self, node: &Endpoint, error: impl Into<anyhow::Error>) -> anyhow::Error {
         let (name, _) = self.labels();
-        let reason = reason.to_string();
+        let error = error.into();
+        let kind = error.downcast_ref().map(io::Error::kind);
+        let reason = error.to_string();
         let reason = reason.trim_start_matches(&format!("{node}: "));
         if self.is_reached.load(Relaxed) {
             return Lost(format!("the {name} at {node}: {reason}")).into();
@@ -119,7 +122,7 @@ impl Side {
         // A port without TLS may take the handshake for an unfinished command, and wait.
         let may_be_plain = reason.ends_with("does not answer") || reason.ends_with("speak TLS");
         let advice = match (self.end, self.server.access.tls.is_some()) {
-            _ if reason.contains("Connection refused") => "; check the address",
+            _ if kind == Some(io::ErrorKind::ConnectionRefused) => "; check the address",
             (End::Source, false) => {
                 "; check the address, and whether it needs TLS: rediss:// or --from-tls-ca"
             }
@@ -268,7 +271,7 @@ impl Side {
         let parse = |reply: &Reply<'_>| self.parse_map(node, reply);
         let map = self.call((node, connection), &[b"CLUSTER", b"SLOTS"], parse);
         let map = map.await?;
-        map.ok_or_else(|| self.lost(node, "some slots have no owner"))
+        map.ok_or_else(|| self.lost(node, anyhow!("some slots have no owner")))
     }
 
     /// Parses the reply to `CLUSTER SLOTS`, and adds all its nodes to the seeds. Returns `None`
@@ -437,7 +440,7 @@ impl Client {
                 lock(&self.side.seeds).sort_by_key(|seed| seed != node);
                 bail!(
                     self.side
-                        .lost(node, "slots are moving, or a leader has changed")
+                        .lost(node, anyhow!("slots are moving, or a leader has changed"))
                 );
             }
         }
