@@ -174,7 +174,12 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Start three nodes, write to them while their leaders are killed, and check that nothing is lost.
-    Demo(Demo),
+    Demo {
+        #[command(flatten)]
+        protocol_option: ProtocolOption,
+        #[command(flatten)]
+        options: chaos::demo::Options,
+    },
     /// Run a Jepsen-style test: inject faults under load, and check the history for linearizability.
     ///
     /// Starts three nodes on loopback, in a temporary directory. Each round injects two faults and
@@ -182,7 +187,12 @@ pub(crate) enum Command {
     /// and exits with 1. The seed fixes faults and requests but not their timing, so the same seed
     /// gives a similar run.
     #[command(visible_alias = "chaos")]
-    Storm(Storm),
+    Storm {
+        #[command(flatten)]
+        protocol_option: ProtocolOption,
+        #[command(flatten)]
+        options: chaos::fault_test::Options,
+    },
     /// Print a completion script for a shell.
     Completions(Completions),
 }
@@ -194,13 +204,13 @@ pub(crate) struct Member {
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) member: Endpoint,
     #[command(flatten)]
-    pub(crate) secret: Secret,
+    secret: Secret,
     /// The CA certificate, if the nodes use TLS.
     #[arg(long, value_name = "FILE")]
-    pub(crate) tls_ca: Option<PathBuf>,
+    tls_ca: Option<PathBuf>,
     /// Allow sending the password to other machines without TLS.
     #[arg(long)]
-    pub(crate) insecure: bool,
+    insecure: bool,
 }
 
 impl Member {
@@ -265,16 +275,16 @@ pub(crate) struct NewNode {
     pub(crate) id: u64,
     /// Where to serve clients.
     #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
-    pub(crate) listen: SocketAddr,
+    listen: SocketAddr,
     /// Where to listen for the other nodes.
     #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
-    pub(crate) peer_listen: SocketAddr,
+    peer_listen: SocketAddr,
     /// The address advertised to clients, if it differs from --listen. The host may be a name.
     #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) announce: Option<Endpoint>,
+    announce: Option<Endpoint>,
     /// The address advertised to peers, if it differs from --peer-listen.
     #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) peer_announce: Option<Endpoint>,
+    peer_announce: Option<Endpoint>,
     #[command(flatten)]
     pub(crate) tls_options: TlsOptions,
 }
@@ -337,7 +347,7 @@ impl NewNode {
 pub(crate) struct TlsOptions {
     /// The certificate of this node, in PEM: it names node-ID.kv and the addresses that clients use.
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
-    pub(crate) tls_cert: Option<PathBuf>,
+    tls_cert: Option<PathBuf>,
     /// Its private key.
     // If the PEM text is passed by mistake, it begins with hyphens. Without `allow_hyphen_values`,
     // clap would print the secret key in its error message.
@@ -347,13 +357,13 @@ pub(crate) struct TlsOptions {
         requires = "tls_cert",
         allow_hyphen_values = true
     )]
-    pub(crate) tls_key: Option<PathBuf>,
+    tls_key: Option<PathBuf>,
     /// The CA certificate. The CA must sign the certificates of all nodes, and nothing else.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
-    pub(crate) tls_ca: Option<PathBuf>,
+    tls_ca: Option<PathBuf>,
     /// Allow non-loopback addresses without TLS or a password.
     #[arg(long)]
-    pub(crate) insecure: bool,
+    insecure: bool,
 }
 
 impl TlsOptions {
@@ -396,7 +406,7 @@ fn trust(insecure: bool) -> Trust {
 pub(crate) struct Secret {
     /// A file whose first line is the password that clients have to give.
     #[arg(long, value_name = "FILE")]
-    pub(crate) password_file: Option<PathBuf>,
+    password_file: Option<PathBuf>,
 }
 
 impl Secret {
@@ -406,47 +416,6 @@ impl Secret {
             .map(Password::read)
             .transpose()
     }
-}
-
-// The options of `kv demo`.
-#[derive(Debug, Args)]
-pub(crate) struct Demo {
-    #[command(flatten)]
-    pub(crate) protocol_option: ProtocolOption,
-    /// Write the lines of this file instead of those of the Markdown files below the current directory.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) input: Option<PathBuf>,
-    /// Write at least this many lines.
-    #[arg(long, default_value_t = 200_000)]
-    pub(crate) writes: usize,
-    /// Write for at least this many seconds.
-    #[arg(long, default_value_t = 20)]
-    pub(crate) seconds: u64,
-    /// Connections to write over.
-    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=1000))]
-    pub(crate) connections: u16,
-    /// Writes in flight on each connection.
-    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=10_000))]
-    pub(crate) in_flight: u16,
-    /// Write at most this many lines per second; 0 for as many as possible. Everything written stays in the
-    /// memory of three processes.
-    #[arg(long, default_value_t = 60_000)]
-    pub(crate) rate: u32,
-}
-
-// The options of `kv storm`, the Jepsen-style fault injection test.
-#[derive(Debug, Args)]
-pub(crate) struct Storm {
-    #[command(flatten)]
-    pub(crate) protocol_option: ProtocolOption,
-    /// How long to inject faults.
-    #[arg(long, default_value_t = 60)]
-    pub(crate) seconds: u64,
-    /// The seed for faults and requests. [default: random]
-    #[arg(long)]
-    pub(crate) seed: Option<u64>,
-    #[command(flatten)]
-    pub(crate) mix: chaos::fault_test::Mix,
 }
 
 #[test]

@@ -8,7 +8,6 @@
 
 mod arguments;
 
-use core::time::Duration;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
@@ -20,6 +19,8 @@ use kv::io::access::Access;
 use kv::io::ok_to_stop;
 use kv::io::settings::{Changes, Timing};
 use kv::{chaos, replicate::setup, run::server, state::archive};
+use tokio::runtime::Runtime;
+use tracing_subscriber::EnvFilter;
 
 fn main() -> ExitCode {
     // Exit quietly when stdout is closed, as by `kv status | head`.
@@ -32,10 +33,7 @@ fn main() -> ExitCode {
 
     let is_colourless = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     tracing_subscriber::fmt()
-        .with_env_filter(
-            tracing_subscriber::EnvFilter::try_from_default_env()
-                .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info")),
-        )
+        .with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into()))
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal() && !is_colourless)
         // If the log cannot be written, as on a full disk, an error message cannot be written
@@ -44,7 +42,8 @@ fn main() -> ExitCode {
         .init();
 
     match run(arguments.command) {
-        Ok(code) => code,
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
         Err(error) => {
             eprintln!("kv: {error:#}");
             ExitCode::FAILURE
@@ -64,8 +63,8 @@ fn exit_with_usage(error: &clap::Error) -> ! {
     std::process::exit(error.exit_code())
 }
 
-/// Runs a subcommand. The exit code is a failure if `kv demo` or `kv storm` has found a violation.
-fn run(command: Command) -> anyhow::Result<ExitCode> {
+/// Runs a subcommand. Returns `false` if `kv demo` or `kv storm` has found a violation.
+fn run(command: Command) -> anyhow::Result<bool> {
     match command {
         Command::Init {
             new_node,
@@ -87,8 +86,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let protection = new_node.tls_options.protection();
             protection.load(new_node.id)?;
             let access = Access::of_node(&protection, secret.read()?)?;
-            let joined = setup::join(&new_node.dir, &settings, &member, &access);
-            tokio::runtime::Runtime::new()?.block_on(joined)?;
+            block_on(setup::join(&new_node.dir, &settings, &member, &access))?;
         }
         Command::Serve {
             dir,
@@ -135,7 +133,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             // With `--to`, only save the node's data to a file.
             if let Some(path) = to {
                 println!("{}", recover::salvage(&dir, window_len, &path)?);
-                return Ok(ExitCode::SUCCESS);
+                return Ok(true);
             }
             let consent = arguments::consent(accept_data_loss);
 
@@ -145,9 +143,10 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Resume { dir } => println!("{}", recover::resume(&dir)?),
         Command::Backup { member, to } => {
-            let access = member.access()?;
-            let saving = backup::save(&member.member, &access, &to);
-            println!("{}", tokio::runtime::Runtime::new()?.block_on(saving)?);
+            println!(
+                "{}",
+                block_on(backup::save(&member.member, &member.access()?, &to))?
+            );
         }
         Command::Restore {
             new_node,
@@ -156,8 +155,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             plan,
         } => {
             let target = new_node.target(&protocol_option, &plan)?;
-            let line = restore::restore(&target, &from);
-            println!("{}", tokio::runtime::Runtime::new()?.block_on(line)?);
+            println!("{}", block_on(restore::restore(&target, &from))?);
         }
         Command::Export { from } => {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;
@@ -166,65 +164,40 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Completions(completions) => completions.print::<Arguments>()?,
         Command::Import(import) => import.run()?,
         Command::Status { member } => {
-            let access = member.access()?;
-            let table = overview::table(&member.member, &access);
-            print!("{}", tokio::runtime::Runtime::new()?.block_on(table)?);
+            print!(
+                "{}",
+                block_on(overview::table(&member.member, &member.access()?))?
+            );
         }
         Command::OkToStop { member, id, outage } => {
             let access = member.access()?;
             let asking = ok_to_stop::ask(&member.member, &access, id, outage.small_groups());
-            let answer = tokio::runtime::Runtime::new()?.block_on(asking);
-            println!(
-                "node {} may be stopped",
-                answer.context("leave the node running")?
-            );
+            let id = block_on(asking).context("leave the node running")?;
+            println!("node {id} may be stopped");
         }
-        Command::Cluster(command) => tokio::runtime::Runtime::new()?.block_on(command.run())?,
-        Command::Demo(demo) => {
-            let options = chaos::demo::Options {
-                protocol: demo.protocol_option.protocol,
-                input: demo.input,
-                writes_min: demo.writes,
-                time_min: Duration::from_secs(demo.seconds),
-                connections: demo.connections.into(),
-                window: demo.in_flight.into(),
-                rate: Some(demo.rate).filter(|rate| *rate > 0),
-            };
-            let run = chaos::demo::run(&options);
-            let has_passed = tokio::runtime::Runtime::new()?.block_on(run)?;
-            return Ok(if has_passed {
-                ExitCode::SUCCESS
-            } else {
-                ExitCode::FAILURE
-            });
-        }
-        Command::Storm(storm) => {
-            let options = chaos::fault_test::Options {
-                protocol: storm.protocol_option.protocol,
-                time: Duration::from_secs(storm.seconds),
-                seed: storm.seed.unwrap_or_else(seed_from_clock),
-                mix: storm.mix,
-            };
-            let runtime = tokio::runtime::Runtime::new()?;
-            let report = runtime.block_on(chaos::fault_test::run(&options));
-
+        Command::Cluster(command) => block_on(command.run())?,
+        Command::Demo {
+            protocol_option,
+            options,
+        } => return block_on(chaos::demo::run(protocol_option.protocol, &options)),
+        Command::Storm {
+            protocol_option,
+            options,
+        } => {
+            let runtime = Runtime::new()?;
+            let report =
+                runtime.block_on(chaos::fault_test::run(protocol_option.protocol, &options));
             // After a violation or an interruption, do not wait for checks that are still running.
             runtime.shutdown_background();
             let report = report?;
             println!("\n{report}");
-            return Ok(if report.is_sound() {
-                ExitCode::SUCCESS
-            } else {
-                ExitCode::FAILURE
-            });
+            return Ok(report.is_sound());
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(true)
 }
 
-/// A seed from the clock. It has at most six digits, so that it is easy to type for a rerun.
-fn seed_from_clock() -> u64 {
-    std::time::UNIX_EPOCH
-        .elapsed()
-        .map_or(0, |time| time.subsec_micros().into())
+/// Runs `work` on a new runtime.
+fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    Runtime::new()?.block_on(work)
 }

@@ -64,24 +64,27 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(5);
 const READ_BACK_TRIES: usize = 5;
 
 /// The options of the demo.
-#[derive(Clone, Debug)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
-    /// The consensus protocol.
-    pub protocol: Protocol,
-    /// The file whose lines are written. By default, the Markdown files below the current
-    /// directory.
-    pub input: Option<PathBuf>,
-    /// The minimum number of writes.
-    pub writes_min: usize,
-    /// The minimum duration of the load.
-    pub time_min: Duration,
-    /// The number of connections.
-    pub connections: usize,
-    /// The maximum number of writes in flight per connection.
-    pub window: usize,
-    /// An optional limit on writes per second. It bounds memory, because each of the three nodes
-    /// keeps all data in memory.
-    pub rate: Option<u32>,
+    /// Write the lines of this file instead of those of the Markdown files below the current directory.
+    #[arg(long, value_name = "FILE")]
+    input: Option<PathBuf>,
+    /// Write at least this many lines.
+    #[arg(long, default_value_t = 200_000)]
+    writes: usize,
+    /// Write for at least this many seconds.
+    #[arg(long, default_value_t = 20)]
+    seconds: u64,
+    /// Connections to write over.
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    connections: u16,
+    /// Writes in flight on each connection.
+    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    in_flight: u16,
+    /// Write at most this many lines per second; 0 for as many as possible. Everything written stays in the
+    /// memory of three processes.
+    #[arg(long, default_value_t = 60_000)]
+    rate: u32,
 }
 
 /// Runs the demo and prints its results. Returns whether they are [flawless](Summary::is_flawless).
@@ -89,13 +92,13 @@ pub struct Options {
 /// # Errors
 /// The demo could not run: there was no input, no process or no leader, or it was interrupted. All
 /// processes that it started have ended, and their data is removed.
-pub async fn run(options: &Options) -> anyhow::Result<bool> {
+pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<bool> {
     let input = match &options.input {
         Some(path) => Input::from_file(path)?,
         None => Input::from_texts(&std::env::current_dir()?),
     };
     let summary = super::groups::with(1, async |groups| {
-        demonstrate(options, input, &mut groups[0]).await
+        demonstrate(protocol, options, input, &mut groups[0]).await
     })
     .await?;
     println!("\n{summary}");
@@ -104,6 +107,7 @@ pub async fn run(options: &Options) -> anyhow::Result<bool> {
 
 /// Starts the group, writes to it while killing its leaders, and reads everything back.
 async fn demonstrate(
+    protocol: Protocol,
     options: &Options,
     input: Input,
     group: &mut Group,
@@ -114,10 +118,11 @@ async fn demonstrate(
         grouped(input.lines_len()),
         input.files_len()
     ));
-    group.bootstrap(options.protocol).await?;
+    group.bootstrap(protocol).await?;
     screen.say("three processes agree on a leader");
 
-    let load = Load::new(input, group.addresses(), options.window, options.rate);
+    let rate = Some(options.rate).filter(|rate| *rate > 0);
+    let load = Load::new(input, group.addresses(), options.in_flight.into(), rate);
     let mut run = Run {
         options,
         group,
@@ -128,7 +133,7 @@ async fn demonstrate(
         failovers: Vec::new(),
     };
 
-    let writers = run.load.start(options.connections);
+    let writers = run.load.start(options.connections.into());
     for point in KILL_POINTS {
         run.wait_for_fraction(point).await?;
         run.kill_leader_and_successor(point).await?;
@@ -159,13 +164,8 @@ impl Run<'_> {
     fn fraction_done(&self) -> f64 {
         let elapsed = self.start.elapsed().as_secs_f64();
         // The lower bounds here and below avoid a division by zero.
-        let time = elapsed / self.options.time_min.as_secs_f64().max(0.001);
-        let [done, wanted] = [
-            self.load.ledger().acknowledged(),
-            self.options.writes_min.max(1),
-        ]
-        .map(|count| u32::try_from(count).map_or(f64::MAX, f64::from));
-        time.min(done / wanted)
+        let time = elapsed / (self.options.seconds as f64).max(0.001);
+        time.min(self.load.ledger().acknowledged() as f64 / self.options.writes.max(1) as f64)
     }
 
     /// Waits until the fraction `part` of the load is done.
@@ -310,7 +310,7 @@ impl Run<'_> {
                         outage: *outage,
                     })
                     .collect(),
-                ..Summary::of(&ledger, elapsed, self.options.rate)
+                ..Summary::of(&ledger, elapsed, self.load.rate)
             }
         };
 

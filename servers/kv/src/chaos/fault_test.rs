@@ -36,6 +36,7 @@ use proof_kit::random::Stream;
 use tokio::time::timeout;
 
 use crate::base::protocol::Protocol;
+use crate::base::watch::wall_clock;
 use crate::chaos::demo::group::{Group, NODES};
 use crate::chaos::demo::screen::Screen;
 use crate::chaos::demo::table::grouped;
@@ -51,46 +52,44 @@ use shards::Shards;
 const FINAL_READS_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// The options of a run.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// The consensus protocol.
-    pub protocol: Protocol,
-    /// How long faults are injected.
-    pub time: Duration,
-    /// The seed of the faults and requests.
-    pub seed: u64,
-    /// The clients and the kinds of fault.
-    pub mix: Mix,
-}
-
-/// The clients and the faults of a run.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Mix {
+pub struct Options {
+    /// How long to inject faults.
+    #[arg(long, default_value_t = 60)]
+    seconds: u64,
+    /// The seed for faults and requests. [default: random]
+    #[arg(long, default_value_t = seed_from_clock(), hide_default_value = true)]
+    seed: u64,
     /// The number of clients.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=1000))]
-    pub clients: u16,
+    clients: u16,
     /// Test a cluster of this many shards, of three nodes each, whose slots move during the faults.
     #[arg(long, value_parser = clap::value_parser!(u8).range(2..=64))]
-    pub shards: Option<u8>,
+    shards: Option<u8>,
     /// Send some reads to followers. The checker must then report stale reads.
     #[arg(long)]
-    pub stale_reads: bool,
+    stale_reads: bool,
     /// Check each key's history as soon as the key is out of use. That finds wrong replies sooner,
     /// but misses writes that are lost later.
     #[arg(long)]
-    pub check_early: bool,
+    check_early: bool,
     /// Inject only these faults, such as kill,cut. [default: all]
     #[arg(long, value_delimiter = ',')]
-    pub faults: Vec<Fault>,
+    faults: Vec<Fault>,
     /// A program of your own that uses the group too. It is given the addresses of the nodes, and has to exit with 0 when its
     /// standard input is closed. May be repeated.
     #[arg(long = "guest", value_name = "COMMAND")]
-    pub guests: Vec<String>,
+    guests: Vec<String>,
+}
+
+/// A seed from the clock. It has at most six digits, so that it is easy to type for a rerun.
+fn seed_from_clock() -> u64 {
+    wall_clock().subsec_micros().into()
 }
 
 /// The outcome of a run.
-#[derive(Clone, Debug)]
 pub struct Report {
+    protocol: Protocol,
     options: Options,
     /// The clients' statistics, and the violation if there is one.
     tally: Tally,
@@ -107,9 +106,12 @@ pub struct Report {
 /// # Errors
 /// The group did not start or did not recover, or the run was interrupted. All processes have
 /// ended, and their data is removed.
-pub async fn run(options: &Options) -> anyhow::Result<Report> {
-    let count = options.mix.shards.map_or(1, usize::from);
-    let report = groups::with(count, async |groups| run_on(options, groups).await).await;
+pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<Report> {
+    let count = options.shards.map_or(1, usize::from);
+    let report = groups::with(count, async |groups| {
+        run_on(protocol, options, groups).await
+    })
+    .await;
     report.with_context(|| format!("with --seed {}", options.seed))
 }
 
@@ -142,13 +144,16 @@ async fn start(
 }
 
 /// Starts the groups, injects faults while the clients run, and checks the remaining histories.
-async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Report> {
+async fn run_on(
+    protocol: Protocol,
+    options: &Options,
+    groups: &mut [Group],
+) -> anyhow::Result<Report> {
     let screen = Screen::new(NODES);
-    let mix = &options.mix;
-    let (networks, mut shards) = start(groups, options.protocol, &screen).await?;
-    let guests = Guests::start(&mix.guests, &groups::addresses(groups))?;
-    let clients = Arc::new(Clients::new(groups::addresses(groups), mix.stale_reads));
-    if mix.check_early {
+    let (networks, mut shards) = start(groups, protocol, &screen).await?;
+    let guests = Guests::start(&options.guests, &groups::addresses(groups))?;
+    let clients = Arc::new(Clients::new(groups::addresses(groups), options.stale_reads));
+    if options.check_early {
         *clients.histories() = history::Histories::checking_early();
     }
 
@@ -160,7 +165,7 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
     };
     for (index, (group, network)) in groups.iter_mut().zip(networks).enumerate() {
         let mut faults = Faults::new(group, network, Arc::clone(&clients), &screen);
-        faults.choose(&mix.faults);
+        faults.choose(&options.faults);
         if let Some(shards) = &shards {
             faults
                 .set_shard(index + 1, &shards.home_keys[index])
@@ -174,8 +179,8 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
     }
 
     // Inject faults until the time is up, or a client has found a violation.
-    let mut tasks = clients.start(mix.clients.into(), options.seed);
-    let end = Instant::now() + options.time;
+    let mut tasks = clients.start(options.clients.into(), options.seed);
+    let end = Instant::now() + Duration::from_secs(options.seconds);
     while Instant::now() < end && clients.tally().violation.is_none() {
         nemesis.round(shards.as_mut()).await?;
     }
@@ -208,6 +213,7 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
     ended.context("a guest does not end when its standard input is closed")??;
 
     Ok(Report {
+        protocol,
         options: options.clone(),
         tally: clients.tally().clone(),
         faults: sum(nemesis.groups.iter().map(Faults::counts)),
@@ -235,15 +241,13 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Options {
-            protocol,
-            time,
+            seconds,
             seed,
-            mix: Mix {
-                clients, shards, ..
-            },
+            clients,
+            shards,
+            ..
         } = &self.options;
-        let name = protocol.name();
-        let seconds = time.as_secs();
+        let name = self.protocol.name();
         writeln!(
             formatter,
             "{seconds} s with {name}, {clients} clients and --seed {seed}"

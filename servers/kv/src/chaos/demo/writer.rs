@@ -40,7 +40,7 @@ pub struct Load {
     /// The maximum number of requests in flight on each connection.
     window: usize,
     /// An optional limit on writes per second.
-    rate: Option<u32>,
+    pub(super) rate: Option<u32>,
     start: Instant,
 }
 
