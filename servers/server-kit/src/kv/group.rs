@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use loopback::process::Signal;
 use loopback::{Cluster, Wait};
 use tempfile::TempDir;
@@ -77,22 +77,22 @@ impl Group {
             .prefix("kv-demo-")
             .tempdir()
             .context("cannot make a temporary directory")?;
-        let addresses: Vec<SocketAddr> = (0..2 * NODES)
-            .map(|_| loopback::free_address())
-            .collect::<io::Result<_>>()?;
-        let nodes = addresses.chunks_exact(2).zip(1..).map(|(pair, id)| Node {
-            id,
-            address: pair[0],
-            peer_address: pair[1],
-            announced: None,
-            is_paused: false,
-            is_leaving: false,
-        });
+        let node = |id| {
+            io::Result::Ok(Node {
+                id,
+                address: loopback::free_address()?,
+                peer_address: loopback::free_address()?,
+                announced: None,
+                is_paused: false,
+                is_leaving: false,
+            })
+        };
+        let nodes = (1..).take(NODES).map(node).collect::<Result<_, _>>()?;
         let mut processes = Cluster::new(directory);
         (0..NODES).for_each(|_| processes.add());
         Ok(Self {
             program,
-            nodes: nodes.collect(),
+            nodes,
             processes,
         })
     }
@@ -328,16 +328,15 @@ impl Group {
         &mut self,
         is_met: impl FnMut(&[Option<View>]) -> bool,
     ) -> anyhow::Result<Vec<Option<View>>> {
-        match self.wait_for(WAIT_TIME_MAX, is_met).await? {
-            Ok(views) => Ok(views),
-            Err(views) => {
+        self.wait_for(WAIT_TIME_MAX, is_met)
+            .await?
+            .map_err(|views| {
                 let seconds = WAIT_TIME_MAX.as_secs();
                 let logs = self.log_tails();
-                bail!(
+                anyhow!(
                     "not within {seconds} s; the nodes say {views:?}; their logs end with:\n{logs}"
-                );
-            }
-        }
+                )
+            })
     }
 
     /// Waits until the nodes' views satisfy a condition, with this timeout. Returns the last views,
@@ -367,19 +366,12 @@ impl Group {
     pub async fn leader(&mut self) -> anyhow::Result<usize> {
         let views = self.wait(|views| leader_of(views).is_some()).await;
         let views = views.context("there is no leader")?;
-        leader_of(&views).context("there is no leader")
-    }
-
-    /// The index of the current leader, if there is one.
-    pub async fn leading(&self) -> Option<usize> {
-        leader_of(&self.views().await)
+        Ok(leader_of(&views).context("there is no leader")?.0)
     }
 
     /// The index and the term of the current leader, if there is one.
     pub async fn leadership(&self) -> Option<(usize, u64)> {
-        let views = self.views().await;
-        let index = leader_of(&views)?;
-        Some((index, views[index].as_ref()?.term))
+        leader_of(&self.views().await)
     }
 
     /// The ends of the nodes' logs, for an error message.
@@ -406,21 +398,18 @@ impl Group {
     }
 }
 
-/// The index of the leader with the highest term. Any other leader has not learned yet that it was
-/// deposed.
-fn leader_of(views: &[Option<View>]) -> Option<usize> {
-    let known = views.iter().zip(0..);
-    let leaders = known.filter_map(|(view, index)| Some((view.as_ref()?, index)));
-    let leaders = leaders.filter(|(view, _)| view.is_leader());
-    leaders
-        .max_by_key(|(view, _)| view.term)
-        .map(|(_, index)| index)
+/// The index and the term of the leader with the highest term. Any other leader has not learned yet
+/// that it was deposed.
+fn leader_of(views: &[Option<View>]) -> Option<(usize, u64)> {
+    let leaders = views.iter().enumerate().filter_map(|(index, view)| {
+        let leader = view.as_ref().filter(|view| view.is_leader())?;
+        Some((index, leader.term))
+    });
+    leaders.max_by_key(|(_, term)| *term)
 }
 
 fn directory_len(directory: &Path) -> u64 {
-    let Ok(entries) = fs::read_dir(directory) else {
-        return 0;
-    };
+    let entries = fs::read_dir(directory).into_iter().flatten();
     let lens = entries.flatten().map(|entry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => directory_len(&entry.path()),
         Ok(metadata) => metadata.len(),

@@ -5,7 +5,6 @@
 use core::net::SocketAddr;
 
 use crate::client::{Connection, Lost};
-use resp::reply::Reply;
 
 /// A node's own view of the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,13 +26,9 @@ impl View {
     /// The node does not answer, or its reply has no Raft state.
     pub async fn of(address: SocketAddr) -> Result<Self, Lost> {
         let mut connection = Connection::open(address).await?;
-        let bulk_text = |reply: &Reply<'_>| match reply {
-            Reply::Bulk(text) => Some(String::from_utf8_lossy(text).into_owned()),
-            _ => None,
-        };
-        let text = connection.call(&[b"INFO", b"raft"], bulk_text).await?;
-        let view = text.as_deref().and_then(Self::parse);
-        view.ok_or_else(|| Lost(format!("{address} does not tell its Raft state")))
+        let view = connection.call(&[b"INFO", b"raft"], |reply| Self::parse(&reply.to_string()));
+        view.await?
+            .ok_or_else(|| Lost(format!("{address} does not tell its Raft state")))
     }
 
     /// Whether the node considers itself the leader.
@@ -50,10 +45,10 @@ impl View {
     /// Parses the `name:value` lines of `INFO`. Returns `None` if a field is missing or malformed.
     fn parse(text: &str) -> Option<Self> {
         let field = |name: &str| {
-            let mut pairs = text.lines().filter_map(|line| line.split_once(':'));
-            pairs
-                .find(|(key, _)| *key == name)
-                .map(|(_, value)| value.trim())
+            let value = text
+                .lines()
+                .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+            value.map(str::trim)
         };
         let number = |name| field(name)?.parse().ok();
         Some(Self {

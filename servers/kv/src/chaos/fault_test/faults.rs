@@ -190,7 +190,7 @@ impl<'a> Faults<'a> {
         let random_node = rng.index(self.group.nodes().len());
         // `chance` takes a probability in thousandths.
         let is_at_leader = rng.chance(600);
-        let leader = self.group.leading().await;
+        let leader = self.group.leadership().await.map(|(index, _)| index);
         let victim = leader.filter(|_| is_at_leader).unwrap_or(random_node);
 
         // A node has at most one fault at a time. `FLUSHALL` affects the group, not one node.
