@@ -18,9 +18,7 @@ pub mod table;
 pub mod verify;
 pub mod writer;
 
-pub use crate::io::client;
 pub use server_kit::kv::{group, view};
-pub use server_kit::process::unless_interrupted;
 
 #[cfg(test)]
 mod tests;
@@ -36,7 +34,7 @@ use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
 use crate::base::protocol::Protocol;
-use group::{Group, NODES, WAIT_TIME_MAX};
+use group::{Group, NODES, Node, WAIT_TIME_MAX};
 use input::Input;
 use ledger::Kill;
 use screen::Screen;
@@ -154,9 +152,7 @@ struct Run<'a> {
     start: Instant,
     /// The indexes of the nodes that were killed at least once.
     killed: BTreeSet<usize>,
-    /// For each kill, the node's id and a description of the moment, such as `at 20 %`. The ledger
-    /// has the outages, in the same order.
-    failovers: Vec<(u64, String)>,
+    failovers: Vec<Failover>,
 }
 
 impl Run<'_> {
@@ -165,7 +161,7 @@ impl Run<'_> {
         let elapsed = self.start.elapsed().as_secs_f64();
         // The lower bounds here and below avoid a division by zero.
         let time = elapsed / (self.options.seconds as f64).max(0.001);
-        time.min(self.load.ledger().acknowledged() as f64 / self.options.writes.max(1) as f64)
+        time.min(self.load.ledger().acknowledged as f64 / self.options.writes.max(1) as f64)
     }
 
     /// Waits until the fraction `part` of the load is done.
@@ -181,17 +177,10 @@ impl Run<'_> {
     /// Updates the display. Fails if a process has exited by itself.
     async fn draw(&mut self) -> anyhow::Result<()> {
         self.group.check()?;
-        let (acknowledged, unknown) = {
-            let ledger = self.load.ledger();
-            (ledger.acknowledged(), ledger.unknown())
-        };
         let seconds = self.start.elapsed().as_secs_f64();
-        let counts = format!(
-            "{} acknowledged, {} unknown",
-            grouped(acknowledged),
-            grouped(unknown)
-        );
-        let text = format!("{counts}, {seconds:.1} s");
+        let acknowledged = grouped(self.load.ledger().acknowledged);
+        let unknown = grouped(self.load.ledger().unknown);
+        let text = format!("{acknowledged} acknowledged, {unknown} unknown, {seconds:.1} s");
         self.screen.show("writing", self.fraction_done(), text);
 
         let views = self.group.views().await;
@@ -231,7 +220,6 @@ impl Run<'_> {
         let done = Instant::now();
         self.load.ledger().kill(Kill { begun, done });
         self.killed.insert(index);
-        self.failovers.push((id, circumstance));
 
         let end = Instant::now() + WAIT_TIME_MAX;
         while self.load.ledger().is_waiting() {
@@ -247,10 +235,15 @@ impl Run<'_> {
         let outage = self
             .load
             .ledger()
-            .outages()
+            .outages
             .last()
             .copied()
             .unwrap_or_default();
+        self.failovers.push(Failover {
+            node: id,
+            circumstance,
+            outage,
+        });
         let millis = outage.as_secs_f64() * 1000.0;
         self.screen
             .say(&format!("writes resume after {millis:.0} ms"));
@@ -292,29 +285,15 @@ impl Run<'_> {
         }
         self.screen
             .say("no more writes; waiting for all nodes to catch up");
-        let commit = commit_of(&self.group.views().await);
-        let caught_up = self.group.wait(|views| have_caught_up(views, commit)).await;
-        caught_up.context("a node does not catch up").map(drop)
+        catch_up(self.group).await
     }
 
     /// Reads everything back from the nodes that were killed, and from the leader.
     async fn read_everything_back(&mut self, elapsed: Duration) -> anyhow::Result<Summary> {
-        let mut summary = {
-            let ledger = self.load.ledger();
-            let failovers = self.failovers.iter().zip(ledger.outages());
-            Summary {
-                failovers: failovers
-                    .map(|((node, circumstance), outage)| Failover {
-                        node: *node,
-                        circumstance: circumstance.clone(),
-                        outage: *outage,
-                    })
-                    .collect(),
-                ..Summary::of(&ledger, elapsed, self.load.rate)
-            }
-        };
+        let mut summary = Summary::of(&self.load.ledger(), elapsed, self.load.rate);
+        summary.failovers = self.failovers.clone();
 
-        let outcomes = self.load.ledger().outcomes().to_vec();
+        let outcomes = self.load.ledger().outcomes.clone();
         for index in self.killed.clone() {
             let (found, _) = self.read_back(Some(index), &outcomes).await?;
             summary.read_back.push(found);
@@ -344,15 +323,11 @@ impl Run<'_> {
                     "leader, linearizable",
                 ),
             };
-            let (id, address) = {
-                let node = &self.group.nodes()[index];
-                (node.id, node.address)
-            };
+            let Node { id, address, .. } = self.group.nodes()[index];
             let progress = |done: usize| {
-                let [part, all] = [done, outcomes.len().max(1)]
-                    .map(|count| u32::try_from(count).map_or(f64::MAX, f64::from));
+                let part = done as f64 / outcomes.len().max(1) as f64;
                 let text = format!("{} from n{id}", grouped(done));
-                self.screen.show("reading", part / all, text);
+                self.screen.show("reading", part, text);
             };
 
             let input = self.load.input();
@@ -394,13 +369,20 @@ impl Run<'_> {
 }
 
 /// The highest commit index that any node reports. A view is `None` if its node does not answer.
-pub fn commit_of(views: &[Option<View>]) -> u64 {
+fn commit_of(views: &[Option<View>]) -> u64 {
     let commits = views.iter().flatten().map(|view| view.commit);
     commits.max().unwrap_or(0)
 }
 
+/// Waits until every node has applied the entries that are committed by now.
+pub(super) async fn catch_up(group: &mut Group) -> anyhow::Result<()> {
+    let commit = commit_of(&group.views().await);
+    let caught_up = group.wait(|views| have_caught_up(views, commit)).await;
+    caught_up.context("a node does not catch up").map(drop)
+}
+
 /// Whether all nodes answer and have applied the log up to `commit`.
-pub fn have_caught_up(views: &[Option<View>], commit: u64) -> bool {
+fn have_caught_up(views: &[Option<View>], commit: u64) -> bool {
     let has_applied = |view: &View| view.applied >= commit;
     views
         .iter()

@@ -7,12 +7,12 @@
 use core::net::SocketAddr;
 
 use anyhow::Context;
+use server_kit::process::unless_interrupted;
 
 use crate::admin::cluster::{self, Cluster, Report, moves::Limits};
 use crate::admin::recover::Consent;
 use crate::base::protocol::Protocol;
 use crate::chaos::demo::group::Group;
-use crate::chaos::demo::unless_interrupted;
 use crate::io::access::Access;
 
 /// Moves slots without a rate limit.

@@ -192,7 +192,7 @@ async fn kill_leaders(
 
 /// Reads all keys with `CLIENTS` concurrent readers, and compares them with the ledger.
 async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Findings> {
-    let outcomes = load.ledger().outcomes().to_vec();
+    let outcomes = load.ledger().outcomes.clone();
     // Reader `first` reads every `CLIENTS`-th write, starting at that number.
     let readers = (0..CLIENTS).map(|first| {
         let load = Arc::clone(load);

@@ -136,7 +136,7 @@ impl Input {
     /// Replaces the contents of `out` with the key of write `number`.
     pub fn key(&self, number: usize, out: &mut Vec<u8>) {
         let (line, round) = self.line(number);
-        let file = self.files.get(line.file).map_or("", String::as_str);
+        let file = &self.files[line.file];
         out.clear();
         // Writing into a vector cannot fail.
         let _ = write!(out, "{file}:{}:{round}", line.number);
@@ -159,10 +159,7 @@ impl Input {
 
 /// Collects the Markdown files below a directory, without hidden directories and build products.
 fn find_markdown_files(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
-    let Ok(entries) = fs::read_dir(directory) else {
-        return;
-    };
-    for entry in entries.flatten() {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
         let name = entry.file_name();
         let name = name.to_string_lossy();

@@ -51,17 +51,20 @@ pub struct Kill {
 /// The outcomes and latencies of all writes, and the outages that kills caused.
 #[derive(Debug)]
 pub struct Ledger {
-    outcomes: Vec<Outcome>,
-    acknowledged: usize,
-    unknown: usize,
-    refused: usize,
-    first_refusal: Option<String>,
+    /// The outcome of each write, by number.
+    pub(super) outcomes: Vec<Outcome>,
+    /// The number of acknowledged writes.
+    pub(super) acknowledged: usize,
+    /// The number of writes of unknown outcome.
+    pub(super) unknown: usize,
+    /// The number of refused writes, and the server's error for the first of them.
+    pub(super) refused: (usize, Option<String>),
     /// The latencies of acknowledged writes, in microseconds.
     latencies: Histogram<u64>,
     /// The latest kill of a leader, until a write sent after it is acknowledged.
     kill: Option<Kill>,
     /// How long each kill kept clients waiting.
-    outages: Vec<Duration>,
+    pub(super) outages: Vec<Duration>,
 }
 
 impl Default for Ledger {
@@ -71,8 +74,7 @@ impl Default for Ledger {
             outcomes: Vec::new(),
             acknowledged: 0,
             unknown: 0,
-            refused: 0,
-            first_refusal: None,
+            refused: (0, None),
             // The bounds are constants that the histogram accepts.
             latencies: latencies.expect("1 µs to 120 s at 3 digits is a valid range"),
             kill: None,
@@ -114,9 +116,9 @@ impl Ledger {
     /// Records that the server refused a write for good, with the error `text`.
     pub fn refuse(&mut self, pending: Pending, text: &[u8]) {
         self.settle(pending, Outcome::Refused);
-        self.refused += 1;
-        self.first_refusal
-            .get_or_insert_with(|| String::from_utf8_lossy(text).into_owned());
+        let (count, first) = &mut self.refused;
+        *count += 1;
+        first.get_or_insert_with(|| String::from_utf8_lossy(text).into_owned());
     }
 
     /// Sets the outcome of a write. Panics if it already has one.
@@ -142,43 +144,13 @@ impl Ledger {
     }
 
     /// How many writes were begun.
-    pub fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.outcomes.len()
-    }
-
-    /// Whether no write was begun.
-    pub fn is_empty(&self) -> bool {
-        self.outcomes.is_empty()
-    }
-
-    /// The number of acknowledged writes.
-    pub fn acknowledged(&self) -> usize {
-        self.acknowledged
-    }
-
-    /// The number of writes of unknown outcome.
-    pub fn unknown(&self) -> usize {
-        self.unknown
-    }
-
-    /// The number of refused writes, and the server's error for the first of them.
-    pub fn refused(&self) -> (usize, Option<&str>) {
-        (self.refused, self.first_refusal.as_deref())
     }
 
     /// A quantile of the latency of acknowledged writes; 0.5 is the median.
     pub fn latency(&self, quantile: f64) -> Duration {
         Duration::from_micros(self.latencies.value_at_quantile(quantile))
-    }
-
-    /// How long each failover kept clients waiting, in order.
-    pub fn outages(&self) -> &[Duration] {
-        &self.outages
-    }
-
-    /// The outcome of each write, by number.
-    pub fn outcomes(&self) -> &[Outcome] {
-        &self.outcomes
     }
 }
 
@@ -201,9 +173,9 @@ mod tests {
             Outcome::Refused,
             Outcome::Open,
         ];
-        assert_eq!(ledger.outcomes(), outcomes);
-        assert_eq!((ledger.acknowledged(), ledger.unknown()), (1, 1));
-        assert_eq!(ledger.refused(), (1, Some("ERR no")));
+        assert_eq!(ledger.outcomes, outcomes);
+        assert_eq!((ledger.acknowledged, ledger.unknown), (1, 1));
+        assert_eq!(ledger.refused, (1, Some("ERR no".into())));
         let median = ledger.latency(0.5).as_micros();
         assert!((5_000..5_010).contains(&median), "{median}");
     }
@@ -232,6 +204,6 @@ mod tests {
         assert!(ledger.is_waiting());
         ledger.acknowledge(late, at(12), at(710));
         assert!(!ledger.is_waiting());
-        assert_eq!(ledger.outages(), [Duration::from_millis(700)]);
+        assert_eq!(ledger.outages, [Duration::from_millis(700)]);
     }
 }

@@ -3,7 +3,6 @@
 //! In a terminal it shows a progress bar and a status line for each node, below a log of events.
 //! Elsewhere it prints only the events, as plain lines on the standard error.
 
-use core::time::Duration;
 use std::time::Instant;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
@@ -61,44 +60,34 @@ impl Screen {
     /// Shows that the fraction `part` of the activity `label` is done, with `text` after the bar.
     pub fn show(&self, label: &str, part: f64, text: String) {
         self.progress.set_prefix(label.to_owned());
-        // `Duration` only serves to scale an integer by a float without a cast.
-        let steps = Duration::from_secs(STEPS).mul_f64(part.clamp(0.0, 1.0));
-        self.progress.set_position(steps.as_secs());
+        self.progress
+            .set_position((STEPS as f64 * part.clamp(0.0, 1.0)) as u64);
         self.progress.set_message(text);
     }
 
     /// Shows the status that each node reports. `views` is in the order of `nodes`, with `None` for
     /// a node that does not answer.
     pub fn show_nodes(&self, nodes: &[Node], views: &[Option<View>]) {
-        let commit = views.iter().flatten().map(|view| view.commit).max();
+        let commit = super::commit_of(views);
         for ((bar, node), view) in self.nodes.iter().zip(nodes).zip(views) {
             bar.set_prefix(format!("n{}", node.id));
             bar.set_message(match view {
                 None => "down".to_owned(),
                 Some(view) => {
-                    let View {
-                        role,
-                        term,
-                        applied,
-                        ..
-                    } = view;
-                    let behind = grouped(view.behind(commit.unwrap_or(0)));
-                    let applied = grouped(applied);
+                    let View { role, term, .. } = view;
+                    let behind = grouped(view.behind(commit));
+                    let applied = grouped(view.applied);
                     format!("{role:<10} term {term:<4} applied {applied:>12}  behind {behind:>10}")
                 }
             });
         }
     }
-
-    /// Removes the bars. Printed lines stay.
-    pub fn clear(&self) {
-        // A terminal that cannot be written to shows no bars either.
-        let _ = self.bars.clear();
-    }
 }
 
 impl Drop for Screen {
+    /// Removes the bars. Printed lines stay.
     fn drop(&mut self) {
-        self.clear();
+        // A terminal that cannot be written to shows no bars either.
+        let _ = self.bars.clear();
     }
 }

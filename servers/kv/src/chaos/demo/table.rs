@@ -61,13 +61,12 @@ pub struct Summary {
 impl Summary {
     /// Summarises the writers' results. The caller adds the failovers and the read-backs.
     pub fn of(ledger: &Ledger, elapsed: Duration, rate: Option<u32>) -> Self {
-        let (refused, first_refusal) = ledger.refused();
         Self {
-            acknowledged: ledger.acknowledged(),
+            acknowledged: ledger.acknowledged,
             elapsed,
             rate,
-            unknown: ledger.unknown(),
-            refused: (refused, first_refusal.map(str::to_owned)),
+            unknown: ledger.unknown,
+            refused: ledger.refused.clone(),
             latency: [0.5, 0.99, 1.0].map(|quantile| ledger.latency(quantile)),
             ..Self::default()
         }
@@ -93,47 +92,41 @@ impl Summary {
             && !self.read_back.is_empty()
             && self.read_back.iter().all(complete)
     }
-
-    /// The acknowledged writes per second.
-    fn per_second(&self) -> u128 {
-        let acknowledged = u128::try_from(self.acknowledged).unwrap_or(u128::MAX);
-        let millis = self.elapsed.as_millis().max(1);
-        acknowledged.saturating_mul(1000) / millis
-    }
 }
 
 impl fmt::Display for Summary {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let row = |out: &mut fmt::Formatter<'_>, name: &str, value: &str, note: &str| {
+        let mut row = |name: &str, value: &str, note: &str| {
             let line = format!("  {name:<18}{value:>12}  {note}");
             writeln!(out, "{}", line.trim_end())
         };
 
-        let per_second = grouped(self.per_second());
+        let per_second =
+            grouped(self.acknowledged as u128 * 1000 / self.elapsed.as_millis().max(1));
         let seconds = self.elapsed.as_secs_f64();
         let limit = self.rate.map_or(String::new(), |rate| {
             format!(" of at most {}", grouped(rate))
         });
         let rate = format!("in {seconds:.1} s: {per_second} per second{limit}");
-        row(out, "acknowledged", &grouped(self.acknowledged), &rate)?;
+        row("acknowledged", &grouped(self.acknowledged), &rate)?;
 
         let took_place = format!(
             "answer lost with the connection; {} took place",
             grouped(self.unknown_found)
         );
         let note = if self.unknown == 0 { "" } else { &took_place };
-        row(out, "unknown", &grouped(self.unknown), note)?;
-        row(out, "lost", &grouped(self.lost()), "")?;
-        row(out, "read back wrong", &grouped(self.wrong()), "")?;
+        row("unknown", &grouped(self.unknown), note)?;
+        row("lost", &grouped(self.lost()), "")?;
+        row("read back wrong", &grouped(self.wrong()), "")?;
         if let (1.., Some(text)) = (self.refused.0, &self.refused.1) {
-            row(out, "refused", &grouped(self.refused.0), text)?;
+            row("refused", &grouped(self.refused.0), text)?;
         }
 
         for (name, latency) in ["latency p50", "latency p99", "latency max"]
             .iter()
             .zip(self.latency)
         {
-            row(out, name, &milliseconds(latency), "")?;
+            row(name, &milliseconds(latency), "")?;
         }
         for (failover, number) in self.failovers.iter().zip(1..) {
             let name = format!("failover {number}");
@@ -141,14 +134,13 @@ impl fmt::Display for Summary {
                 "without a leader: n{} killed {}",
                 failover.node, failover.circumstance
             );
-            row(out, &name, &milliseconds(failover.outage), &note)?;
+            row(&name, &milliseconds(failover.outage), &note)?;
         }
         for node in &self.read_back {
-            row(out, "read back", &grouped(node.found), &node.source)?;
+            row("read back", &grouped(node.found), &node.source)?;
         }
         for (bytes, number) in self.bytes_on_disk.iter().zip(1..) {
-            let note = format!("n{number}");
-            row(out, "on disk", &megabytes(*bytes), &note)?;
+            row("on disk", &megabytes(*bytes), &format!("n{number}"))?;
         }
         Ok(())
     }
@@ -157,14 +149,8 @@ impl fmt::Display for Summary {
 /// Formats a number with thousands separators.
 pub fn grouped(number: impl fmt::Display) -> String {
     let digits = number.to_string();
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
+    let groups = digits.as_bytes().rchunks(3).rev();
+    Vec::from_iter(groups.map(String::from_utf8_lossy)).join(",")
 }
 
 fn milliseconds(duration: Duration) -> String {

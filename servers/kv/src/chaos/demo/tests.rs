@@ -147,7 +147,7 @@ async fn write_and_read_back(nodes: Vec<SocketAddr>) -> (Arc<Load>, Findings) {
         ended.unwrap();
     }
 
-    let outcomes = load.ledger().outcomes().to_vec();
+    let outcomes = load.ledger().outcomes.clone();
     assert_eq!(outcomes.len(), WRITES);
     assert!(!outcomes.contains(&Outcome::Open));
     let found = read_back(last, ReadMode::Local, load.input(), &outcomes, |_| ()).await;
@@ -157,7 +157,7 @@ async fn write_and_read_back(nodes: Vec<SocketAddr>) -> (Arc<Load>, Findings) {
 #[tokio::test]
 async fn writes_to_an_honest_server_are_all_found() {
     let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::None).await]).await;
-    assert_eq!(load.ledger().acknowledged(), WRITES);
+    assert_eq!(load.ledger().acknowledged, WRITES);
     assert_eq!(
         findings,
         Findings {
@@ -178,14 +178,14 @@ async fn writers_follow_moved_and_skip_nodes_that_are_down() {
     let leader = serve(Misbehaviour::None).await;
     let follower = serve(Misbehaviour::Redirects(leader)).await;
     let (load, findings) = write_and_read_back(vec![down, follower, leader]).await;
-    assert_eq!(load.ledger().acknowledged(), WRITES);
+    assert_eq!(load.ledger().acknowledged, WRITES);
     assert_eq!(findings.found, WRITES);
 }
 
 #[tokio::test]
 async fn forgotten_writes_are_lost() {
     let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::Forgets).await]).await;
-    assert_eq!(load.ledger().acknowledged(), WRITES);
+    assert_eq!(load.ledger().acknowledged, WRITES);
     assert_eq!((findings.lost, findings.wrong), (WRITES / 100, 0));
     assert_eq!(findings.found, WRITES - WRITES / 100);
     assert!(findings.examples[0].ends_with("is missing"), "{findings:?}");
@@ -201,20 +201,23 @@ async fn distorted_writes_are_wrong() {
 async fn writes_without_an_answer_are_unknown_and_not_sent_again() {
     let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::Disconnects).await]).await;
     let ledger = load.ledger();
-    assert!(ledger.unknown() > 0);
-    assert_eq!(ledger.acknowledged() + ledger.unknown(), WRITES);
+    assert!(ledger.unknown > 0);
+    assert_eq!(ledger.acknowledged + ledger.unknown, WRITES);
     assert_eq!((findings.lost, findings.wrong), (0, 0));
-    assert_eq!(findings.found, ledger.acknowledged());
+    assert_eq!(findings.found, ledger.acknowledged);
     assert!(findings.unknown_found > 0);
 }
 
 #[tokio::test]
 async fn writes_refused_for_now_are_sent_again_and_those_for_good_are_not() {
     let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::LosesLeader).await]).await;
-    assert_eq!(load.ledger().acknowledged(), WRITES);
+    assert_eq!(load.ledger().acknowledged, WRITES);
     assert_eq!(findings.found, WRITES);
     let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::Refuses).await]).await;
     let ledger = load.ledger();
-    assert_eq!(ledger.refused(), (WRITES / 100, Some("MISCONF disk full")));
+    assert_eq!(
+        ledger.refused,
+        (WRITES / 100, Some("MISCONF disk full".into()))
+    );
     assert_eq!(findings.found, WRITES - WRITES / 100);
 }

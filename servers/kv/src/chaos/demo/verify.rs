@@ -5,7 +5,6 @@
 //! lost. A key with a value other than the one written is wrong, whatever the write's outcome. A
 //! write of unknown outcome may be present or not; those present are counted.
 
-use core::fmt::Write as _;
 use core::net::SocketAddr;
 use core::ops::Range;
 
@@ -82,10 +81,8 @@ impl Findings {
         };
 
         if self.examples.len() < EXAMPLES_MAX {
-            let mut example = String::new();
-            // Writing into a string cannot fail.
-            let _ = write!(example, "{} {failure}", key.escape_ascii());
-            self.examples.push(example);
+            self.examples
+                .push(format!("{} {failure}", key.escape_ascii()));
         }
     }
 }

@@ -67,12 +67,11 @@ impl Answer {
         };
         let mut words = text.split(|byte| *byte == b' ');
         match words.next().unwrap_or_default() {
-            b"MOVED" => {
-                let address = words
+            b"MOVED" => Self::Moved(
+                words
                     .nth(1)
-                    .and_then(|word| core::str::from_utf8(word).ok());
-                Self::Moved(address.and_then(|address| address.parse().ok()))
-            }
+                    .and_then(|word| str::from_utf8(word).ok()?.parse().ok()),
+            ),
             b"CLUSTERDOWN" | b"TRYAGAIN" | b"LOADING" | b"BUSY" => Self::TryAgain,
             b"UNCERTAIN" => Self::Uncertain,
             _ => Self::Refused(text.into()),
@@ -114,11 +113,7 @@ impl Load {
     /// Starts the writers. They exit after [`Load::stop`], once each of their writes has an
     /// outcome. Dropping the set aborts them.
     pub fn start(self: &Arc<Self>, writers: usize) -> JoinSet<()> {
-        let mut tasks = JoinSet::new();
-        for _ in 0..writers {
-            tasks.spawn(Arc::clone(self).write());
-        }
-        tasks
+        (0..writers).map(|_| Arc::clone(self).write()).collect()
     }
 
     /// Stops the writers from starting new writes.
@@ -149,7 +144,7 @@ impl Load {
         loop {
             let index = self.leader.load(Ordering::Relaxed);
             let mut sent = VecDeque::new();
-            let exit = match Connection::open(self.nodes[index % self.nodes.len()]).await {
+            let exit = match Connection::open(self.nodes[index]).await {
                 Ok(mut connection) => self.pump(&mut connection, &mut unsent, &mut sent).await,
                 Err(lost) => Err(lost),
             };
@@ -159,7 +154,9 @@ impl Load {
                 // A redirect to a known node is followed without a delay.
                 Ok(Exit::Redirected(Some(address))) if self.set_leader(address) => {}
                 Ok(Exit::Redirected(_)) | Err(_) => {
-                    self.mark_unknown(sent);
+                    for Sent { pending, .. } in sent {
+                        self.ledger().mark_unknown(pending);
+                    }
                     self.try_next_node(index);
                     sleep(RETRY_DELAY).await;
                 }
@@ -249,14 +246,6 @@ impl Load {
             self.input.value(pending.number, &mut value);
             connection.push([b"SET", &key[..], &value].into_iter());
             sent.push_back(Sent { pending, at });
-        }
-    }
-
-    /// Records an unknown outcome for the requests that were in flight on a broken connection.
-    fn mark_unknown(&self, sent: VecDeque<Sent>) {
-        let mut ledger = self.ledger();
-        for Sent { pending, .. } in sent {
-            ledger.mark_unknown(pending);
         }
     }
 

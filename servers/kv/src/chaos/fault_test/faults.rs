@@ -12,16 +12,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use proof_kit::Random;
 use tokio::time::{sleep, timeout};
 
 use super::clients::Clients;
 use super::network::{LinkFault, Network, OTHER_SHARDS};
 use crate::base::watch::wall_clock;
+use crate::chaos::demo::catch_up;
 use crate::chaos::demo::group::{CommandFailed, Group, WAIT_TIME_MAX};
 use crate::chaos::demo::screen::Screen;
-use crate::chaos::demo::{commit_of, have_caught_up};
 use crate::io::client::Connection;
 use resp::reply::Reply;
 
@@ -348,10 +348,7 @@ impl<'a> Faults<'a> {
         }
 
         self.commit_barrier().await?;
-        let commit = commit_of(&self.group.views().await);
-        let caught_up = self.group.wait(|views| have_caught_up(views, commit)).await;
-        caught_up.context("a node does not catch up")?;
-        Ok(())
+        catch_up(self.group).await
     }
 
     /// Commits a write that changes nothing. After that, every older write has either taken effect
