@@ -153,9 +153,7 @@ async fn run_on(
     let (networks, mut shards) = start(groups, protocol, &screen).await?;
     let guests = Guests::start(&options.guests, &groups::addresses(groups))?;
     let clients = Arc::new(Clients::new(groups::addresses(groups), options.stale_reads));
-    if options.check_early {
-        *clients.histories() = history::Histories::checking_early();
-    }
+    clients.histories().checks_early = options.check_early || options.stale_reads;
 
     let mut nemesis = Nemesis {
         groups: Vec::new(),
@@ -166,15 +164,13 @@ async fn run_on(
     for (index, (group, network)) in groups.iter_mut().zip(networks).enumerate() {
         let mut faults = Faults::new(group, network, Arc::clone(&clients), &screen);
         faults.choose(&options.faults);
-        if let Some(shards) = &shards {
-            faults
-                .set_shard(index + 1, &shards.home_keys[index])
-                .await?;
+        if shards.is_some() {
+            faults.set_shard(index + 1)?;
         }
         nemesis.groups.push(faults);
     }
     if let Some(shards) = &mut shards {
-        clients.histories().shard();
+        clients.histories().is_sharded = true;
         shards.create_markers().await?;
     }
 
@@ -216,8 +212,8 @@ async fn run_on(
         protocol,
         options: options.clone(),
         tally: clients.tally().clone(),
-        faults: sum(nemesis.groups.iter().map(Faults::counts)),
-        confirmed: sum(nemesis.groups.iter().map(Faults::confirmed)),
+        faults: sum(nemesis.groups.iter().map(|group| &group.counts)),
+        confirmed: sum(nemesis.groups.iter().map(|group| &group.confirmed)),
         moves: shards.map_or(0, |shards| shards.moves.get()),
     })
 }
@@ -254,9 +250,11 @@ impl fmt::Display for Report {
         )?;
 
         for (name, counts) in [("injected ", &self.faults), ("confirmed", &self.confirmed)] {
-            let faults = counts.iter();
-            let faults = faults.map(|(fault, count)| format!("{count} {fault}"));
-            let faults: Vec<String> = faults.collect();
+            let faults = Vec::from_iter(
+                counts
+                    .iter()
+                    .map(|(fault, count)| format!("{count} {fault}")),
+            );
             writeln!(formatter, "  {name}      {}", faults.join(", "))?;
         }
         if let Some(shards) = shards {
@@ -267,27 +265,26 @@ impl fmt::Display for Report {
             )?;
         }
 
-        let Tally {
-            answered,
-            unknown,
-            linearizable,
-            undecided,
-            ..
-        } = &self.tally;
-        let counts = [answered, unknown, linearizable, undecided].map(|count| grouped(*count));
-        let [answered, unknown, linearizable, undecided] = counts;
+        let tally = &self.tally;
+        let counts = [
+            tally.answered,
+            tally.unknown,
+            tally.linearizable,
+            tally.undecided,
+        ];
+        let [answered, unknown, linearizable, undecided] = counts.map(grouped);
         writeln!(
             formatter,
             "  answered       {answered}; {unknown} more have an unknown outcome"
         )?;
-        let pause = self.tally.longest_pause.as_secs_f64();
+        let pause = tally.longest_pause.as_secs_f64();
         writeln!(formatter, "  longest pause  {pause:.1} s")?;
         writeln!(
             formatter,
             "  histories      {linearizable} linearizable, {undecided} too long to check"
         )?;
 
-        match &self.tally.violation {
+        match &tally.violation {
             None => write!(formatter, "The history is linearizable."),
             Some(counterexample) => write!(
                 formatter,

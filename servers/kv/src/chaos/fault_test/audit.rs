@@ -106,21 +106,20 @@ fn check_converged(nodes: &[Node]) -> anyhow::Result<()> {
     check_partition(leaders.map(|node| &node.status.slots))?;
 
     // Every node knows the slots of every shard as that shard's own nodes report them.
-    for (node, other) in nodes
-        .iter()
-        .flat_map(|node| nodes.iter().map(move |other| (node, other)))
-    {
-        let hint = other
-            .status
-            .identity
-            .and_then(|(_, number)| node.status.shards.get(&number));
-        let here = node.address;
-        let there = other.address;
-        let slots = &other.status.slots;
-        ensure!(
-            hint.is_some_and(|hint| hint.slots == *slots),
-            "views disagree: {there} has {slots}, but {here} believes {hint:?}"
-        );
+    for node in nodes {
+        for other in nodes {
+            let hint = other
+                .status
+                .identity
+                .and_then(|(_, number)| node.status.shards.get(&number));
+            let here = node.address;
+            let there = other.address;
+            let slots = &other.status.slots;
+            ensure!(
+                hint.is_some_and(|hint| hint.slots == *slots),
+                "views disagree: {there} has {slots}, but {here} believes {hint:?}"
+            );
+        }
     }
 
     // One redirect is enough to reach a node that serves the key.

@@ -100,11 +100,7 @@ impl Clients {
             leaders: Default::default(),
             start: Instant::now(),
             stale_reads,
-            histories: Mutex::new(if stale_reads {
-                Histories::checking_early()
-            } else {
-                Histories::default()
-            }),
+            histories: Mutex::default(),
             tally: Mutex::default(),
             checks: Semaphore::new(cores),
             cores,
@@ -160,7 +156,7 @@ impl Clients {
             if let Some(history) = history {
                 self.check(history).await;
             }
-            if !self.histories().is_over() {
+            if !self.histories().is_over {
                 sleep(Duration::from_millis(rng.below(PAUSE_MILLIS_MAX))).await;
             }
         }
@@ -219,37 +215,37 @@ impl Clients {
         // The connection is put back only after a success or an abort. After a timeout, a late
         // reply would be mistaken for that of the next request.
         let index = leader.load(Ordering::Relaxed) % self.nodes.len();
-        let mut active = match connection.take() {
-            Some(existing) => existing,
-            None => match Connection::open(self.nodes[index]).await {
-                Ok(opened) => opened,
-                Err(_) => {
-                    self.change_leader(leader, index, None).await;
-                    return None;
-                }
-            },
+        let prepare = async {
+            let mut active = match connection.take() {
+                Some(existing) => existing,
+                None => Connection::open(self.nodes[index]).await.ok()?,
+            };
+            // A transaction commits only if its watched key is unchanged. So the read of that key
+            // must still hold at the commit, and is recorded as the transaction's first request.
+            let mut deed = Transaction(Vec::new());
+            if let Some(key) = &operation.watched {
+                deed.0
+                    .push(self.watch(operation.object, key, &mut active).await?);
+            }
+            Some((active, deed))
         };
-
-        // A transaction commits only if its watched key is unchanged. So the read of that key must
-        // still hold at the commit, and is recorded as the transaction's first request.
-        let watched_read = match &operation.watched {
-            Some(key) => match self.watch(operation.object, key, &mut active).await {
-                Some(watched_read) => Some(watched_read),
-                None => {
-                    self.change_leader(leader, index, None).await;
-                    return None;
-                }
-            },
-            None => None,
+        let Some((mut active, mut deed)) = prepare.await else {
+            self.change_leader(leader, index, None).await;
+            return None;
         };
 
         // In the record, `call` and `end` are the times of the request and of its reply, and `deed`
         // is the operation itself. An unknown outcome has neither an end nor replies.
         let call = self.now();
         let outcome = ask(&mut active, operation).await;
-        let end = self.now();
-        let answers = match outcome {
-            Outcome::Executed(answers) => answers.into_iter().map(Some).collect(),
+        let mut end = Some(self.now());
+        match outcome {
+            Outcome::Executed(answers) => {
+                *connection = Some(active);
+                self.note_answer();
+                deed.0
+                    .extend(requests(operation, answers.into_iter().map(Some)));
+            }
             Outcome::Aborted => {
                 *connection = Some(active);
                 return None;
@@ -260,28 +256,11 @@ impl Clients {
             }
             Outcome::Unknown => {
                 self.tally().unknown += 1;
-                let requests = watched_read
-                    .into_iter()
-                    .chain(requests(operation, vec![None; operation.commands.len()]));
-                let deed = Transaction(requests.collect());
                 self.change_leader(leader, index, None).await;
-                return Some(Timed {
-                    deed,
-                    call,
-                    end: None,
-                });
+                deed.0.extend(requests(operation, core::iter::repeat(None)));
+                end = None;
             }
-        };
-
-        *connection = Some(active);
-        self.note_answer();
-        let deed = Transaction(
-            watched_read
-                .into_iter()
-                .chain(requests(operation, answers))
-                .collect(),
-        );
-        let end = Some(end);
+        }
         Some(Timed { deed, call, end })
     }
 
@@ -297,14 +276,11 @@ impl Clients {
             Ok::<_, Lost>((watched, connection.receive(Outcome::of_command).await?))
         };
         let answers = timeout(REQUEST_TIMEOUT, answers).await.ok()?.ok()?;
-        let (Outcome::Executed(_), Outcome::Executed(mut seen)) = answers else {
+        let (Outcome::Executed(_), Outcome::Executed(seen)) = answers else {
             return None;
         };
 
-        let request = Request {
-            words: read_command(key).into_iter().map(str::to_owned).collect(),
-            answer: seen.pop(),
-        };
+        let request = Request::new(&read_command(key), seen.last().map(String::as_str));
         let deed = Transaction(vec![request.clone()]);
         let end = Some(self.now());
         self.histories().note(object, Timed { deed, call, end });
@@ -326,32 +302,26 @@ impl Clients {
         let follower = group_start + (leader + 1 + rng.index(NODES - 1)) % NODES;
         let mut connection = Connection::open(self.nodes[follower]).await.ok()?;
 
-        connection.push([&b"READONLY"[..]].into_iter());
-        let answers = async {
-            connection.send().await?;
-            connection.receive(|_| ()).await?;
-            Ok::<_, Lost>(ask(&mut connection, operation).await)
+        let asking = async {
+            connection.call(&[b"READONLY"], |_| ()).await.ok()?;
+            Some(ask(&mut connection, operation).await)
         };
-        match timeout(REQUEST_TIMEOUT, answers).await.ok()?.ok()? {
-            Outcome::Executed(answers) => {
-                let answers = answers.into_iter().map(Some).collect();
-                let deed = Transaction(requests(operation, answers).collect());
-                let end = Some(self.now());
-                Some(Timed { deed, call, end })
-            }
-            Outcome::Aborted | Outcome::Refused(_) | Outcome::Unknown => None,
-        }
+        let Outcome::Executed(answers) = timeout(REQUEST_TIMEOUT, asking).await.ok()?? else {
+            return None;
+        };
+
+        let deed = Transaction(requests(operation, answers.into_iter().map(Some)));
+        let end = Some(self.now());
+        Some(Timed { deed, call, end })
     }
 
     /// Counts a reply, and the pause since the previous reply to any client.
     fn note_answer(&self) {
         let now = Instant::now();
         let mut tally = self.tally();
-        let pause = tally
-            .last_answer
-            .map_or(Duration::ZERO, |last| now.saturating_duration_since(last));
-        tally.longest_pause = tally.longest_pause.max(pause);
-        tally.last_answer = Some(now);
+        if let Some(last) = tally.last_answer.replace(now) {
+            tally.longest_pause = tally.longest_pause.max(now - last);
+        }
         tally.answered += 1;
     }
 
@@ -371,14 +341,15 @@ impl Clients {
 }
 
 /// Pairs the commands of an operation with their replies, where those are known.
-fn requests(operation: &Operation, answers: Vec<Option<String>>) -> impl Iterator<Item = Request> {
+fn requests(operation: &Operation, answers: impl Iterator<Item = Option<String>>) -> Vec<Request> {
     let words = operation
         .commands
         .iter()
         .map(|command| command.words.clone());
-    let words: Vec<_> = words.collect();
-    let pairs = words.into_iter().zip(answers);
-    pairs.map(|(words, answer)| Request { words, answer })
+    words
+        .zip(answers)
+        .map(|(words, answer)| Request { words, answer })
+        .collect()
 }
 
 /// Sends an operation, inside `MULTI` and `EXEC` if it is a transaction, and waits for its outcome.
@@ -397,23 +368,20 @@ async fn ask(connection: &mut Connection, operation: &Operation) -> Outcome {
 
     let answering = async {
         connection.send().await?;
+        if !is_transaction {
+            return connection.receive(Outcome::of_command).await;
+        }
+
+        // `MULTI` and each queued command have a reply. A redirect among them aborts the
+        // transaction, and the reply to `EXEC` then lacks the address.
         let mut redirect = None;
-        if is_transaction {
-            // `MULTI` and each queued command have a reply. A redirect among them aborts the
-            // transaction, and the reply to `EXEC` then lacks the address.
-            for _ in 0..=operation.commands.len() {
-                let queued = connection.receive(Outcome::of_command).await?;
-                if let Outcome::Refused(Some(address)) = queued {
-                    redirect = Some(address);
-                }
+        for _ in 0..=operation.commands.len() {
+            let queued = connection.receive(Outcome::of_command).await?;
+            if let Outcome::Refused(Some(address)) = queued {
+                redirect = Some(address);
             }
         }
-        let outcome = if is_transaction {
-            connection.receive(Outcome::of_exec).await?
-        } else {
-            connection.receive(Outcome::of_command).await?
-        };
-        Ok::<_, Lost>(match outcome {
+        Ok(match connection.receive(Outcome::of_exec).await? {
             Outcome::Refused(None) => Outcome::Refused(redirect),
             outcome => outcome,
         })

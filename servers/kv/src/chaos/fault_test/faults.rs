@@ -13,17 +13,19 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::bail;
+use clap::ValueEnum;
 use proof_kit::Random;
 use tokio::time::{sleep, timeout};
 
 use super::clients::Clients;
 use super::network::{LinkFault, Network, OTHER_SHARDS};
+use super::shards::home_key;
+use crate::admin::cluster::shard::call;
 use crate::base::watch::wall_clock;
 use crate::chaos::demo::catch_up;
 use crate::chaos::demo::group::{CommandFailed, Group, WAIT_TIME_MAX};
 use crate::chaos::demo::screen::Screen;
 use crate::io::client::Connection;
-use resp::reply::Reply;
 
 /// The size of an injected clock jump.
 const DAY: Duration = Duration::from_secs(86_400);
@@ -38,7 +40,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 const JOIN_ATTEMPTS_MAX: usize = 3;
 
 /// A kind of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Fault {
     /// Kill a node with SIGKILL.
     Kill,
@@ -65,20 +67,11 @@ pub enum Fault {
 }
 
 /// The default faults. Only Linux can make the disk appear full to a running process.
-const FAULTS: &[Fault] = &[
-    Fault::Kill,
-    Fault::Stop,
-    Fault::Cut,
-    Fault::Deafen,
-    Fault::Silence,
-    Fault::Slow,
-    Fault::SetClock,
-    #[cfg(target_os = "linux")]
-    Fault::FillDisk,
-    Fault::Remove,
-    Fault::HandOver,
-    Fault::Clear,
-];
+fn default_faults() -> Vec<Fault> {
+    let mut faults = Fault::value_variants().to_vec();
+    faults.retain(|fault| cfg!(target_os = "linux") || *fault != Fault::FillDisk);
+    faults
+}
 
 impl fmt::Display for Fault {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -112,13 +105,13 @@ pub struct Faults<'a> {
     /// By how many milliseconds the clocks of all the group's nodes are ahead.
     skew: i64,
     /// The faults to choose from.
-    possible: &'a [Fault],
+    possible: Vec<Fault>,
     /// The active fault of each affected node, by node index.
     victims: BTreeMap<usize, Fault>,
     /// How often each fault was injected.
-    counts: BTreeMap<Fault, usize>,
+    pub(super) counts: BTreeMap<Fault, usize>,
     /// For each fault, how often the affected node itself reported it.
-    confirmed: BTreeMap<Fault, usize>,
+    pub(super) confirmed: BTreeMap<Fault, usize>,
 }
 
 impl<'a> Faults<'a> {
@@ -137,7 +130,7 @@ impl<'a> Faults<'a> {
             label: String::new(),
             unused_key: "none".into(),
             skew: 0,
-            possible: FAULTS,
+            possible: default_faults(),
             victims: BTreeMap::new(),
             counts: BTreeMap::new(),
             confirmed: BTreeMap::new(),
@@ -145,30 +138,20 @@ impl<'a> Faults<'a> {
     }
 
     /// Restricts the run to these faults, unless the list is empty.
-    pub fn choose(&mut self, faults: &'a [Fault]) {
+    pub fn choose(&mut self, faults: &[Fault]) {
         if !faults.is_empty() {
-            self.possible = faults;
+            self.possible = faults.to_vec();
         }
     }
 
-    /// How often each fault was injected.
-    pub const fn counts(&self) -> &BTreeMap<Fault, usize> {
-        &self.counts
-    }
-
-    /// How often the affected node itself reported a wrong clock or a full disk.
-    pub const fn confirmed(&self) -> &BTreeMap<Fault, usize> {
-        &self.confirmed
-    }
-
     /// Marks the group as shard `number`, and skews its clocks against those of other shards. The
-    /// shard must always own the slot of `unused_key`.
+    /// shard must always own the slot of its home key.
     ///
     /// # Errors
     /// A process has exited.
-    pub async fn set_shard(&mut self, number: usize, unused_key: &str) -> anyhow::Result<()> {
+    pub fn set_shard(&mut self, number: usize) -> anyhow::Result<()> {
         self.label = format!("shard {number}, ");
-        self.unused_key = unused_key.into();
+        self.unused_key = home_key(number);
         self.skew = SKEWS[number % SKEWS.len()];
         for index in 0..self.group.nodes().len() {
             self.group.set_clock(index, self.skew)?;
@@ -186,7 +169,7 @@ impl<'a> Faults<'a> {
     /// # Errors
     /// A process has exited by itself.
     pub async fn inject(&mut self, rng: &mut Random) -> anyhow::Result<()> {
-        let fault = rng.pick(self.possible);
+        let fault = rng.pick(&self.possible);
         let random_node = rng.index(self.group.nodes().len());
         // `chance` takes a probability in thousandths.
         let is_at_leader = rng.chance(600);
@@ -277,20 +260,14 @@ impl<'a> Faults<'a> {
         answer.is_some_and(|answer| answer == "OK" || answer.ends_with("is no member"))
     }
 
-    /// Sends a command to a node. Returns the reply as text, or `None` if none arrives in time.
+    /// Sends a command to a node. Returns the reply as text without the mark of its type, or `None`
+    /// if none arrives in time.
     async fn ask(&self, index: usize, words: &[&str]) -> Option<String> {
         let address = self.group.nodes()[index].address;
-        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         let asking = async {
             let mut connection = Connection::open(address).await.ok()?;
-            let text = |reply: &Reply<'_>| match reply {
-                Reply::Simple(text) | Reply::Error(text) => {
-                    String::from_utf8_lossy(text).into_owned()
-                }
-                Reply::Integer(value) => value.to_string(),
-                other => other.to_string(),
-            };
-            connection.call(&words, text).await.ok()
+            let reply = call(&mut connection, words).await.ok()?;
+            Some(reply.trim_start_matches(['+', '-', ':']).into())
         };
         timeout(OPERATOR_TIMEOUT, asking).await.ok()?
     }

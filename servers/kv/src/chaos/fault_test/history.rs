@@ -96,33 +96,20 @@ pub struct Histories {
     newest: u64,
     /// The `FLUSHALL` commands that may belong to a remaining history.
     clears: Vec<Clear>,
-    is_over: bool,
-    /// Whether objects get their final read as soon as they are retired.
-    checks_early: bool,
-    is_sharded: bool,
+    /// Whether the run is ending.
+    pub(super) is_over: bool,
+    /// Whether objects get their final read as soon as they are retired. Wrong replies are then
+    /// found sooner, but later losses are missed.
+    pub(super) checks_early: bool,
+    /// With shards, the keys of each object get one of [`TAGS`] hash tags, so that they share a
+    /// slot.
+    pub(super) is_sharded: bool,
 }
 
 impl Histories {
-    /// Histories that are checked at once: wrong replies are found sooner, but later losses are
-    /// missed.
-    pub fn checking_early() -> Self {
-        Self {
-            checks_early: true,
-            ..Self::default()
-        }
-    }
-
-    /// Switches to a sharded cluster: the keys of each later object get one of [`TAGS`] hash tags,
-    /// so that they share a slot.
-    pub fn shard(&mut self) {
-        self.is_sharded = true;
-    }
-
     /// The hash tag of an object's keys, if there are shards.
     pub fn tag(&self, object: u64) -> Option<usize> {
-        usize::try_from(object % TAGS as u64)
-            .ok()
-            .filter(|_| self.is_sharded)
+        self.is_sharded.then_some((object % TAGS as u64) as usize)
     }
 
     /// Generates a client's next operation. Returns `None` once the run is over and no final read
@@ -161,7 +148,7 @@ impl Histories {
         let tag = self.tag(id);
         let object = self.objects.entry(id).or_insert_with(|| Object {
             created: now,
-            names: Names::new(id).tagged(tag),
+            names: Names::new(id, tag),
             history: Vec::new(),
             begun: 0,
             in_flight: 0,
@@ -291,11 +278,6 @@ impl Histories {
             .retain(|clear| clear.over > oldest.unwrap_or(now));
     }
 
-    /// Whether the run is ending.
-    pub fn is_over(&self) -> bool {
-        self.is_over
-    }
-
     /// Ends the run: only the final reads are still started.
     pub fn finish(&mut self) {
         self.is_over = true;
@@ -305,25 +287,17 @@ impl Histories {
 
 /// The transaction that reads and deletes all keys of an object.
 fn final_read(object: u64, names: &Names) -> Operation {
-    let mut commands = names.full_reads();
-    commands.push(Command {
-        words: ["DEL".to_owned()].into_iter().chain(names.keys()).collect(),
-        ttl: None,
-    });
     Operation {
         object,
         watched: None,
-        commands,
+        commands: names.final_commands(),
         is_last: true,
     }
 }
 
 /// A transaction of one request with a known reply.
 pub fn single_request(words: &[&str], answer: &str) -> Transaction {
-    Transaction(vec![Request {
-        words: words.iter().map(|word| (*word).to_owned()).collect(),
-        answer: Some(answer.to_owned()),
-    }])
+    Transaction(vec![Request::new(words, Some(answer))])
 }
 
 /// Returns the record of the expiry that a command may cause, or `None` if it sets no short TTL.

@@ -47,6 +47,14 @@ pub struct Request {
 }
 
 impl Request {
+    /// A request with these words, and the reply if there was one.
+    pub fn new(words: &[&str], answer: Option<&str>) -> Self {
+        Self {
+            words: words.iter().map(|word| (*word).to_owned()).collect(),
+            answer: answer.map(str::to_owned),
+        }
+    }
+
     /// Whether the request makes the history of `key` depend on another key, so that it cannot be
     /// checked alone.
     pub fn entangles(&self, key: &str) -> bool {
@@ -78,12 +86,7 @@ impl Request {
     pub fn project(&self, key: &str) -> Option<Self> {
         let (name, keys) = self.words.split_first()?;
         let position = keys.iter().position(|word| word == key);
-        let reduced = |words: &[&str], answer: Option<&str>| {
-            Some(Self {
-                words: words.iter().map(|word| (*word).to_owned()).collect(),
-                answer: answer.map(str::to_owned),
-            })
-        };
+        let reduced = |words: &[&str], answer| Some(Self::new(words, answer));
 
         match (name.as_str(), position, self.answer.as_deref()) {
             ("FLUSHALL", ..) => Some(self.clone()),
@@ -112,11 +115,11 @@ impl Deed for Transaction {
 
     fn apply(&self, map: &Map) -> Option<Map> {
         let mut map = map.clone();
-        let mut answers = self.0.iter().map(|request| {
+        let is_right = self.0.iter().all(|request| {
             let words: Vec<&str> = request.words.iter().map(String::as_str).collect();
             request.agrees_with(&map.answer(&words))
         });
-        answers.all(|is_right| is_right).then_some(map)
+        is_right.then_some(map)
     }
 
     fn is_idle(&self) -> bool {
@@ -161,7 +164,7 @@ impl Map {
                 values.join("\n")
             }
             ["EXISTS", ref keys @ ..] => count(keys.iter().filter(|key| self.has(key)).count()),
-            ["STRLEN", key] => count(self.strings.get(key).map_or(0, |entry| entry.value.len())),
+            ["STRLEN", key] => count(self.get(key).map_or(0, str::len)),
             ["SET", key, value, ref options @ ..] => self.set(key, value, options),
             ["SETNX", key, value] => flag(self.set(key, value, &["NX"]) == "+OK"),
             ["SETEX" | "PSETEX", key, time, value] => self.set(key, value, &["PX", time]),
@@ -174,23 +177,19 @@ impl Map {
                 flag(is_new && self.set_all(pairs) == "+OK")
             }
             ["APPEND", key, more] => {
-                let value = self.strings.get(key).map(|entry| entry.value.clone());
-                let value = value.unwrap_or_default() + more;
+                let value = self.get(key).unwrap_or("").to_owned() + more;
                 self.set(key, &value, &["KEEPTTL"]);
                 count(value.len())
             }
             ["SETRANGE", key, "0", part] => {
-                let rest = self
-                    .strings
-                    .get(key)
-                    .and_then(|entry| entry.value.get(part.len()..));
+                let rest = self.get(key).and_then(|value| value.get(part.len()..));
                 let value = part.to_owned() + rest.unwrap_or_default();
                 self.set(key, &value, &["KEEPTTL"]);
                 count(value.len())
             }
             ["INCRBYFLOAT", key, by] => {
                 // All values are whole numbers.
-                let current = self.strings.get(key).map_or("0", |entry| &entry.value);
+                let current = self.get(key).unwrap_or("0");
                 let sum: f64 = [current, by]
                     .iter()
                     .filter_map(|text| text.parse::<f64>().ok())
@@ -309,7 +308,7 @@ impl Map {
 
     /// The first byte of a value. The bit commands keep each value a single letter.
     fn letter(&self, key: &str) -> Option<u8> {
-        self.strings.get(key)?.value.bytes().next()
+        self.get(key)?.bytes().next()
     }
 
     /// Adds `by` to the counter in the two lowest bits of a letter. Returns whether the key
@@ -325,51 +324,33 @@ impl Map {
         self.strings.contains_key(key)
     }
 
+    fn get(&self, key: &str) -> Option<&str> {
+        Some(&self.strings.get(key)?.value)
+    }
+
     fn value(&self, key: &str) -> String {
-        let entry = self.strings.get(key);
-        entry.map_or_else(|| "null".into(), |entry| entry.value.clone())
+        self.get(key).unwrap_or("null").into()
     }
 
     /// Executes `SET` with its options.
-    fn set(&mut self, key: &str, value: &str, mut options: &[&str]) -> String {
+    fn set(&mut self, key: &str, value: &str, options: &[&str]) -> String {
         let before = self.value(key);
         // Whether the command's condition holds, if it has one.
         let mut is_met = true;
         let mut wants_before = false;
         let mut ttl = None;
-        loop {
-            options = match options {
-                ["NX", rest @ ..] => {
-                    is_met = !self.has(key);
-                    rest
-                }
-                ["XX", rest @ ..] => {
-                    is_met = self.has(key);
-                    rest
-                }
-                ["IFEQ", value, rest @ ..] => {
-                    is_met = before == *value;
-                    rest
-                }
-                ["IFNE", value, rest @ ..] => {
-                    is_met = before != *value;
-                    rest
-                }
-                ["GET", rest @ ..] => {
-                    wants_before = true;
-                    rest
-                }
-                ["KEEPTTL", rest @ ..] => {
-                    ttl = self.strings.get(key).and_then(|entry| entry.ttl.clone());
-                    rest
-                }
+        let mut options = options.iter().copied();
+        while let Some(option) = options.next() {
+            match option {
+                "NX" => is_met = !self.has(key),
+                "XX" => is_met = self.has(key),
+                "IFEQ" => is_met = options.next() == Some(&before),
+                "IFNE" => is_met = options.next() != Some(&before),
+                "GET" => wants_before = true,
+                "KEEPTTL" => ttl = self.strings.get(key).and_then(|entry| entry.ttl.clone()),
                 // `EX`, `PX`, `EXAT` or `PXAT`.
-                [_, time, rest @ ..] => {
-                    ttl = Some((*time).to_owned());
-                    rest
-                }
-                [_] | [] => break,
-            };
+                _ => ttl = options.next().map(str::to_owned),
+            }
         }
 
         if is_met {
@@ -392,7 +373,7 @@ impl Map {
 
     /// Executes `INCRBY`. `by` is `None` if the increment is not a valid integer.
     fn add(&mut self, key: &str, by: Option<i64>) -> String {
-        let current = self.strings.get(key).map_or("0", |entry| &entry.value);
+        let current = self.get(key).unwrap_or("0");
         // Only the canonical spelling is an integer: no leading zeros, and no plus sign.
         let number = current
             .parse()

@@ -147,21 +147,14 @@ pub struct Names {
 }
 
 impl Names {
-    /// The generator for a new object.
-    pub const fn new(object: u64) -> Self {
+    /// The generator for a new object. A `tag` puts all its keys into the slot of that hash tag.
+    pub const fn new(object: u64, tag: Option<usize>) -> Self {
         Self {
             object,
-            tag: None,
+            tag,
             counter: 0,
             values: [0; VALUES],
         }
-    }
-
-    /// Puts all keys into the slot of a hash tag.
-    #[must_use]
-    pub const fn tagged(mut self, tag: Option<usize>) -> Self {
-        self.tag = tag;
-        self
     }
 
     /// The object's three keys, such as `12:a`, or `{5}12:a` with a hash tag.
@@ -173,19 +166,20 @@ impl Names {
         names.map(|key| format!("{tag}{}:{key}", self.object))
     }
 
-    /// The commands that read the full contents of the keys.
-    pub fn full_reads(&self) -> Vec<Command> {
+    /// The commands that read the full contents of the keys, and then delete them.
+    pub fn final_commands(&self) -> Vec<Command> {
         let keys = self.keys();
         let streams = keys.iter().filter(|key| key.ends_with(":stream"));
         let reads = keys
             .iter()
             .map(|key| read_command(key))
             .chain(streams.map(|key| vec!["XPENDING", key, "g"]));
+        let delete = vec!["DEL", &keys[0], &keys[1], &keys[2]];
         let command = |words: Vec<&str>| Command {
             words: words.into_iter().map(str::to_owned).collect(),
             ttl: None,
         };
-        reads.map(command).collect()
+        reads.chain([delete]).map(command).collect()
     }
 
     /// Generates a random command.

@@ -59,8 +59,6 @@ pub(super) struct Shards {
     shards: Vec<Shard>,
     /// The client addresses of all nodes, shard by shard.
     nodes: Vec<SocketAddr>,
-    /// For each shard, a key whose slot never moves.
-    pub(super) home_keys: Vec<String>,
     /// The sequence number of each marker's last id, and when its time to live was set.
     markers: [(u64, Instant); TAGS],
     /// The last known owner of each tag, as an index into `shards`.
@@ -74,7 +72,8 @@ fn marker(tag: usize) -> String {
     format!("{{{tag}}}marker")
 }
 
-fn home_key(shard: u16) -> String {
+/// A key of the shard with this number, whose slot never moves.
+pub(super) fn home_key(shard: usize) -> String {
     format!("home{shard}")
 }
 
@@ -88,24 +87,20 @@ impl Shards {
     pub(super) async fn form(groups: &[Group]) -> anyhow::Result<Self> {
         let mut cluster = groups::form_cluster(groups, &|_| ()).await?;
         let mut shards = Vec::new();
-        let mut home_keys = Vec::new();
-        for number in (1..).take(groups.len()) {
-            let key = home_key(number);
+        for number in (1_u16..).take(groups.len()) {
+            let key = home_key(number.into());
             // The tags are dealt out in turn. `shards.len()` is the index of this shard.
             let tags = (0..TAGS).filter(|tag| tag % groups.len() == shards.len());
             let slots = tags.map(slot_of).chain([slot(key.as_bytes())]).collect();
             cluster
                 .move_slots(&slots, number, groups::FULL_SPEED)
                 .await?;
-            home_keys.push(key);
             shards.push(cluster.shard(number)?.clone());
         }
 
-        let nodes = groups::addresses(groups);
         Ok(Self {
             shards,
-            nodes,
-            home_keys,
+            nodes: groups::addresses(groups),
             markers: [(0, Instant::now()); TAGS],
             owners: Default::default(),
             moves: Cell::new(0),
@@ -169,9 +164,7 @@ impl Shards {
     /// Checks that the shard with this index commits a write.
     pub(super) async fn check_serves(&self, index: usize) -> anyhow::Result<()> {
         let mut router = Router::new(self.nodes[index * NODES..][..NODES].to_vec());
-        let reply = router
-            .call_idempotent(&["DEL", &self.home_keys[index]])
-            .await;
+        let reply = router.call_idempotent(&["DEL", &home_key(index + 1)]).await;
         let reply = reply.unwrap_or_else(|error| error.to_string());
         ensure!(
             reply == ":0",

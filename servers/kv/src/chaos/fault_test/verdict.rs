@@ -7,6 +7,8 @@
 //! In a [`Record`], `deed` is the transaction, `call` the time of its request, and `end` the time
 //! of its reply, or `None` if the outcome is unknown. `is_idle` means read-only.
 
+use std::collections::BTreeSet;
+
 use proof_kit::linear::search::explain;
 use proof_kit::linear::{Deed, Timed};
 
@@ -50,9 +52,7 @@ fn shrink(history: &[Record]) -> Vec<Record> {
         .iter()
         .filter_map(|record| record.deed.0[0].words.get(1));
     // The first argument is usually a key. If it has spaces, it is a script.
-    let mut keys: Vec<&String> = first_arguments.filter(|word| !word.contains(' ')).collect();
-    keys.sort_unstable();
-    keys.dedup();
+    let mut keys = BTreeSet::from_iter(first_arguments.filter(|word| !word.contains(' ')));
     let requests = || history.iter().flat_map(|record| &record.deed.0);
     // A key that shares a command such as `RENAME` with another key cannot be checked alone.
     keys.retain(|key| !requests().any(|request| request.entangles(key)));
@@ -96,9 +96,8 @@ fn shrink(history: &[Record]) -> Vec<Record> {
 fn project(history: &[Record], key: &str) -> Vec<Record> {
     let mut history = history.to_vec();
     for record in &mut history {
-        let requests = core::mem::take(&mut record.deed.0);
+        let requests = record.deed.0.iter();
         record.deed.0 = requests
-            .iter()
             .filter_map(|request| request.project(key))
             .collect();
     }
