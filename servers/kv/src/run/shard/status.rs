@@ -16,7 +16,7 @@ use crate::replicate::gate;
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 use crate::state::operation::ShardChange;
-use crate::state::store::{ALL_SLOTS, Shard, Store, View};
+use crate::state::store::{ALL_SLOTS, Shard, Store, View, ranges};
 
 /// The ranges of slots that the shard with this view owns.
 pub(super) fn owned_slots(view: &View) -> impl Iterator<Item = Slots> {
@@ -30,18 +30,8 @@ pub(super) fn owned_slots(view: &View) -> impl Iterator<Item = Slots> {
 fn format_ranges(slots: impl Iterator<Item = Slots>) -> String {
     let mut all: Vec<_> = slots.collect();
     all.sort_by_key(|slots| slots.first);
-    // `run` is the range that is kept, and it absorbs `next`.
-    all.dedup_by(|next, run| {
-        let is_adjacent = run.last + 1 == next.first;
-        if is_adjacent {
-            run.last = next.last;
-        }
-        is_adjacent
-    });
-    all.into_iter()
-        .map(format_range)
-        .collect::<Vec<_>>()
-        .join(",")
+    let merged = ranges(all.into_iter().flat_map(Slots::iter));
+    Vec::from_iter(merged.into_iter().map(format_range)).join(",")
 }
 
 /// Answers `SHARD STATUS` with lines of `name:value`, as `INFO` does.
@@ -159,12 +149,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
     for id in live.iter().map(|peer| peer.id) {
         let group = map.shards.get(&id).cloned().unwrap_or_default();
         let leader = group.owner().map(address).unwrap_or_default();
-        let members = group
-            .nodes
-            .iter()
-            .map(address)
-            .collect::<Vec<_>>()
-            .join(",");
+        let members = Vec::from_iter(group.nodes.iter().map(address)).join(",");
         let slots = format_ranges(
             view.runs
                 .iter()
