@@ -38,7 +38,7 @@ use crate::state::operation::{Change, Operation};
 use crate::state::store::Store;
 
 /// The members of the restored group, and its relation to the group of the backup.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Plan {
     /// All members of the new group with their client addresses. Run the command at each of them,
     /// with the same file and list. The group takes no write until all of them have joined.
@@ -117,7 +117,6 @@ pub(super) fn predecessor(group: u64, store: &Store, last: (u64, u64)) -> Predec
 }
 
 /// A node that is to be restored.
-#[derive(Debug)]
 pub struct Target<'a> {
     /// Its data directory.
     pub directory: &'a Path,

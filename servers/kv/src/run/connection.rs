@@ -141,7 +141,7 @@ impl Drop for ClientGuard<'_> {
 }
 
 /// Whether a connection still takes requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Open,
     /// No more requests are taken, but pending replies are still sent.
@@ -149,7 +149,7 @@ enum State {
 }
 
 /// Why no more requests are taken for now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum Pause {
     /// No complete request is left to take.
     NothingLeft,

@@ -28,7 +28,6 @@ const HANDOVER_TIME_MAX: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The signals that ask the process to shut down.
-#[derive(Debug)]
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,

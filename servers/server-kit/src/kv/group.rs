@@ -44,7 +44,6 @@ impl fmt::Display for CommandFailed {
 impl core::error::Error for CommandFailed {}
 
 /// One node: its addresses, and the faults that it is under.
-#[derive(Debug)]
 pub struct Node {
     /// The node's id in the group.
     pub id: u64,
@@ -60,7 +59,6 @@ pub struct Node {
 }
 
 /// Three nodes and the temporary directory that holds their data.
-#[derive(Debug)]
 pub struct Group {
     program: PathBuf,
     nodes: Vec<Node>,

@@ -7,7 +7,7 @@ use core::net::SocketAddr;
 use crate::client::{Connection, Lost};
 
 /// A node's own view of the group.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
     /// The node's role, such as `leader` or `follower`.
     pub role: String,

@@ -191,7 +191,7 @@ pub fn check_partition<'a>(owned: impl Iterator<Item = &'a SlotSet> + Clone) -> 
 }
 
 /// Which shard to restore, and into which cluster.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Source {
     /// The backup. Only its manifest and this shard's file are read.
     #[arg(long, value_name = "DIRECTORY")]

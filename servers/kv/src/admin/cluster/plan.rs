@@ -14,7 +14,6 @@ use super::slots::SlotSet;
 use super::status::Number;
 
 /// Slots that go from one shard to another.
-#[derive(Clone, Debug)]
 pub(super) struct Transfer {
     pub(super) source: Number,
     pub(super) target: Number,

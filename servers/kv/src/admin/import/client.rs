@@ -47,7 +47,7 @@ pub struct Server {
 }
 
 /// One end of the import.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
     Source,
     Target,
@@ -67,7 +67,7 @@ pub(super) struct Side {
 }
 
 /// The slot map of one end. A server that is not a cluster is one master that owns all slots.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Map {
     pub(super) masters: Vec<Endpoint>,
     /// For each slot, the index of its owner in `masters`.

@@ -36,7 +36,7 @@ const RATE: u32 = 10_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The size of the demo.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
     /// Write this many keys before the fourth shard is added.
     #[arg(long, default_value_t = 30_000)]

@@ -26,7 +26,7 @@ const DEPTH_MAX: usize = 4;
 const README: &str = include_str!("../../../README.md");
 
 /// One line of the input, and its origin.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 struct Line {
     /// An index into `Input::files`.
     file: usize,
@@ -36,7 +36,7 @@ struct Line {
 }
 
 /// The lines from which writes are made. There is at least one.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Input {
     /// The files' names, as they appear in keys.
     files: Vec<String>,

@@ -31,7 +31,7 @@ pub enum Outcome {
 }
 
 /// A write whose outcome is not recorded yet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub struct Pending {
     /// The write's sequence number, from 0.
     pub number: usize,
@@ -40,7 +40,6 @@ pub struct Pending {
 }
 
 /// The moments just before and just after one kill of a leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kill {
     /// Just before the signal was sent.
     pub begun: Instant,
@@ -49,7 +48,6 @@ pub struct Kill {
 }
 
 /// The outcomes and latencies of all writes, and the outages that kills caused.
-#[derive(Debug)]
 pub struct Ledger {
     /// The outcome of each write, by number.
     pub(super) outcomes: Vec<Outcome>,

@@ -9,7 +9,7 @@ use core::time::Duration;
 use super::ledger::Ledger;
 
 /// One kill of a leader, and the outage that it caused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Failover {
     /// The node that was killed.
     pub node: u64,
@@ -21,7 +21,7 @@ pub struct Failover {
 }
 
 /// The result of reading all writes back from one node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct ReadBack {
     /// The node and the kind of read, as the table shows them.
     pub source: String,
@@ -34,7 +34,7 @@ pub struct ReadBack {
 }
 
 /// The results of a demo. `Display` formats them as a table.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Summary {
     /// Acknowledged writes.
     pub acknowledged: usize,

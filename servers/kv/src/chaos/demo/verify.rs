@@ -23,7 +23,7 @@ const BATCHES_MAX: usize = 8;
 const EXAMPLES_MAX: usize = 5;
 
 /// The consistency of the reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub enum ReadMode {
     /// The leader confirms its leadership before it replies.
     Linearizable,
@@ -32,7 +32,7 @@ pub enum ReadMode {
 }
 
 /// The result of comparing a node's keys with the ledger.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Findings {
     /// Acknowledged writes that were present.
     pub found: usize,

@@ -28,7 +28,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 const PACE_DELAY: Duration = Duration::from_millis(2);
 
 /// The state that all writers share.
-#[derive(Debug)]
 pub struct Load {
     input: Input,
     ledger: Mutex<Ledger>,

@@ -42,7 +42,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 const PAUSE_MILLIS_MAX: u64 = 4;
 
 /// The statistics of a run so far.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Tally {
     /// Requests and transactions that were answered.
     pub answered: usize,
@@ -61,7 +61,6 @@ pub struct Tally {
 }
 
 /// The state that all clients share.
-#[derive(Debug)]
 pub struct Clients {
     nodes: Vec<SocketAddr>,
     /// For each hash tag, the index in `nodes` of the presumed leader. Without shards, only the

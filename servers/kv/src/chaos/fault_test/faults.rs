@@ -92,7 +92,6 @@ impl fmt::Display for Fault {
 }
 
 /// A group and its active faults.
-#[derive(Debug)]
 pub struct Faults<'a> {
     group: &'a mut Group,
     network: Network,

@@ -35,7 +35,6 @@ const EXPIRY_TOLERANCE: u64 = 2_000_000;
 pub type Record = Timed<Transaction>;
 
 /// A client's next operation: a single command or a transaction.
-#[derive(Debug)]
 pub struct Operation {
     /// The object whose keys it uses.
     pub object: u64,
@@ -60,7 +59,6 @@ impl Operation {
 }
 
 /// Three keys whose history is checked as a whole.
-#[derive(Debug)]
 struct Object {
     /// When the object's first operation began.
     created: u64,
@@ -76,7 +74,6 @@ struct Object {
 }
 
 /// A `FLUSHALL`, which is part of the history of every object.
-#[derive(Debug)]
 struct Clear {
     record: Record,
     /// The time after which the `FLUSHALL` can no longer take effect, or `u64::MAX` while that is
@@ -87,7 +84,7 @@ struct Clear {
 }
 
 /// All histories that are not checked yet.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Histories {
     objects: BTreeMap<u64, Object>,
     /// The ids of the active objects. All others are retired.

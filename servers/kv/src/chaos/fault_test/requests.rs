@@ -125,7 +125,6 @@ const VALUE_STEP: u64 = 100;
 const SHORT_TTL_MILLIS: u64 = 40;
 
 /// A generated command that has not been sent yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
     /// The command's name and arguments.
     pub words: Vec<String>,
@@ -135,7 +134,6 @@ pub struct Command {
 }
 
 /// Generates the key names and the commands of one object.
-#[derive(Clone, Debug)]
 pub struct Names {
     object: u64,
     /// With shards, the hash tag that all the keys begin with.

@@ -23,7 +23,7 @@ const STEPS_MAX: u64 = 300_000;
 const SHRINKING_STEPS_MAX: u64 = 5_000;
 
 /// The result of a linearizability check.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Some order of the operations explains all replies.
     Linearizable,
