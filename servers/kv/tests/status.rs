@@ -53,6 +53,8 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     assert_eq!(lines.len(), 6, "{lines:?}");
     let release = server_kit::RELEASE.to_string();
     assert_eq!(row(&lines, nodes[first].id).unwrap()[14], release);
+    let version = format!("kv {} (release {release})\n", env!("CARGO_PKG_VERSION"));
+    assert_eq!(run(&["--version"]).stdout, version.as_bytes());
 
     nodes[other].kill();
     for number in 0..20 {
