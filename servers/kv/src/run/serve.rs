@@ -154,14 +154,9 @@ impl Service<'_> {
                 self.block(blocked)
             }
             Command::Write(Write::Blocking(key, change, block)) => {
+                let session = &*self.session;
                 let demands = &self.node.demands;
-                self.block(Blocked::pop(
-                    args,
-                    (key, change),
-                    block,
-                    self.session,
-                    demands,
-                ))
+                self.block(Blocked::pop(args, (key, change), block, session, demands))
             }
             Command::Write(write) => self.write(&write),
             Command::Read(read) => self.read(&read, args),
@@ -242,10 +237,8 @@ impl Service<'_> {
         let key = read.first_key();
         // A follower answers a read without a key itself, because a redirection needs a slot.
         if !self.is_local() && (key.is_some() || engine.leads()) {
-            served(
-                self.admission()
-                    .read(PendingRead::One(args.to_owned()), key),
-            )
+            let question = PendingRead::One(args.to_owned());
+            served(self.admission().read(question, key))
         } else if engine.lacks_data() {
             self.error(LOADING)
         } else {

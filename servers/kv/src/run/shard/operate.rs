@@ -175,13 +175,8 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
         }
         Shard::Pause(millis) => propose(node, ShardChange::Pause { millis }).await,
         Shard::Leave => {
-            propose(
-                node,
-                ShardChange::Remove {
-                    shard: own_view.own.id,
-                },
-            )
-            .await
+            let shard = own_view.own.id;
+            propose(node, ShardChange::Remove { shard }).await
         }
         Shard::Forget(shard) if Caller::of(node, shard).is_running().await => Err(format!(
             "ERR shard {shard} is not lost, because a node of it answers: use `kv cluster remove`, or \
