@@ -15,6 +15,7 @@ for_both! {
     #[slow] deletions_on_a_full_disk_free_space_without_a_further_write;
     #[slow] a_write_in_place_that_finds_the_disk_full_is_repeated;
     #[slow] a_torn_last_batch_is_dropped_and_logged;
+    #[slow] a_node_whose_journal_fails_exits_with_the_reason;
 }
 
 const BLOCK_BYTES: u64 = 4096;
@@ -207,4 +208,21 @@ fn a_torn_last_batch_is_dropped_and_logged(protocol: &str) {
     let log = node.log();
     let is_told = |line: &str| line.contains("dropped") && line.contains("segment-0000000001");
     assert!(log.lines().any(is_told), "{log}");
+}
+
+fn a_node_whose_journal_fails_exits_with_the_reason(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut node = Node::new(root.path(), 1);
+    node.found(protocol);
+    node.start();
+    wait_for("a leader", || node.leads().then_some(()));
+    let mut client = node.connect();
+    assert_eq!(client.call(&["SET", "key", "1"]), "+OK");
+    // A long value needs a new segment, which the journal then cannot note in its manifest.
+    let manifest = node.directory.join("journal");
+    fs::remove_file(&manifest).unwrap();
+    fs::create_dir(&manifest).unwrap();
+    assert_ne!(client.call(&["SET", "key", &"v".repeat(600_000)]), "+OK");
+    let said = node.last_words();
+    assert!(said.contains("the journal could not be written"), "{said}");
 }
