@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, bail, ensure};
 use clocks::Instant;
 use hashring::Key;
 use node_io::peer::tokio::dial;
@@ -38,7 +38,7 @@ use crate::state::operation::{Change, Operation};
 use crate::state::store::Store;
 
 /// The members of the restored group, and its relation to the group of the backup.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Plan {
     /// All members of the new group with their client addresses. Run the command at each of them,
     /// with the same file and list. The group takes no write until all of them have joined.
@@ -117,7 +117,6 @@ pub(super) fn predecessor(group: u64, store: &Store, last: (u64, u64)) -> Predec
 }
 
 /// A node that is to be restored.
-#[derive(Debug)]
 pub struct Target<'a> {
     /// Its data directory.
     pub directory: &'a Path,
@@ -303,8 +302,10 @@ fn bootstrap_raft(
 
     // Save the map as the snapshot at that entry, and compact the log up to it.
     while raft.poll_committed().is_some() {}
-    let last = raft.entry(raft.delivered()).map(|entry| entry.id);
-    let last = last.ok_or_else(|| anyhow!("the bootstrap node has no entry"))?;
+    let last = raft
+        .entry(raft.delivered())
+        .context("the bootstrap node has no entry")?
+        .id;
     let saved = directory.snapshots().save(&store.freeze(), last)?;
     raft.compact(last.index, saved.size, saved.checksum)?;
     directory.store(|folder| succession.store(folder, raft.group().value()))?;

@@ -20,7 +20,7 @@ mod peers;
 mod turns;
 
 use core::cell::{Cell, RefCell};
-use core::future::{Future, poll_fn};
+use core::future::poll_fn;
 use core::task::{Poll, Waker};
 use std::pin::pin;
 use std::rc::Rc;
@@ -57,17 +57,19 @@ use turns::Turns;
 const IDLE_TIME: core::time::Duration = core::time::Duration::from_secs(3600);
 
 /// The engine of one server, and the state that its tasks share.
-#[derive(Debug)]
 pub struct Node {
     engine: RefCell<Box<dyn Replica>>,
-    id: NodeId,
-    group: GroupId,
-    password: Option<Password>,
-    network: Network,
+    /// This node's id within its group.
+    pub(crate) id: NodeId,
+    pub(crate) group: GroupId,
+    /// The client password, if one is set.
+    pub(crate) password: Option<Password>,
+    /// The state that the node's peer connections share.
+    pub(crate) network: Network,
     /// The engine has had input since its last turn, or has work left.
     is_due: Cell<bool>,
     /// Wakes the event loop.
-    loop_waker: RefCell<Option<Waker>>,
+    loop_waker: RefCell<Waker>,
     /// Connections whose request found no room.
     stalled: RefCell<Vec<Waker>>,
     /// Connections whose request waits for this node to catch up. Room does not help them.
@@ -117,7 +119,7 @@ impl Node {
             password,
             network,
             is_due: Cell::new(true),
-            loop_waker: RefCell::default(),
+            loop_waker: RefCell::new(Waker::noop().clone()),
             stalled: RefCell::default(),
             postponed: RefCell::default(),
             failure: RefCell::default(),
@@ -135,26 +137,6 @@ impl Node {
         })
     }
 
-    /// This node's id within its group.
-    pub fn id(&self) -> NodeId {
-        self.id
-    }
-
-    /// The id of this node's group.
-    pub fn group(&self) -> GroupId {
-        self.group
-    }
-
-    /// The client password, if one is set.
-    pub fn password(&self) -> Option<&Password> {
-        self.password.as_ref()
-    }
-
-    /// The state that the node's peer connections share.
-    pub fn network(&self) -> &Network {
-        &self.network
-    }
-
     /// The node's metrics, in the text format of Prometheus.
     ///
     /// # Errors
@@ -163,14 +145,14 @@ impl Node {
         self.look(|engine| {
             // The peer layer counts refusals itself, so bring the metric up to its count.
             let refusals = &engine.metrics().refusals;
-            refusals.inc_by(self.network.peers().refusals() - refusals.get());
+            refusals.inc_by(self.network.peers.refusals() - refusals.get());
             engine.metrics().text(&engine.facts(), &self.usage(engine))
         })
     }
 
     /// The node's certificates, if it has any.
     pub(crate) fn tls(&self) -> Option<&Tls> {
-        match &self.network.peers().settings().security {
+        match &self.network.peers.settings().security {
             Security::Tls(tls) => Some(tls),
             _ => None,
         }
@@ -239,10 +221,8 @@ impl Node {
 
     /// Schedules a turn of the engine, after the tasks that are ready now.
     pub fn notify(&self) {
-        if !self.is_due.replace(true)
-            && let Some(waker) = self.loop_waker.borrow().as_ref()
-        {
-            waker.wake_by_ref();
+        if !self.is_due.replace(true) {
+            self.loop_waker.borrow().wake_by_ref();
         }
     }
 
@@ -263,7 +243,7 @@ impl Node {
 
     /// Wakes the tasks that have called `stall`.
     pub(super) fn wake_stalled(&self) {
-        let mut stalled = core::mem::take(&mut *self.stalled.borrow_mut());
+        let mut stalled = self.stalled.take();
         // The first task to be woken may take all the room again, so rotate the order.
         let shift = stalled.len().min(1);
         stalled.rotate_left(shift);
@@ -298,13 +278,7 @@ impl Node {
 
             // Wait for input to the engine, a report of the storage thread, or the deadline.
             poll_fn(|context| {
-                let mut loop_waker = self.loop_waker.borrow_mut();
-                if !loop_waker
-                    .as_ref()
-                    .is_some_and(|known| known.will_wake(context.waker()))
-                {
-                    *loop_waker = Some(context.waker().clone());
-                }
+                self.loop_waker.borrow_mut().clone_from(context.waker());
                 let mut is_due = self.is_due.get();
                 while let Poll::Ready(Some(done)) = reports.poll_recv(context) {
                     self.record_failure(self.engine.borrow_mut().report(done));
@@ -326,8 +300,7 @@ impl Node {
 
             // Run the turn. A write that is too long for one entry adds its next part to the log.
             self.look(|engine| engine.metrics().turns.inc());
-            let pumped = self.engine.borrow_mut().pump();
-            let has_room = pumped?;
+            let has_room = self.engine.borrow_mut().pump()?;
             let has_long_write_advanced = long::advance(&mut **self.engine.borrow_mut());
             turns.end();
             self.look(gate::after_turn);

@@ -86,7 +86,7 @@ impl Service<'_> {
         // The fallback is a copy of the previous request, kept to be forwarded if this node loses
         // its leadership. It is valid only while that request is the client's latest.
         if let Some(forwarder) = &mut forwarder {
-            forwarder.set_fallback(None);
+            forwarder.fallback = None;
         }
         if args.is_empty() {
             return PROCEED;
@@ -146,8 +146,7 @@ impl Service<'_> {
             // A local read on a node that still lacks its data does not block. It gets `LOADING`
             // from the ordinary read below.
             Command::Read(Read::Follow(follow, Some(block)))
-                if self.session.consistency() != Consistency::Local
-                    || !self.engine.common().may_lack_data() =>
+                if !self.is_local() || !self.engine.common().may_lack_data() =>
             {
                 let following = Rc::new(Following::new(&follow));
                 self.block(
@@ -204,10 +203,20 @@ impl Service<'_> {
         PROCEED
     }
 
+    /// Whether the client has sent `READONLY`, which allows stale reads from this node.
+    fn is_local(&self) -> bool {
+        self.session.consistency() == Consistency::Local
+    }
+
+    /// Answers with an error, and leaves an open transaction as it is.
+    fn error(&self, text: &str) -> Served {
+        self.reply(|encoder| encoder.error(text))
+    }
+
     /// Answers with an error, which also aborts an open transaction.
     fn refuse(&mut self, text: &str) -> Served {
         self.session.transaction.refuse();
-        self.reply(|encoder| encoder.error(text))
+        self.error(text)
     }
 
     /// Answers with a redirection to the leader, which also aborts an open transaction.
@@ -229,14 +238,14 @@ impl Service<'_> {
     fn read(&mut self, read: &Read<'_>, args: Args<'_>) -> Served {
         let engine = &*self.engine;
         let key = read.first_key();
-        match self.session.consistency() {
-            // A follower answers a read without a key itself, because a redirection needs a slot.
-            Consistency::Linearizable if key.is_some() || engine.leads() => {
-                let question = PendingRead::One(args.to_owned());
-                served(self.admission().read(question, key))
-            }
-            _ if engine.lacks_data() => self.reply(|encoder| encoder.error(LOADING)),
-            _ => self.reply(|encoder| answer::read(engine.store(), read, engine.time(), encoder)),
+        // A follower answers a read without a key itself, because a redirection needs a slot.
+        if !self.is_local() && (key.is_some() || engine.leads()) {
+            let question = PendingRead::One(args.to_owned());
+            served(self.admission().read(question, key))
+        } else if engine.lacks_data() {
+            self.error(LOADING)
+        } else {
+            self.reply(|encoder| answer::read(engine.store(), read, engine.time(), encoder))
         }
     }
 
@@ -261,7 +270,9 @@ impl Service<'_> {
         match command {
             Command::Session(command) => {
                 let mut out = Vec::new();
-                let next = self.session.answer(command, self.node.password(), &mut out);
+                let next = self
+                    .session
+                    .answer(command, self.node.password.as_ref(), &mut out);
                 encoder.encoded(&out);
                 if *command == Session::Reset {
                     self.client.subscriber.take();

@@ -36,7 +36,7 @@ const RATE: u32 = 10_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The size of the demo.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
     /// Write this many keys before the fourth shard is added.
     #[arg(long, default_value_t = 30_000)]
@@ -192,7 +192,7 @@ async fn kill_leaders(
 
 /// Reads all keys with `CLIENTS` concurrent readers, and compares them with the ledger.
 async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Findings> {
-    let outcomes = load.ledger().outcomes().to_vec();
+    let outcomes = load.ledger().outcomes.clone();
     // Reader `first` reads every `CLIENTS`-th write, starting at that number.
     let readers = (0..CLIENTS).map(|first| {
         let load = Arc::clone(load);

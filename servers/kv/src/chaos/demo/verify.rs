@@ -5,7 +5,6 @@
 //! lost. A key with a value other than the one written is wrong, whatever the write's outcome. A
 //! write of unknown outcome may be present or not; those present are counted.
 
-use core::fmt::Write as _;
 use core::net::SocketAddr;
 use core::ops::Range;
 
@@ -24,7 +23,7 @@ const BATCHES_MAX: usize = 8;
 const EXAMPLES_MAX: usize = 5;
 
 /// The consistency of the reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub enum ReadMode {
     /// The leader confirms its leadership before it replies.
     Linearizable,
@@ -33,7 +32,7 @@ pub enum ReadMode {
 }
 
 /// The result of comparing a node's keys with the ledger.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Findings {
     /// Acknowledged writes that were present.
     pub found: usize,
@@ -82,10 +81,8 @@ impl Findings {
         };
 
         if self.examples.len() < EXAMPLES_MAX {
-            let mut example = String::new();
-            // Writing into a string cannot fail.
-            let _ = write!(example, "{} {failure}", key.escape_ascii());
-            self.examples.push(example);
+            self.examples
+                .push(format!("{} {failure}", key.escape_ascii()));
         }
     }
 }

@@ -16,10 +16,10 @@ use crate::replicate::gate;
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 use crate::state::operation::ShardChange;
-use crate::state::store::{ALL_SLOTS, Shard, Store, View};
+use crate::state::store::{ALL_SLOTS, Shard, Store, View, ranges};
 
 /// The ranges of slots that the shard with this view owns.
-fn owned_slots(view: &View) -> impl Iterator<Item = Slots> {
+pub(super) fn owned_slots(view: &View) -> impl Iterator<Item = Slots> {
     view.runs
         .iter()
         .filter(|run| run.is_held)
@@ -30,18 +30,8 @@ fn owned_slots(view: &View) -> impl Iterator<Item = Slots> {
 fn format_ranges(slots: impl Iterator<Item = Slots>) -> String {
     let mut all: Vec<_> = slots.collect();
     all.sort_by_key(|slots| slots.first);
-    // `run` is the range that is kept, and it absorbs `next`.
-    all.dedup_by(|next, run| {
-        let is_adjacent = run.last + 1 == next.first;
-        if is_adjacent {
-            run.last = next.last;
-        }
-        is_adjacent
-    });
-    all.into_iter()
-        .map(format_range)
-        .collect::<Vec<_>>()
-        .join(",")
+    let merged = ranges(all.into_iter().flat_map(Slots::iter));
+    Vec::from_iter(merged.into_iter().map(format_range)).join(",")
 }
 
 /// Answers `SHARD STATUS` with lines of `name:value`, as `INFO` does.
@@ -61,13 +51,13 @@ pub(super) fn answer(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_
         .since_cross_slot()
         .map(|ago| ago.as_secs().to_string());
     line("cluster", &cluster.unwrap_or_default());
-    line("group", &format!("{:016x}", node.group().value()));
+    line("group", &format!("{:016x}", node.group.value()));
     line("leads", &u8::from(engine.leads()));
     line("keys", &store.len());
     line("bytes", &store.used_memory());
     line(
         "node",
-        &format!("{}@{}", node.id().value(), engine.settings().peer()),
+        &format!("{}@{}", node.id.value(), engine.settings().peer()),
     );
     line("crossed", &crossed.unwrap_or_default());
     if let Some(view) = store.view(None) {
@@ -85,14 +75,15 @@ pub(super) fn answer(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_
 
 /// Writes the fields that only a shard has.
 fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn Display)) {
-    let state = if engine.store().shard().is_some_and(|own| own.is_removed()) {
+    let shard = engine.store().shard();
+    let state = if shard.is_some_and(Shard::is_removed) {
         "removed"
     } else if gate::is_recovering(engine) {
         "recovering"
     } else {
         "serving"
     };
-    let parked = engine.store().shard().into_iter().flat_map(Shard::parked);
+    let parked = shard.into_iter().flat_map(Shard::parked);
     let parked = Vec::from_iter(parked.map(|(of, decision)| match decision {
         ShardChange::Take { .. } => (of, Phase::Given),
         _ => (of, Phase::Thawed),
@@ -134,11 +125,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
     );
     line("arriving", &view.incoming.len());
     // The arriving moves that their source has not decided yet, as `source=slots`.
-    let copies = engine
-        .store()
-        .shard()
-        .into_iter()
-        .flat_map(Shard::undecided);
+    let copies = shard.into_iter().flat_map(Shard::undecided);
     let copies = copies.map(|of| format!("{}={}", of.source, format_range(of.slots)));
     line("copies", &Vec::from_iter(copies).join(" "));
 
@@ -162,12 +149,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
     for id in live.iter().map(|peer| peer.id) {
         let group = map.shards.get(&id).cloned().unwrap_or_default();
         let leader = group.owner().map(address).unwrap_or_default();
-        let members = group
-            .nodes
-            .iter()
-            .map(address)
-            .collect::<Vec<_>>()
-            .join(",");
+        let members = Vec::from_iter(group.nodes.iter().map(address)).join(",");
         let slots = format_ranges(
             view.runs
                 .iter()
