@@ -163,12 +163,12 @@ fn run(command: Command) -> anyhow::Result<bool> {
         }
         Command::Completions(completions) => completions.print::<Arguments>()?,
         Command::Import(import) => import.run()?,
-        Command::Status { member } => {
-            print!(
-                "{}",
-                block_on(overview::table(&member.member, &member.access()?))?
-            );
-        }
+        // Print before the runtime ends, which waits for any name lookup that has timed out.
+        Command::Status { member } => block_on(async {
+            let table = overview::table(&member.member, &member.access()?).await?;
+            print!("{table}");
+            Ok(())
+        })?,
         Command::OkToStop { member, id, outage } => {
             let access = member.access()?;
             let asking = ok_to_stop::ask(&member.member, &access, id, outage.small_groups());
