@@ -3,7 +3,6 @@
 //! Each server works off its queue in order. Requests arrive whether or not earlier ones have been
 //! answered, so the queue of an overloaded server grows until the run ends.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -38,9 +37,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-load-balancing.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const SERVERS: usize = 10;
@@ -163,9 +159,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     Chart::new(title, lines)
         .with_labels("load, % of capacity", "99th percentile of latency, ms")
         .with_scale(Scale::LogLog)
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 fn answer(rows: &[Row], requests: u64) -> Result<()> {

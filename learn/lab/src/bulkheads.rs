@@ -2,7 +2,6 @@
 //! and graceful degradation.
 
 use std::ops::Range;
-use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, value_parser};
@@ -29,9 +28,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other arrivals.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-bulkheads.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const RUN_MS: u64 = 8_000;
@@ -236,7 +232,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     Chart::new(title, lines)
         .with_labels("time of arrival, ms", "requests served, %")
         .with_spans(vec![(start as f64, end as f64, "recommendations hang")])
-        .write(&arguments.output)?;
+        .write()?;
     let cascade = match (plain.checkouts_failed, bulkhead.checkouts_failed) {
         (0, 0) => "No: a worker was free for every checkout, even without the bulkhead.".into(),
         (without, 0) => format!(
@@ -277,6 +273,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--timeout 30ms: is a short timeout enough for the checkouts?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

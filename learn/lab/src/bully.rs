@@ -5,8 +5,6 @@
 
 mod cluster;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::{Args, value_parser};
 use clocks::Duration;
@@ -36,9 +34,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-bully.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const NAMES: [&str; 2] = ["bully", "ring"];
@@ -143,9 +138,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let title = "Messages from a leader's crash until all nodes know its successor";
     Chart::new(title, lines)
         .with_labels("nodes", "messages, median")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 fn answer(nodes: u64, failovers: &[Failovers; 2], [bully, ring]: &[Split; 2]) {

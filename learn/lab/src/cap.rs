@@ -8,8 +8,6 @@
 mod consistent;
 mod workload;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -31,9 +29,6 @@ pub(crate) struct Arguments {
     /// Nodes: 3 to 7, of which the largest minority is cut off.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=7))]
     hosts: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-cap.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// One step of the experiment, in which each client may ask once.
@@ -107,9 +102,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     );
     say("\nThe same with real processes, and with conflicts kept instead of lost:");
     say("  cargo run --release --bin mesh -- demo");
-    draw(arguments, &quorum, &at_once)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    draw(arguments, &quorum, &at_once)
 }
 
 /// The trade of latency against consistency, before the partition.
@@ -254,7 +247,7 @@ fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
     Chart::new(title, lines)
         .with_labels("time, ms", "requests in 100 ms")
         .with_spans(spans)
-        .write(&arguments.output)
+        .write()
 }
 
 const BIN: Duration = Duration::from_millis(100);

@@ -103,12 +103,13 @@ impl Chart {
         Self { spans, ..self }
     }
 
-    /// Draws it.
+    /// Draws it into the file that `--output` names.
     ///
     /// # Errors
     ///
     /// The file cannot be written.
-    pub(crate) fn write(&self, path: &Path) -> anyhow::Result<()> {
+    pub(crate) fn write(&self) -> anyhow::Result<()> {
+        let path = crate::report::picture();
         self.draw(path)
             .map_err(|error| anyhow::anyhow!("{}: {error}", path.display()))
     }

@@ -9,7 +9,7 @@ mod picture;
 mod world;
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -17,7 +17,7 @@ use clocks::trace::{Event, History};
 use clocks::vector::Dense;
 use clocks::{Canonical, Causality, hybrid, lamport};
 
-use crate::report::{Table, conclude, raw, say};
+use crate::report::{self, Table, conclude, raw, say};
 use crate::summary::{Summary, ms, percent};
 use judge::Tally;
 use world::{Happened, Setting};
@@ -46,11 +46,9 @@ pub(crate) struct Arguments {
     /// Histories for each row of the tables.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..))]
     stories: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-clocks.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
     /// Where a log for ShiViz goes.
-    #[arg(long)]
+    // The help lists it after `--output`, which is added last.
+    #[arg(long, display_order = 100)]
     log: Option<PathBuf>,
 }
 
@@ -129,10 +127,10 @@ fn show<const N: usize>(arguments: &Arguments) -> Result<Tally> {
     let names = std::array::from_fn::<_, N, _>(|process| names[process]);
     let history = History::new(names, &events);
     raw(format_args!("\n{}", history.text()));
-    write(&arguments.output, &picture::stamped(names, &events, chosen))?;
+    write(report::picture(), &picture::stamped(names, &events, chosen))?;
     say(format_args!(
         "picture: {}, around event {chosen}",
-        arguments.output.display()
+        report::picture().display()
     ));
     if let Some(path) = &arguments.log {
         write(path, &history.shiviz().to_string())?;
@@ -153,7 +151,7 @@ fn telling<const N: usize>(events: &[Event<Happened, N>]) -> usize {
         .map_or(0, |(place, _)| place)
 }
 
-fn write(path: &PathBuf, text: &str) -> Result<()> {
+fn write(path: &Path, text: &str) -> Result<()> {
     fs::write(path, text).with_context(|| path.display().to_string())
 }
 

@@ -7,8 +7,6 @@
 
 mod banks;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use banks::{Outcome, Protocol, Trouble, pay};
 use clap::Args;
@@ -34,9 +32,6 @@ pub(crate) struct Arguments {
     /// For how long the coordinator is down, or a link cut. A bare number is milliseconds.
     #[arg(long, default_value = "1s", value_parser = time::millis(1..=60_000))]
     away: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-commit.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const PROTOCOLS: [(Protocol, &str); 3] = [
@@ -141,9 +136,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     draw(
         arguments,
         [two_phase, three_phase, paxos].map(|row| &row.0[..]),
-    )?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    )
 }
 
 /// How many payments are in doubt, after so much time.
@@ -167,7 +160,7 @@ fn draw(arguments: &Arguments, payments: [&[Outcome]; 3]) -> Result<()> {
             time::in_ms(arguments.away),
             "the coordinator is gone",
         )])
-        .write(&arguments.output)
+        .write()
 }
 
 #[cfg(test)]

@@ -4,8 +4,6 @@
 //! Clients continuously submit commands to any node that believes it is leader, so a gap between
 //! two decisions is caused by the protocol alone.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, bail};
 use clap::Args;
 use clocks::Duration;
@@ -34,9 +32,6 @@ pub(crate) struct Arguments {
     /// Raft's shortest election timeout, and a Paxos election round. A bare number is milliseconds.
     #[arg(long, default_value = "100ms", value_parser = time::millis(100..=5_000))]
     timeout: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-compare.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Clients ask this often, in microseconds.
@@ -325,9 +320,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let title = "After a leader crash: the pause follows from the timeout settings";
     Chart::new(title, lines)
         .with_labels("ms since the crash", "decisions")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 /// What the lines say: trouble, pause and messages for each decision, Raft before Paxos.
@@ -385,7 +378,6 @@ mod tests {
             seed: 1,
             latency: Duration::from_millis(1),
             timeout: Duration::from_millis(100),
-            output: PathBuf::new(),
         };
         Course::all::<L>(&arguments, trouble).unwrap()
     }

@@ -13,8 +13,6 @@ mod replica;
 mod runs;
 mod walkthrough;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -45,9 +43,6 @@ pub(crate) struct Arguments {
     /// The longest time from reading the document to saving it. A bare number is milliseconds.
     #[arg(long, default_value = "4s", value_parser = time::millis(0..=3_600_000))]
     typing: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-conflicts.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Other clocks that the last writer is tried with, in milliseconds.
@@ -119,7 +114,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--typing 0: what remains if each edit is saved right after its read?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
@@ -221,7 +215,7 @@ fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Resul
             "edits or versions, mean of all histories",
         )
         .with_spans(spans)
-        .write(&arguments.output)
+        .write()
 }
 
 #[cfg(test)]

@@ -5,8 +5,6 @@
 
 mod database;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use clocks::Duration;
@@ -32,9 +30,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-deadlock.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const POLICIES: [(Policy, &str); 6] = [
@@ -104,9 +99,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     );
     Chart::new(title, lines)
         .with_labels("time, s", "committed transactions")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 fn answer([wait, timeout, detect, die, wound, ordered]: &[Tally; 6]) {
@@ -178,7 +171,6 @@ mod tests {
                 locks: 12,
                 timeout: Duration::from_millis(20),
                 seed,
-                output: PathBuf::new(),
             };
             for (policy, name) in POLICIES {
                 let commits = database::run(&arguments, policy).commits;

@@ -5,8 +5,6 @@
 //! the vote splits, and the election is repeated. This is the experiment of `[Ongaro14 §9.3]`, run
 //! over a range of latencies.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -38,9 +36,6 @@ pub(crate) struct Arguments {
     /// The shortest election timeout; the longest is twice that. A bare number is milliseconds.
     #[arg(long, default_value = "150ms", value_parser = time::millis(10..=60_000))]
     timeout: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-election.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// What one election was like.
@@ -122,9 +117,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     );
     Chart::new(title, vec![median, high, commits])
         .with_labels("one-way latency (ms)", "time since the crash, ms")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 /// What the sweep says; the first latency is taken for a fast network, the last for a slow one.
@@ -229,7 +222,6 @@ mod tests {
             seed: 1,
             hosts: 5,
             timeout: Duration::from_millis(150),
-            output: PathBuf::new(),
         }
     }
 

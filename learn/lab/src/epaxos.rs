@@ -7,8 +7,6 @@ mod replicas;
 pub(crate) mod sites;
 mod world;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::{Args, ValueEnum as _, value_parser};
 
@@ -34,9 +32,6 @@ pub(crate) struct Arguments {
     /// Another number gives other times and keys.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-epaxos.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Percentages of the commands that write the shared key.
@@ -110,9 +105,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     say("\nAll sites, by share of conflicts:");
     by_conflicts(&rows).print();
     answer(&rows, leader as usize);
-    chart(&rows).write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    chart(&rows).write()
 }
 
 fn by_site(row: &Comparison) -> Table {

@@ -5,8 +5,6 @@
 
 mod service;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 
@@ -32,9 +30,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-idempotency.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const DESIGNS: [(Design, &str); 4] = [
@@ -106,9 +101,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     answer([0, 1, 2, 3].map(|index| &rows[index]));
     Chart::new("Payments that were not charged exactly once", lines)
         .with_labels("lost requests and replies, %", "payments, %")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 fn answer([single, plain, memory, sessions]: [&Tally; 4]) {

@@ -5,8 +5,6 @@
 
 mod edge;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::{Args, ValueEnum as _, value_parser};
 use clocks::Duration;
@@ -45,9 +43,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-locality.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Each region is home to 2 to this power keys.
@@ -226,9 +221,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "requests from the key's home region, %",
             "mean read latency, ms",
         )
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 fn answer(

@@ -6,8 +6,6 @@
 //! tokens. Where it cannot, STONITH ("shoot the other node in the head") powers the old holder off
 //! instead.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::{Duration, Instant};
@@ -38,9 +36,6 @@ pub(crate) struct Arguments {
     /// The longest pause of a client. A bare number is milliseconds.
     #[arg(long, default_value = "300ms", value_parser = time::millis(1..=60_000))]
     pause: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-locks.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// The rates of paused turns, per thousand.
@@ -185,9 +180,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--clients 2: does the lock lose more or less?",
         ],
     );
-    draw(arguments, &rows)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    draw(arguments, &rows)
 }
 
 fn total(arguments: &Arguments, guard: Guard, paused: u64) -> Result<Figures> {
@@ -379,7 +372,7 @@ fn draw(arguments: &Arguments, rows: &[[Figures; 4]; PAUSED.len()]) -> Result<()
     let title = format!("{} clients change one file", arguments.clients);
     Chart::new(title, lines)
         .with_labels("turns with a pause, %", "changes lost, of 1,000")
-        .write(&arguments.output)
+        .write()
 }
 
 #[cfg(test)]
@@ -393,7 +386,6 @@ mod tests {
             clients: 4,
             lease: Duration::from_millis(lease),
             pause: Duration::from_millis(300),
-            output: PathBuf::new(),
         }
     }
 

@@ -35,13 +35,16 @@ mod traitors;
 mod truetime;
 mod zab;
 
-use clap::{Parser, Subcommand};
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 /// Experiments on distributed systems, run and measured in deterministic simulation.
 ///
 /// The same seeds give the same numbers on every machine. Time is simulated.
 #[derive(Parser, Debug)]
-#[command(version)]
+#[command(version, mut_subcommands = with_output)]
 struct Arguments {
     /// How tables are written.
     #[arg(long, global = true, value_enum, default_value_t)]
@@ -146,15 +149,33 @@ enum Word {
     Streams(streams::Arguments),
 }
 
+/// Gives an experiment the option that all of them have.
+fn with_output(experiment: Command) -> Command {
+    let name = experiment.get_name();
+    let default: &str = format!("lab-{name}.svg").leak();
+    let help = match name {
+        "partition" => "Where the picture of the first of them goes",
+        _ => "Where the picture goes",
+    };
+    let output = Arg::new("OUTPUT").short('o').long("output").help(help);
+    experiment.arg(output.default_value(default).value_parser(chart::picture))
+}
+
 fn main() -> anyhow::Result<()> {
     simulator::pipe::end_with_reader();
-    let Arguments { format, word } = Arguments::parse();
-    report::choose(format);
+    let matches = Arguments::command().get_matches();
+    let Arguments { format, word } = Arguments::from_arg_matches(&matches)?;
+    let picture = matches
+        .subcommand()
+        .and_then(|(_, it)| it.get_one("OUTPUT"));
+    let picture: &PathBuf = picture.context("name an experiment")?;
+    report::choose(format, picture.clone());
     match word {
         Word::Election(arguments) => election::main(&arguments),
         Word::Partition(arguments) => partition::main(&arguments),
         Word::Cap(arguments) => cap::main(&arguments),
-        Word::Clocks(arguments) => clocks::main(&arguments),
+        // It names its picture where it shows the history.
+        Word::Clocks(arguments) => return clocks::main(&arguments),
         Word::Conflicts(arguments) => conflicts::main(&arguments),
         Word::Quorums(arguments) => quorums::main(&arguments),
         Word::Paxos(arguments) => paxos::main(&arguments),
@@ -181,7 +202,9 @@ fn main() -> anyhow::Result<()> {
         Word::Sharding(arguments) => sharding::main(&arguments),
         Word::Bulkheads(arguments) => bulkheads::main(&arguments),
         Word::Streams(arguments) => streams::main(&arguments),
-    }
+    }?;
+    report::say(format_args!("\npicture: {}", picture.display()));
+    Ok(())
 }
 
 #[test]

@@ -6,8 +6,6 @@
 mod group;
 mod watch;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::Args;
 use membership_core::phi::Phi;
@@ -30,9 +28,6 @@ pub(crate) struct Arguments {
     /// The seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-members.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// What is compared: a name, and the detector for each of its settings.
@@ -100,9 +95,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     say("");
     group::tell(members, seed)?;
     answer(arguments, &all);
-    draw(arguments)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    draw(arguments)
 }
 
 /// What the lines of the table say.
@@ -183,7 +176,7 @@ fn draw(arguments: &Arguments) -> Result<()> {
     Chart::new(title, KINDS.map(line).into())
         .with_labels("time to detect a crash, ms", "false alarms per hour")
         .with_scale(Scale::LogLog)
-        .write(&arguments.output)
+        .write()
 }
 
 #[cfg(test)]

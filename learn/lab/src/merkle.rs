@@ -3,8 +3,6 @@
 mod hash_tree;
 mod methods;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use proof_kit::random::{Random, Stream};
@@ -26,9 +24,6 @@ pub(crate) struct Arguments {
     /// Another seed changes other keys.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-merkle.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const DIFFERENCES: [usize; 4] = [1, 10, 100, 1_000];
@@ -88,7 +83,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     Chart::new(title, lines.into())
         .with_labels("keys that differ", "bytes exchanged")
         .with_scale(Scale::LogLog)
-        .write(&arguments.output)?;
+        .write()?;
     conclude(
         [
             ("What does it take to find one key?", verdicts[0].clone()),
@@ -103,7 +98,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--adjacent: which method gains when the differences are neighbours?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 

@@ -5,8 +5,6 @@
 //! yet. Safety does not rest on having a single leader: a commit needs a majority, and any two
 //! majorities intersect, `[Ongaro14 §3.6]`. The old leader steps down when no quorum responds.
 
-use std::path::PathBuf;
-
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -34,9 +32,6 @@ pub(crate) struct Arguments {
     /// How long the partition lasts. A bare number is milliseconds.
     #[arg(long, default_value = "1s", value_parser = time::millis(1..=60_000))]
     cut: Duration,
-    /// Where the picture of the first of them goes.
-    #[arg(short, long, default_value = "lab-partition.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const TIMEOUT: Duration = Duration::from_millis(150);
@@ -102,7 +97,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--hosts 4: which side goes on now, and why?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
@@ -310,7 +304,7 @@ fn draw(arguments: &Arguments, samples: &[Sample]) -> Result<()> {
     Chart::new(title, lines)
         .with_labels("time since the partition began, ms", "commands")
         .with_spans(vec![(0.0, time::in_ms(arguments.cut), "partition")])
-        .write(&arguments.output)
+        .write()
 }
 
 #[cfg(test)]
@@ -324,7 +318,6 @@ mod tests {
             seed: 1,
             hosts: 5,
             cut: Duration::from_secs(1),
-            output: PathBuf::new(),
         };
         for seed in 1..10 {
             let (cut, samples) = run(&arguments, seed).unwrap();

@@ -12,8 +12,6 @@ pub(crate) mod network;
 mod timeout;
 mod walkthrough;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::Args;
 use clocks::Duration;
@@ -46,9 +44,6 @@ pub(crate) struct Arguments {
     #[arg(long, num_args = 1.., value_delimiter = ',', default_value = "1ms,5ms,10ms,20ms,40ms",
         value_parser = time::micros(10..=45_000))]
     latencies: Vec<Duration>,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-paxos.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// The default latency and the duration of a write, in microseconds.
@@ -135,9 +130,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let title = "Time until a value is chosen, by backoff (duels are stopped after 10 s)";
     Chart::new(title, lines.into())
         .with_labels("proposers", "time until a value is chosen, ms")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 /// What the row with the longest duels shows. A row has fixed backoff first, then random backoff.

@@ -4,7 +4,6 @@ mod keys;
 mod network;
 
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 
 use anyhow::Result;
 use chains::stake::{Config, Evidence, Offence, SignedVote};
@@ -23,9 +22,6 @@ pub(crate) struct Arguments {
     /// Another seed draws other proposers.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-proof-of-stake.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const SIDES: [&str; 2] = ["west", "east"];
@@ -126,7 +122,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     Chart::new(title, lines)
         .with_labels("slot", "height, blocks")
         .with_spans(spans)
-        .write(&arguments.output)?;
+        .write()?;
     conclude(
         [
             (
@@ -144,7 +140,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--byzantine 0: what stops in the partition, and what goes on?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 

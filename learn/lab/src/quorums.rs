@@ -9,8 +9,6 @@ mod runs;
 mod walkthrough;
 mod world;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -40,9 +38,6 @@ pub(crate) struct Arguments {
     /// Lost messages per thousand.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=500))]
     loss: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-quorums.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Runs it.
@@ -73,7 +68,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ));
     let apart = compare(&Setting { cut, ..whole })?;
     let broken = check(&whole)?;
-    draw(arguments, &whole)?;
+    draw(&whole)?;
     let [all, _, majority, one, ..] = choices(nodes);
     let (missed, reads) = (&at_once[3], &apart[3]);
     conclude(
@@ -112,7 +107,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--loss 200: do lost messages cost reads or writes more?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
@@ -218,7 +212,7 @@ fn times(times: &[u64]) -> String {
 }
 
 /// Plots how soon after its acknowledgement a write is visible to all reads.
-fn draw(arguments: &Arguments, setting: &Setting) -> Result<()> {
+fn draw(setting: &Setting) -> Result<()> {
     // Those that overlap miss nothing; one of them is shown beside the others.
     let [_, _, majorities, one, writes, reads] = choices(setting.nodes);
     let choices = [one, reads, writes, majorities];
@@ -244,7 +238,7 @@ fn draw(arguments: &Arguments, setting: &Setting) -> Result<()> {
             "ms since the last write was acknowledged",
             "stale reads per 1,000",
         )
-        .write(&arguments.output)
+        .write()
 }
 
 #[cfg(test)]

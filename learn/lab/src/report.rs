@@ -1,6 +1,7 @@
 //! An experiment's output: text, tables, and conclusions derived from its measurements.
 
 use std::fmt::Display;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use clap::ValueEnum;
@@ -18,10 +19,17 @@ pub(crate) enum Format {
 }
 
 static FORMAT: OnceLock<Format> = OnceLock::new();
+static PICTURE: OnceLock<PathBuf> = OnceLock::new();
 
-/// Chooses the format, once.
-pub(crate) fn choose(format: Format) {
+/// Chooses the format and the picture's file, once.
+pub(crate) fn choose(format: Format, picture: PathBuf) {
     let _ = FORMAT.set(format);
+    let _ = PICTURE.set(picture);
+}
+
+/// Where the picture goes.
+pub(crate) fn picture() -> &'static Path {
+    PICTURE.get().expect("it is chosen first")
 }
 
 fn format() -> Format {

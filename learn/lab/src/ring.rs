@@ -6,7 +6,6 @@
 
 mod ways;
 
-use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
@@ -30,9 +29,6 @@ pub(crate) struct Arguments {
     /// The first key; another number gives other keys.
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-ring.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Numbers of nodes in the picture.
@@ -100,9 +96,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--keys 1000: why do the shares differ so much more now?",
         ],
     );
-    draw(arguments)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    draw(arguments)
 }
 
 fn ratio(moved: f64) -> String {
@@ -247,7 +241,7 @@ fn draw(arguments: &Arguments) -> Result<()> {
     Chart::new(title, lines)
         .with_labels("nodes", "times the keys of the node that failed")
         .with_scale(Scale::LogLog)
-        .write(&arguments.output)
+        .write()
 }
 
 #[cfg(test)]

@@ -5,8 +5,6 @@
 
 mod booking;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use clocks::Duration;
@@ -38,9 +36,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-saga.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const DESIGNS: [(Design, &str); 4] = [
@@ -146,9 +141,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     answer([0, 1, 2, 3].map(|index| &rows[index]));
     Chart::new("Trips that end half booked, or booked twice", lines)
         .with_labels("lost messages, %", "wrong trips, %")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 fn answer([uncompensated, unguarded, orchestrated, choreographed]: [&Row; 4]) {

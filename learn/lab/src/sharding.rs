@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
-use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum, value_parser};
@@ -26,9 +25,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other keys and scans.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-sharding.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -173,7 +169,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let title = format!("Write load on {nodes} nodes when the keys are {kind}");
     Chart::new(title, lines)
         .with_labels("keys written", "writes on the busiest node, %")
-        .write(&arguments.output)?;
+        .write()?;
     let verdict = if range_load > 1.5 * hash_load {
         "Yes"
     } else {
@@ -209,6 +205,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--keys prefixed: a sensor id comes before the time. Where do writes go?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

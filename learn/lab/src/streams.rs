@@ -3,7 +3,6 @@
 mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
@@ -31,9 +30,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other events and crashes.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-streams.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const WINDOWS: u64 = 30;
@@ -133,7 +129,7 @@ fn compare_times(arguments: &Arguments, log: &[Event]) -> Result<[String; 2]> {
     table.print();
     Chart::new("Clicks counted in windows of one second", lines)
         .with_labels("start of the window, s", "clicks")
-        .write(&arguments.output)?;
+        .write()?;
     Ok([processing, chosen])
 }
 
@@ -213,6 +209,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--checkpoint 60s: how much is replayed, and which sink is still right?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

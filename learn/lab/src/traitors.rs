@@ -8,12 +8,11 @@ mod pbft;
 mod picture;
 
 use std::fs;
-use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 
 use self::camp::{Camp, Outcome};
-use crate::report::{Table, conclude, raw, say};
+use crate::report::{self, Table, conclude, raw, say};
 
 /// What to vary.
 #[derive(clap::Args, Debug)]
@@ -21,9 +20,6 @@ pub(crate) struct Arguments {
     /// How many traitors there are in the table, the commander included.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]
     traitors: u8,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-traitors.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 type Protocol = fn(Camp) -> Outcome;
@@ -111,10 +107,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--traitors 3: how many does it take?",
         ],
     );
-    let output = &arguments.output;
-    fs::write(output, stacked(&pictures)).with_context(|| output.display().to_string())?;
-    say(format_args!("\npicture: {}", output.display()));
-    Ok(())
+    let output = report::picture();
+    fs::write(output, stacked(&pictures)).with_context(|| output.display().to_string())
 }
 
 /// In how many of the ways to divide the loyal generals they end with different orders.

@@ -3,8 +3,6 @@
 //! Each transaction begins after the one before it was acknowledged, on another node, and no message
 //! carries a timestamp between them. External consistency demands that its timestamp is greater.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use clocks::bounded::{Clock, Drift};
@@ -34,9 +32,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-truetime.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const NODES: usize = 5;
@@ -174,9 +169,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "declared clock uncertainty, ms",
             "commit latency, median, ms",
         )
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        .write()
 }
 
 fn answer(arguments: &Arguments, pairs: u64, [plain, waited]: &[Tally; 2]) {

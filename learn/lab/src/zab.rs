@@ -5,8 +5,6 @@
 
 mod cluster;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use paxos_core::multi::Chain;
@@ -24,9 +22,6 @@ pub(crate) struct Arguments {
     /// The updates that the second primary commits: 0 to 3.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(..=3))]
     committed: u8,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-zab.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const NAMES: [&str; 3] = ["A", "B", "C"];
@@ -180,7 +175,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let title = "One history, with and without the guarantee of primary order";
     Chart::new(title, vec![plain, prefix])
         .with_labels("slots decided", "balance of the account")
-        .write(&arguments.output)?;
+        .write()?;
     conclude(
         [
             ("Did plain Multi-Paxos keep primary order?", plain_verdict),
@@ -191,6 +186,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--committed 0: B proposes nothing. What becomes of A's updates?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! Miners that really hash: forks from network delay, and the difficulty after the hash rate grows.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use chains::Event;
@@ -26,9 +25,6 @@ pub(crate) struct Arguments {
     /// Another seed gives another genesis block.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-proof-of-work.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const MINERS: usize = 3;
@@ -140,7 +136,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     Chart::new("Difficulty adjustment", lines)
         .with_labels("period", "mean time per block, s")
         .with_spans(grown.into_iter().collect())
-        .write(&arguments.output)?;
+        .write()?;
     let forks = match run.mined - run.chain.len() as u64 {
         0 => format!(
             "No: all {} blocks are in the chain. A fork needs a miner that finds a block before it hears of the latest one.{}",
@@ -173,6 +169,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--delay 0s: can there still be a fork?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

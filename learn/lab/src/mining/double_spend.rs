@@ -3,8 +3,6 @@
 //! The formulas count a tie as a success, but a node keeps the branch that it saw first. So here the
 //! attacker starts with one secret block and has to get ahead, which has the same probability.
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::{Args, value_parser};
 use proof_kit::random::{Random, Stream};
@@ -25,9 +23,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other races.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-double-spend.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const MAJORITY: &str = "With half of the hash rate or more, an attacker always wins in the end, however long the merchant waits.";
@@ -175,7 +170,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "probability that the payment is undone",
         )
         .with_scale(Scale::LogY)
-        .write(&arguments.output)?;
+        .write()?;
     let ([exact, nakamoto], rows) = (inside, CONFIRMATIONS.len() * arguments.shares.len());
     conclude(
         [
@@ -195,7 +190,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--attacks 100: can so few attacks tell the formulas apart?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 

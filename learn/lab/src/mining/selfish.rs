@@ -1,7 +1,5 @@
 //! Selfish mining, `[Eyal14]`: a pool withholds its blocks, so that the others waste their work.
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::{Args, value_parser};
 use proof_kit::random::{Random, Stream};
@@ -22,9 +20,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other races.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-selfish-mining.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const SHARES: [u64; 6] = [10, 20, 25, 30, 35, SHARE_MAX];
@@ -146,7 +141,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "the pool's share of the hash rate, %",
             "its share of the chain, %",
         )
-        .write(&arguments.output)?;
+        .write()?;
     let rows = SHARES.len() * arguments.gamma.len();
     conclude(
         [
@@ -164,7 +159,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--gamma 90: where is the threshold now?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
