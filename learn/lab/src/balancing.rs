@@ -97,13 +97,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         requests,
         ..
     } = *arguments;
-    say(format_args!(
+    say!(
         "{requests} requests load {SERVERS} servers to {load} % of their capacity (load balancers: \
          {balancers}). A request takes a mean of {} ms, and {} ms on server 1. Only weighted round \
          robin is told so. In the last two columns, server 1 fails every request at once.\n",
         SERVICE / 1_000,
         slowdown * SERVICE / 1_000
-    ));
+    );
     let setting = Setting {
         arguments,
         load,

@@ -190,7 +190,7 @@ fn line(name: &str, requests: &[Request]) -> Line {
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let Range { start, end } = OUTAGE_MS;
-    say(format_args!(
+    say!(
         "A shop gets {REQUESTS_PER_SECOND} requests a second, of {SERVICE_MS} ms each, and refuses those that find its pool of {} busy. \
          Half are checkouts. Half are product pages, whose worker waits up to {} for a recommendation service. That service hangs from \
          {start} ms to {end} ms, and the table counts the requests of that time.\n\n\
@@ -198,7 +198,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
          {PROBE_MS} ms, and stops the calls while it is down. The fallback is a page without recommendations.\n",
         arguments.workers,
         time::text(arguments.timeout)
-    ));
+    );
     let mut table = Table::new([
         "defence",
         "checkouts failed",

@@ -77,7 +77,7 @@ impl Failovers {
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let Arguments { nodes, seed, .. } = *arguments;
-    say(format_args!(
+    say!(
         "In the bully election a node asks all higher nodes, and leads if none answers. In the \
          ring election bids travel from neighbour to neighbour, and the one that returns wins. \
          Messages take {}, and the timeout is {}. Nodes miss their leader after three timeouts; \
@@ -85,7 +85,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         time::text(arguments.latency),
         time::text(arguments.timeout),
         arguments.seeds
-    ));
+    );
     let mut sizes = Vec::from([1, 2, 3, 4].map(|quarters| (nodes * quarters / 4).max(3)));
     sizes.dedup();
     let both = |size| [Failovers::of::<Bully>, Failovers::of::<Ring>].map(|of| of(arguments, size));
@@ -119,9 +119,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         Cluster::<Bully>::new(arguments, nodes, seed).partition(),
         Cluster::<Ring>::new(arguments, nodes, seed).partition(),
     ];
-    say(format_args!(
-        "\nOne run in which a partition halves the {nodes} nodes"
-    ));
+    say!("\nOne run in which a partition halves the {nodes} nodes");
     let mut table = Table::new([
         "election",
         "leaders",

@@ -39,29 +39,27 @@ const LATENCY: (Duration, Duration) = (Duration::from_micros(500), Duration::fro
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let hosts = arguments.hosts as usize;
     let minority: Vec<_> = (0..(hosts - 1) / 2).collect();
-    say(format_args!(
+    say!(
         "{hosts} nodes have a client each. After 1 s a partition cuts off {} of them for 2 s. Then \
          the clients pause for 500 ms while the replicas converge. After that they only read, to \
          see which writes survived, so they send half as many requests.\n",
         minority.len()
-    ));
+    );
     let (quorum, is_kept) = consistent::run(hosts, &minority, arguments.seed)?;
     let (at_once, gone, level) = eventual(hosts, &minority, arguments.seed);
     table("Through a quorum (Raft)", &quorum, &minority);
     let lost = quorum.answered_writes() - is_kept;
-    say(format_args!(
-        "writes that were answered and are not in the log of every node: {lost}\n"
-    ));
+    say!("writes that were answered and are not in the log of every node: {lost}\n");
     table(
         "Eventually consistent (local answers, anti-entropy, last writer wins)",
         &at_once,
         &minority,
     );
-    say(format_args!(
+    say!(
         "all nodes say the same {} ms after the cut has healed\n\
          writes that were answered during the cut and gone after it: {gone}",
         level.as_millis()
-    ));
+    );
     ensure!(
         is_kept == quorum.answered_writes(),
         "an answered write is lost"
@@ -100,8 +98,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--seed 2: which of these numbers change, and which cannot?",
         ],
     );
-    say("\nThe same with real processes, and with conflicts kept instead of lost:");
-    say("  cargo run --release --bin mesh -- demo");
+    say!("\nThe same with real processes, and with conflicts kept instead of lost:");
+    say!("  cargo run --release --bin mesh -- demo");
     draw(arguments, &quorum, &at_once)
 }
 
@@ -159,7 +157,7 @@ fn eventual(hosts: usize, minority: &[usize], seed: u64) -> (Log, usize, Duratio
 }
 
 fn table(name: &str, log: &Log, minority: &[usize]) {
-    say(name);
+    say!("{name}");
     let head = [
         "when, where",
         "asked",

@@ -117,24 +117,24 @@ fn show<const N: usize>(arguments: &Arguments) -> Result<Tally> {
     tally.judge(&events)?;
     let chosen = arguments.event.unwrap_or_else(|| telling(&events));
     ensure!(chosen < events.len(), "there is no event {chosen}");
-    say(format_args!(
+    say!(
         "{N} processes, {} events; physical clocks drift by up to {} ppm and were right an hour ago\n",
         events.len(),
         arguments.drift
-    ));
+    );
     table(&events);
     let names = ["p0", "p1", "p2", "p3", "p4", "p5", "p6"];
     let names = std::array::from_fn::<_, N, _>(|process| names[process]);
     let history = History::new(names, &events);
     raw(format_args!("\n{}", history.text()));
     write(report::picture(), &picture::stamped(names, &events, chosen))?;
-    say(format_args!(
+    say!(
         "picture: {}, around event {chosen}",
         report::picture().display()
-    ));
+    );
     if let Some(path) = &arguments.log {
         write(path, &history.shiviz().to_string())?;
-        say(format_args!("log for ShiViz: {}", path.display()));
+        say!("log for ShiViz: {}", path.display());
     }
     Ok(tally)
 }
@@ -221,12 +221,12 @@ fn tally<const N: usize>(arguments: &Arguments, messages: u64, drift: u64) -> Re
 
 /// What more processes and more messages do.
 fn sweep_messages(arguments: &Arguments) -> Result<Tally> {
-    say(format_args!(
+    say!(
         "\n{} histories of {EVENTS} events for each line. Lamport stamps take {} bytes, hybrid ones {}\n",
         arguments.stories,
         <lamport::Stamp<u8>>::LEN_MAX,
         <hybrid::Stamp<u8>>::LEN_MAX,
-    ));
+    );
     let mut table = Table::new([
         "processes",
         "messages",
@@ -260,7 +260,7 @@ fn sweep_messages(arguments: &Arguments) -> Result<Tally> {
 
 /// What drifting clocks do; of the messages and the inverted ones only those with the largest drift.
 fn sweep_drift(arguments: &Arguments) -> Result<Tally> {
-    say("");
+    say!("");
     let mut table = Table::new([
         "drift, ppm",
         "apart after an hour, ms",

@@ -48,12 +48,12 @@ const TROUBLES: [(Trouble, &str); 3] = [
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "Two banks take part in a payment, {} times. Messages take up to {}. A fault begins in the first 15 ms, and lasts {}.\n",
         arguments.seeds,
         time::text(arguments.latency),
         time::text(arguments.away)
-    ));
+    );
     let mut table = Table::new([
         "",
         "committed, %",

@@ -265,13 +265,13 @@ impl Course {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "Five nodes keep a log, and clients ask for {} decisions a second. Then the leader crashes; or it and another node lose each \
          other; or only one node, which does not lead, still reaches the others. {} groups for each line, for {} ms each\n",
         1_000_000 / ASK,
         arguments.seeds,
         time::in_ms(arguments.timeout.saturating_mul(SPAN))
-    ));
+    );
     let mut table = Table::new([
         "fault",
         "log by",

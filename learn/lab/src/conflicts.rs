@@ -71,13 +71,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let last_writer = measure::<LastWriter>(&setting)?;
     let one_vector = measure::<OneVector>(&setting)?;
     let dotted = measure::<Dotted>(&setting)?;
-    say(format_args!(
+    say!(
         "\n{} histories of {} edits, one a second, by 6 people at 3 replicas. One replica is cut off for the middle third. Clocks \
          are up to {} ms apart.\n",
         arguments.seeds,
         arguments.edits,
         time::in_ms(arguments.skew)
-    ));
+    );
     table([&last_writer, &one_vector, &dotted]);
     by_skew(&setting)?;
     ensure!(
@@ -119,7 +119,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 
 /// What the last writer loses by clocks that are less or more wrong.
 fn by_skew(setting: &Setting) -> Result<()> {
-    say("\nThe last writer, by how far the clocks are apart");
+    say!("\nThe last writer, by how far the clocks are apart");
     let mut table = Table::new(["clocks apart by up to", LOST, IGNORED]);
     for skew in SKEWS {
         let skew = Duration::from_millis(skew);

@@ -43,7 +43,7 @@ const POLICIES: [(Policy, &str); 6] = [
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "{} clients run transactions for {} s. Each transaction takes {LOCKS_EACH} of {} locks in \
          random order, works for 1 to 9 ms after each, and starts again if it is aborted. The \
          timeout is {}, and a probe takes 1 ms. The simulation sees the whole wait-for graph, so \
@@ -52,7 +52,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         END / 1_000_000,
         arguments.locks,
         time::text(arguments.timeout)
-    ));
+    );
     let tallies = POLICIES.map(|(policy, _)| database::run(arguments, policy));
     let mut table = Table::new([
         "",
@@ -89,8 +89,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         lines.push(Line::new(name, points));
     }
     table.print();
-    say(
-        "Needless: the victim was in no cycle, and the request would not have closed one through it.",
+    say!(
+        "Needless: the victim was in no cycle, and the request would not have closed one through it."
     );
     answer(&tallies);
     let title = format!(

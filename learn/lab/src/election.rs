@@ -60,11 +60,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "timeouts of {timeouts} allow latencies up to {}: lower --latencies or raise --timeout",
         time::text(longest)
     );
-    say(format_args!(
+    say!(
         "{} Raft nodes have election timeouts of {timeouts}. The leader crashes, {} times for \
          each latency.\n",
-        arguments.hosts, arguments.seeds
-    ));
+        arguments.hosts,
+        arguments.seeds
+    );
     let mut table = Table::new([
         "latency, ms",
         "new leader, ms: median",
@@ -107,7 +108,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         course.push((latency, leader, split));
     }
     table.print();
-    say("The last two are means.");
+    say!("The last two are means.");
     course.sort_by_key(|row| row.0);
     answer(arguments, &course);
     let [median, high] = lines;

@@ -82,14 +82,14 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         seed,
         ..
     } = arguments;
-    say(format_args!(
+    say!(
         "Five members are in five AWS regions, with round-trip times that were measured in 2021. \
          The clients of each site send {commands} commands, {rate} a second. A share of them \
          writes one key that all sites use, and the others write a key of their own site. \
          Multi-Paxos and Raft have their leader in {leader:?}. A disk write takes {} ms. Times \
          are milliseconds until the client has its result.\n",
         WRITE / 1_000
-    ));
+    );
     let compare = |conflicts| {
         Comparison::of(Workload {
             commands,
@@ -100,9 +100,9 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         })
     };
     let rows: Vec<_> = CONFLICTS.into_iter().map(compare).collect::<Result<_>>()?;
-    say("Without conflicts, the mean at each site:");
+    say!("Without conflicts, the mean at each site:");
     by_site(&rows[0]).print();
-    say("\nAll sites, by share of conflicts:");
+    say!("\nAll sites, by share of conflicts:");
     by_conflicts(&rows).print();
     answer(&rows, leader as usize);
     chart(&rows).write()

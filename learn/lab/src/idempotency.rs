@@ -42,7 +42,7 @@ const DESIGNS: [(Design, &str); 4] = [
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let payments = CLIENTS as u64 * arguments.payments;
-    say(format_args!(
+    say!(
         "{CLIENTS} clients send {payments} payments to three Raft nodes. Of 1,000 requests and \
          replies {} are lost, and the leader is cut off up to {} times. A client times out after \
          {} ms, and retries up to {} times, with exponential backoff and jitter. A payment's \
@@ -51,7 +51,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         arguments.failovers,
         TIMEOUT / 1_000,
         arguments.retries
-    ));
+    );
     let mut table = Table::new([
         "",
         "requests",

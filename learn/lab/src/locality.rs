@@ -175,7 +175,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         .iter()
         .map(|it| format!("{it:?}"))
         .collect();
-    say(format_args!(
+    say!(
         "Users in five regions ({}) send {requests} requests, {} a second, for {KEYS} keys of which \
          a few are hot. {local} % come from the key's home region, and {writes} % write. The \
          single region is {origin:?}. The CDN has an LRU cache of {cache} keys in each region, \
@@ -184,7 +184,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         1_000_000 / GAP,
         time::text(arguments.ttl),
         LAST_MILE / 1_000
-    ));
+    );
     let mut table = Table::new([
         "",
         "read, ms: mean",
@@ -214,7 +214,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         rows.push((tally, layout));
     }
     table.print();
-    say("The last column is the worst outage of one region, after cached copies expire.");
+    say!("The last column is the worst outage of one region, after cached copies expire.");
     answer([0, 1, 2, 3, 4].map(|index| &rows[index]));
     Chart::new("Read latency by where the data is", lines)
         .with_labels(

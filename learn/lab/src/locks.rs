@@ -83,12 +83,12 @@ impl Figures {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "{} clients change one file {TURNS} times each. A lease lasts {}; some turns have a pause of up to {}.\n",
         arguments.clients,
         time::text(arguments.lease),
         time::text(arguments.pause)
-    ));
+    );
     let mut rows = [[Figures::default(); GUARDS.len()]; PAUSED.len()];
     for (row, paused) in rows.iter_mut().zip(PAUSED) {
         for (figures, (guard, _)) in row.iter_mut().zip(GUARDS) {

@@ -203,7 +203,7 @@ fn main() -> anyhow::Result<()> {
         Word::Bulkheads(arguments) => bulkheads::main(&arguments),
         Word::Streams(arguments) => streams::main(&arguments),
     }?;
-    report::say(format_args!("\npicture: {}", picture.display()));
+    report::say!("\npicture: {}", picture.display());
     Ok(())
 }
 

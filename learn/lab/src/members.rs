@@ -66,12 +66,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         seed,
         ..
     } = *arguments;
-    say(format_args!(
+    say!(
         "One sender, a heartbeat every {} ms, {hours} hours. The table has the detection time on a \
          good network, the false alarms per hour in four conditions, and the detection time in the \
          third of them, which the picture shows.\n",
         INTERVAL.as_millis()
-    ));
+    );
     let [calm, lossy, bad, own] = Conditions::ALL.map(Conditions::name);
     let mut table = Table::new([
         "detector",
@@ -92,7 +92,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         all.push(figures);
     }
     table.print();
-    say("");
+    say!("");
     group::tell(members, seed)?;
     answer(arguments, &all);
     draw(arguments)

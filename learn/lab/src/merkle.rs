@@ -30,13 +30,13 @@ const DIFFERENCES: [usize; 4] = [1, 10, 100, 1_000];
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "Two replicas of {} keys look for those whose values differ. A Merkle tree hashes the keys into {LEAVES} leaves; the replicas \
          descend where their nodes differ, and list the keys of those leaves. Its nodes are SHA-256 hashes in the textbook, and sums in \
          replication-core. That crate's range summaries need no tree: they are computed from the sorted store. A request and its reply \
          hold up to {FRAME_BYTES} bytes each. Sums and summaries are counted in both directions, lists and hashes without requests or framing.\n",
         arguments.keys
-    ));
+    );
     let mut random = Random::new(arguments.seed, Stream::Workload);
     let items =
         Vec::from_iter((0..arguments.keys).map(|key| (key.to_be_bytes(), random.next_u64())));

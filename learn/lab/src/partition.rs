@@ -76,16 +76,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         cuts.push(cut);
     }
     let Arguments { hosts, seeds, .. } = *arguments;
-    say(format_args!(
+    say!(
         "A partition separates {} of {hosts} Raft nodes, including the leader, from the other {} \
          for {}. A majority is {}. Clients send commands to both sides; {seeds} runs.\n",
         hosts / 2,
         hosts.div_ceil(2),
         time::text(arguments.cut),
         hosts / 2 + 1
-    ));
+    );
     table(&cuts).print();
-    say("Each row is taken over the runs in which it happened.");
+    say!("Each row is taken over the runs in which it happened.");
     conclude(
         [
             ("Was there a split brain?", split_brain(&cuts)),

@@ -59,12 +59,12 @@ const LIMIT: u64 = 10_000_000;
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     walkthrough::tell();
-    say(format_args!(
+    say!(
         "\nThe same with more of them, five acceptors, and times that differ by 5 %: {} duels for each line. A duel is stopped \
          after {} s\n",
         arguments.seeds,
         LIMIT / 1_000_000
-    ));
+    );
     let mut table = Table::new([
         "proposers, latency",
         "always 5 ms: attempts",
@@ -225,11 +225,11 @@ const fn group_of(nodes: usize, latency: u64) -> group::Setting {
 
 /// The leader of a group crashes, over latencies. Returns the highest, and its time to a decision.
 fn crash(arguments: &Arguments) -> Result<(u64, u64)> {
-    say(format_args!(
+    say!(
         "\nA group of five keeps a log, with election rounds of 100 ms. Its leader crashes, and comes back \
          after the next decision: {} times for each line\n",
         arguments.seeds
-    ));
+    );
     let mut table = Table::new([
         "latency, ms",
         "next decision, ms: median",
@@ -272,11 +272,11 @@ const fn around(leader: usize) -> Links {
 /// Compares two election methods under cut links. Returns each one's number of leaders when two
 /// nodes lose their link.
 fn cut(arguments: &Arguments) -> Result<[u64; 2]> {
-    say(format_args!(
+    say!(
         "\nLinks are cut for {} s. Which leader do the nodes elect by timeouts alone, and which \
          if they also ask which peers it reaches? Medians\n",
         LIMIT / 1_000_000
-    ));
+    );
     let cases = [
         (
             "three nodes: the leader and another one lose each other",
@@ -294,7 +294,7 @@ fn cut(arguments: &Arguments) -> Result<[u64; 2]> {
         let range = (arguments.seed, arguments.seeds);
         let alone = elections::<Electorate>(range, nodes, links)?;
         let ours = elections::<Group>(range, nodes, links)?;
-        say(name);
+        say!("{name}");
         let mut table = Table::new(["", "time-out alone", "paxos-core"]);
         let counts = [&alone, &ours].map(|(count, _)| count.median());
         let [one, other] = counts.map(|count| count.to_string());

@@ -41,11 +41,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         Vec::from_iter((0..VALIDATORS as u8).filter(|it| *it < byzantine || it % 2 == side))
     });
     let (from, to) = PARTITION.into_inner();
-    say(format_args!(
+    say!(
         "{VALIDATORS} validators have equal stakes and sign with Ed25519. There is a checkpoint every {EPOCH_BLOCKS} blocks. Votes of two \
          thirds of the stake justify it, and it is final once they link it to the next. The network is partitioned from slot {from} to \
          {to}. Byzantine validators, {byzantine} here, vote on both sides.\n"
-    ));
+    );
     let mut network = Network::new(config, &members)?;
     let mut lines = SIDES.map(|side| {
         ["head", "final checkpoint"].map(|what| Line::new(format!("{side}: {what}"), Vec::new()))
@@ -171,7 +171,7 @@ fn print_evidence(network: &Network, chain: u64) -> Vec<u8> {
         }
     }
     if !guilty.is_empty() {
-        say("\nSlashing evidence, with the heights of source and target:");
+        say!("\nSlashing evidence, with the heights of source and target:");
         table.print();
     }
     guilty

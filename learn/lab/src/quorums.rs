@@ -52,20 +52,18 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         loss: arguments.loss,
         cut: 0,
     };
-    say(format_args!(
+    say!(
         "\n{} histories of 1 s. Each of {nodes} clients writes a register of its own and reads all. A message takes up to {} ms, \
          {} in 1000 are lost, and a client without a quorum after {} ms gives up.\n",
         arguments.seeds,
         time::in_ms(arguments.latency),
         arguments.loss,
         REQUEST_TIMEOUT / 1_000
-    ));
-    say("Without a partition");
+    );
+    say!("Without a partition");
     let at_once = compare(&whole)?;
     let cut = (nodes - 1) / 2;
-    say(format_args!(
-        "\n{cut} of the nodes cut off, with as many clients"
-    ));
+    say!("\n{cut} of the nodes cut off, with as many clients");
     let apart = compare(&Setting { cut, ..whole })?;
     let broken = check(&whole)?;
     draw(&whole)?;
@@ -160,10 +158,10 @@ fn compare(setting: &Setting) -> Result<[Tally; 6]> {
 /// Prints the checker's verdict on each choice, and the cost of linearizability. Returns the number
 /// of histories with majority quorums that are not linearizable.
 fn check(setting: &Setting) -> Result<u64> {
-    say(format_args!(
+    say!(
         "\n{} short histories (one write, two reads by each client) without a partition",
         setting.seeds * SHORT
-    ));
+    );
     let mut table = Table::new([
         "quorums",
         "not linearizable",

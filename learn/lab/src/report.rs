@@ -41,8 +41,16 @@ const COLUMNS: usize = 80;
 /// Lines of a table's head, if there is room.
 const HEAD_LINES: usize = 2;
 
-/// Says something that is no table, each line of it in as many as it takes.
-pub(crate) fn say(text: impl Display) {
+/// Says something that is no table. It takes what `println!` takes.
+macro_rules! say {
+    ($($text:tt)*) => {
+        $crate::report::wrapped(format_args!($($text)*))
+    };
+}
+pub(crate) use say;
+
+/// Prints each line of a text in as many as it takes.
+pub(crate) fn wrapped(text: impl Display) {
     if format() == Format::Csv {
         return;
     }
@@ -193,14 +201,13 @@ pub(crate) fn only_if(was_seen: bool, explanation: &str) -> &str {
 
 /// Ends an experiment: what its numbers answer, and what to change and predict before the next run.
 pub(crate) fn conclude<const N: usize>(answers: [(&str, String); N], tries: [&str; 2]) {
-    say("\nWhat these numbers say");
+    say!("\nWhat these numbers say");
     for (question, answer) in answers {
-        say(format_args!("  {question}"));
-        say(format_args!("    {answer}"));
+        say!("  {question}\n    {answer}");
     }
-    say("\nPredict, then try");
+    say!("\nPredict, then try");
     for line in tries {
-        say(format_args!("  {line}"));
+        say!("  {line}");
     }
 }
 

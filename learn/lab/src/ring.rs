@@ -41,12 +41,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         first: arguments.seed,
         count: arguments.keys,
     };
-    say(format_args!(
+    say!(
         "{} keys on {nodes} nodes. Then a node joins, the last one leaves, or one in the middle \
          fails. \"Moved\" is the keys that change their node, divided by the minimum: the keys of \
          the node that comes or goes. Lookup times are measured on this machine.\n",
         keys.count
-    ));
+    );
     let mut table = Table::new([
         "",
         "memory",

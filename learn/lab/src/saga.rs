@@ -77,7 +77,7 @@ impl Row {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "{} trips each need a flight, a hotel and a payment, from three services. {} % of the \
          payments are declined. Messages take {} and are repeated after {}. Of 1,000 messages, {} are \
          lost, and at {} the saga's process restarts from its stored state. The first two rows are \
@@ -89,7 +89,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         time::text(TIMEOUT),
         arguments.loss,
         arguments.crashes
-    ));
+    );
     let mut table = Table::new([
         "",
         "booked",
@@ -135,8 +135,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         lines.push(Line::new(name, points));
     }
     table.print();
-    say(
-        "Wrong: a step was left behind, or done twice. Stuck: the saga reports that a compensation got no answer.",
+    say!(
+        "Wrong: a step was left behind, or done twice. Stuck: the saga reports that a compensation got no answer."
     );
     answer([0, 1, 2, 3].map(|index| &rows[index]));
     Chart::new("Trips that end half booked, or booked twice", lines)

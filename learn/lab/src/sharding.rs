@@ -107,11 +107,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         Keys::Prefixed => ("timestamps behind one of 64 sensor ids", 64),
         Keys::Random => ("random ids", 1 << 32),
     };
-    say(format_args!(
+    say!(
         "{WRITES} keys, which are {kind}, are written to {nodes} nodes. Range sharding starts with one shard, splits a shard at \
          {SHARD_KEYS_MAX} keys, and gives the upper half to the emptiest node, which may be its own. Hash sharding uses a jump hash. Load is measured over each \
          {WINDOW} writes, and averaged over the second half of the run. Then {SCANS} scans read {SCAN_KEYS} neighbouring keys each.\n"
-    ));
+    );
     let keys = Vec::from_iter((0..WRITES as u64).map(|time| random.below(prefixes) << 32 | time));
     let mut store = RangeStore {
         shards: Shards::new(0),

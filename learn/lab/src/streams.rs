@@ -187,16 +187,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let log = clicks(arguments.delay.as_micros(), &mut random);
     let [delay, lag, interval] =
         [arguments.delay, arguments.lag, arguments.checkpoint].map(time::text);
-    say(format_args!(
+    say!(
         "A job counts {} clicks in windows of 1 s. Half of them reach its log up to {delay} late. Processing time is when a click \
          arrives, and event time is when it happened. The watermark is the latest event time minus a lag. When it passes a window's \
          end, the job emits the count, and drops later clicks for that window.\n",
         log.len()
-    ));
+    );
     let [processing, event] = compare_times(arguments, &log)?;
-    say(format_args!(
+    say!(
         "\nNow the job with a lag of {lag} crashes {CRASHES} times. A checkpoint, taken every {interval}, holds its open windows, its watermark and its offset in the log.\n"
-    ));
+    );
     let recovery = compare_recoveries(arguments, &log, &mut random);
     conclude(
         [

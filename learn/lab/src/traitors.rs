@@ -51,7 +51,7 @@ const STORIES: [(Protocol, u8, &str, &str); 3] = [
 ];
 
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say("The commander is a traitor. He tells Ann to attack, and the others to retreat.");
+    say!("The commander is a traitor. He tells Ann to attack, and the others to retreat.");
     let mut pictures = Vec::new();
     for (number, (protocol, generals, title, reason)) in (1..).zip(STORIES) {
         let outcome = protocol(Camp {
@@ -60,16 +60,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             attackers: 1,
             title,
         });
-        say(format_args!("\n{number}. {title}\n"));
+        say!("\n{number}. {title}\n");
         raw(&outcome.picture.text);
-        say(reason);
+        say!("{reason}");
         pictures.push(outcome.picture.diagram.svg());
     }
 
     let traitors = arguments.traitors;
-    say(format_args!(
+    say!(
         "\n4. With {traitors} of the generals as traitors, and every number of loyal generals who are told to attack\n"
-    ));
+    );
     let mut table = Table::new([
         "generals",
         "ways to divide them",

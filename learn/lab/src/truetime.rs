@@ -119,7 +119,7 @@ fn measure(arguments: &Arguments, uncertainty: Duration, commit: Commit) -> Resu
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let pairs = arguments.seeds.saturating_mul(PAIRS);
-    say(format_args!(
+    say!(
         "{NODES} nodes have clocks that drift by up to {DRIFT_PPM} ppm. Each second they are set, \
          with an error of up to {}. A transaction takes the latest possible time as its timestamp, \
          and replicates in {}. Within 1 ms of its acknowledgement the next begins on another node, \
@@ -128,7 +128,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             .skew
             .map_or("the declared uncertainty".into(), time::text),
         time::text(arguments.replication)
-    ));
+    );
     let both = |uncertainty| -> Result<_> {
         let [plain, waited] =
             [Commit::AtOnce, Commit::AfterWait].map(|it| measure(arguments, uncertainty, it));

@@ -112,7 +112,7 @@ impl History {
 
     /// Prints the history, and returns its line of the chart and whether it kept primary order.
     fn report(&self, title: &str) -> (Line, String) {
-        say(format_args!("\n{title}\n  {}\n", self.steps.join("\n  ")));
+        say!("\n{title}\n  {}\n", self.steps.join("\n  "));
         let mut table = Table::new([
             "slot",
             "delivered",
@@ -162,12 +162,12 @@ impl History {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(
+    say!(
         "ZooKeeper's primary executes a request and broadcasts the result, here an account's new balance. So it needs primary order: \
          each update is applied in the state in which it was computed. A new Zab leader adopts one whole history, and commits it before \
          it broadcasts. A new Multi-Paxos leader recovers each slot by itself. The prefix mode of paxos-core gives Zab's guarantee: a \
          leader finishes recovery first, and all nodes skip an update whose predecessor was lost.\n\n\
-         Primary A is cut off, B takes over and crashes, and A returns to vote for C.",
+         Primary A is cut off, B takes over and crashes, and A returns to vote for C."
     );
     let (plain, plain_verdict) = History::run::<Plain>(arguments)?.report("Plain Multi-Paxos");
     let (prefix, prefix_verdict) =

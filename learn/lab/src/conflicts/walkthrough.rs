@@ -110,23 +110,23 @@ impl Lists {
 
 /// Tells it.
 pub(super) fn tell() -> Result<()> {
-    say(
+    say!(
         "A shopping list on two replicas. Ada uses replica 1, whose clock is 2 s ahead; Bob and \
          Cleo use replica 2. Each user adds to what they saw last, and then sees what is there \
-         now.",
+         now."
     );
     let mut lists = Lists::new();
     let mut now = Duration::ZERO;
     for (number, scene) in (1..).zip(&SCENES) {
-        say(format_args!("\n{number}. {}\n", scene.title));
+        say!("\n{number}. {}\n", scene.title);
         for step in scene.steps {
             lists.step(now, *step)?;
-            say(format_args!("  {} s  {}", seconds(now), describe(*step)));
+            say!("  {} s  {}", seconds(now), describe(*step));
             now = now.saturating_add(PAUSE);
         }
-        say("");
+        say!("");
         show(&lists);
-        say(scene.remark);
+        say!("{}", scene.remark);
     }
     Ok(())
 }

@@ -93,21 +93,21 @@ pub(super) fn tell(len: u16, seed: u64) -> Result<()> {
         });
     }
     let others = usize::from(len) - 1;
-    say(format_args!(
+    say!(
         "{len} members watch each other by gossip (SWIM), one probe a second each, and one frame in ten is lost."
-    ));
-    say(format_args!(
+    );
+    say!(
         "- They have joined through one member, and know each other after {} s.",
         seconds(&mut world, others)?
-    ));
+    );
     world.frames = (0, 0);
     world.run(SECOND.saturating_mul(600));
     let wrong = failures(&mut world).len();
     let frames = world.frames.0 as f64 / 600.0 / f64::from(len);
-    say(format_args!(
+    say!(
         "- In ten minutes a live member is declared dead {wrong} times. Each member sends {frames:.1} frames a second; with a \
          heartbeat to every member it would be {others}."
-    ));
+    );
     world.suspend(1, SECOND.saturating_mul(30));
     world.run(SECOND.saturating_mul(30));
     let back = seconds(&mut world, others)?;
@@ -116,22 +116,22 @@ pub(super) fn tell(len: u16, seed: u64) -> Result<()> {
         .iter()
         .filter(|name| **name != 1)
         .count();
-    say(format_args!(
+    say!(
         "- Member 1 is suspended for 30 s. When it wakes up it blames {blamed} others. All list it as alive {back} s later."
-    ));
+    );
     ensure!(blamed == 0, "a pause was blamed on others");
     world.crash(2);
-    say(format_args!(
+    say!(
         "- Member 2 crashes. All know it after {} s.",
         seconds(&mut world, others - 1)?
-    ));
+    );
     let cut = usize::from(len) / 3;
     world.sides[..cut].fill(1);
     world.run(SECOND.saturating_mul(120));
     world.sides.fill(0);
-    say(format_args!(
+    say!(
         "- A third of them is cut off for two minutes. {} s later all know each other again.",
         seconds(&mut world, others - 1)?
-    ));
+    );
     Ok(())
 }

@@ -96,11 +96,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     );
     let (delay, growth) = (micros / 1_000_000, arguments.growth);
     let run = run(arguments, delay)?;
-    say(format_args!(
+    say!(
         "{MINERS} miners each try one SHA-256 hash a second, and {growth} after period {SLOW_PERIODS}. A block reaches the others after \
          {delay} s. After each period of {PERIOD_BLOCKS} blocks the difficulty, the expected hashes for a block, is adjusted towards one \
          block in {TARGET_SECONDS} s, by a factor of four at most.\n"
-    ));
+    );
     let mut table = Table::new([
         "period",
         "difficulty",

@@ -109,12 +109,12 @@ fn wilson(successes: f64, trials: f64) -> Estimate {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "A merchant delivers once a payment has some confirmations: its block and those after it. The payer mines a secret branch \
          without the payment, starting one block ahead, and publishes it after the delivery if it has more work. The table gives the \
          probability that the merchant's node undoes the payment, from {} attacks for each row.\n",
         arguments.attacks
-    ));
+    );
     let (mut random, mut referee) = (
         Random::new(arguments.seed, Stream::Workload),
         Referee::default(),

@@ -86,11 +86,11 @@ impl Pool {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "A pool keeps its blocks secret until the honest miners have almost caught up. In a tie, the part gamma of them builds on the \
          pool's block. An honest pool's share of the chain would equal its share of the hash rate. Each row has {} races.\n",
         arguments.races
-    ));
+    );
     let (mut random, mut referee) = (
         Random::new(arguments.seed, Stream::Workload),
         Referee::default(),

@@ -33,28 +33,28 @@ const fn setting(wait: Wait) -> Setting {
 
 /// Tells it.
 pub(super) fn tell() {
-    say(
+    say!(
         "Ada wants tea to be chosen, Bob mate. There are three acceptors; a message takes 10 ms, \
          and so does it to store a promise. Attempts are numbered: 1a is Ada's first one, 1b is \
          Bob's and comes after it, then 2a.\n\n1. A rejected proposer waits for 5 ms and tries \
-         again\n",
+         again\n"
     );
     let (duel, _) = fight(Wait::Fixed);
     raw(told(&duel, SHORT));
-    say(format_args!(
+    say!(
         "  And so on: after {} s they have made {} attempts, and nothing is chosen. Each promise \
          takes effect just before the other's proposal arrives.\n\n2. A rejected proposer uses \
          random exponential backoff\n",
         LONG / 1_000_000,
         duel.attempts
-    ));
+    );
     let (duel, end) = fight(Wait::Growing);
     raw(told(&duel, LONG));
     if let Some(End { value, .. }) = end {
-        say(format_args!(
+        say!(
             "  Now it is {} for ever: a majority has accepted it, and will report it to any proposer that asks for promises.",
             DRINKS[usize::from(value)]
-        ));
+        );
     }
 }
 

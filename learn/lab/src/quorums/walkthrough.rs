@@ -33,28 +33,28 @@ const PLAIN: Quorums = Quorums::new(2, 2);
 
 /// Tells it twice.
 pub(super) fn tell() -> Result<()> {
-    say(
+    say!(
         "Three nodes keep a register, which is 0. Will writes 1, Ada and Bob read. Each client \
          asks all nodes and waits for two of them: R + W > N, so a reader hears from a node that \
          has the last acknowledged write.\n\n1. Readers return the latest value that they hear \
-         of\n",
+         of\n"
     );
     ensure!(
         show(PLAIN) == Verdict::Contradiction { key: KEY },
         "the example does not show the anomaly"
     );
-    say(
+    say!(
         "\n  Bob began after Ada had read 1, and read the 0 from before. Will's write was not acknowledged yet, so no answer misses one \
          that was. But no order of the three explains both answers: this is not linearizable.\n\n\
-         2. Readers write back what they have read, and wait until two nodes have it\n",
+         2. Readers write back what they have read, and wait until two nodes have it\n"
     );
     ensure!(
         show(PLAIN.with_write_back()) == Verdict::Linearizable,
         "writing back does not help"
     );
-    say(
+    say!(
         "\n  When Ada has her answer two nodes have it too, and Bob hears from one of them. Now there is an order: Will, Ada, Bob. It \
-         costs every read a second round of messages.",
+         costs every read a second round of messages."
     );
     Ok(())
 }
