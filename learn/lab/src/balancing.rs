@@ -132,34 +132,26 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             broken(Caution::NONE)?.first,
             broken(Caution::default())?.first,
         ];
-        let [first, unchecked, checked] =
-            [slow.first, errors[0], errors[1]].map(|it| percent(it, requests));
-        table.add([
-            name.into(),
-            slow.latencies.ms(50),
-            slow.latencies.ms(99),
-            first,
-            unchecked,
-            checked,
-        ]);
+        let times = [50, 99].map(|it| slow.latencies.ms(it));
+        let shares = [slow.first, errors[0], errors[1]].map(|it| percent(it, requests));
+        table.add_row(name, times.iter().chain(&shares));
         rows.push(Row { name, slow, errors });
         let point = |load| {
             let tail = run(Setting { load, ..setting })?.latencies.percentile(99);
             Ok((load as f64, tail as f64 / 1_000.0))
         };
-        let points = [20, 30, 50, 70, 90]
-            .into_iter()
-            .map(point)
-            .collect::<Result<_>>()?;
-        lines.push(Line::new(name, points));
+        lines.push(Line::measured(name, [20, 30, 50, 70, 90], point)?);
     }
     table.print();
     answer(&rows, requests)?;
     let title = format!("Tail latency, with a slowdown of {slowdown} on one of {SERVERS} servers");
-    Chart::new(title, lines)
-        .with_labels("load, % of capacity", "99th percentile of latency, ms")
-        .with_scale(Scale::LogLog)
-        .write()
+    Chart::new(
+        title,
+        ["load, % of capacity", "99th percentile of latency, ms"],
+        lines,
+    )
+    .with_scale(Scale::LogLog)
+    .write()
 }
 
 fn answer(rows: &[Row], requests: u64) -> Result<()> {

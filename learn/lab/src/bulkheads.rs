@@ -184,7 +184,7 @@ fn line(name: &str, requests: &[Request]) -> Line {
         let middle = sample[0].at_ms / SAMPLE_MS * SAMPLE_MS + SAMPLE_MS / 2;
         (middle as f64, 100.0 * served as f64 / sample.len() as f64)
     });
-    Line::new(name, points.collect())
+    Line::new(name, points)
 }
 
 /// Runs it.
@@ -218,20 +218,19 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             let (requests, bad) = run(arguments, defence);
             let tally = Tally::of(&requests);
             table.add([
-                name.into(),
-                percent(tally.checkouts_failed, tally.checkouts),
-                percent(tally.pages_failed, tally.pages),
-                percent(tally.degraded, tally.pages),
-                tally.timeouts.to_string(),
+                &name,
+                &percent(tally.checkouts_failed, tally.checkouts),
+                &percent(tally.pages_failed, tally.pages),
+                &percent(tally.degraded, tally.pages),
+                &tally.timeouts,
             ]);
             lines.push(line(name, &requests));
             (tally, bad)
         });
     table.print();
     let title = "Checkouts and product pages while one dependency hangs";
-    Chart::new(title, lines)
-        .with_labels("time of arrival, ms", "requests served, %")
-        .with_spans(vec![(start as f64, end as f64, "recommendations hang")])
+    Chart::new(title, ["time of arrival, ms", "requests served, %"], lines)
+        .with_spans([(start as f64, end as f64, "recommendations hang")])
         .write()?;
     let cascade = match (plain.checkouts_failed, bulkhead.checkouts_failed) {
         (0, 0) => "No: a worker was free for every checkout, even without the bulkhead.".into(),

@@ -103,13 +103,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         for (size, row) in &rows {
             let (times, messages) = (&row[index].times, row[index].messages());
             let count = messages.map_or("-".into(), |count| count.to_string());
-            table.add([
-                name.into(),
-                size.to_string(),
-                times.count().to_string(),
-                times.ms(50),
-                count,
-            ]);
+            table.add([&name, &size, &times.count(), &times.ms(50), &count]);
             points.extend(messages.map(|count| (*size as f64, count as f64)));
         }
         lines.push(Line::new(name, points));
@@ -127,16 +121,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "leaders after healing",
     ]);
     for (name, split) in NAMES.into_iter().zip(&splits) {
-        let [leaders, admitted, after] =
-            [split.leaders, split.admitted, split.after].map(|it| it.to_string());
-        table.add([name.into(), leaders, admitted, after]);
+        table.add_row(name, [split.leaders, split.admitted, split.after]);
     }
     table.print();
     answer(nodes, &rows[rows.len() - 1].1, &splits);
     let title = "Messages from a leader's crash until all nodes know its successor";
-    Chart::new(title, lines)
-        .with_labels("nodes", "messages, median")
-        .write()
+    Chart::new(title, ["nodes", "messages, median"], lines).write()
 }
 
 fn answer(nodes: u64, failovers: &[Failovers; 2], [bully, ring]: &[Split; 2]) {

@@ -179,16 +179,13 @@ fn table(name: &str, log: &Log, minority: &[usize]) {
             let times = Summary::of_times(answered.map(|end| end.ended.saturating_sub(end.began)));
             let side = if is_minority { "minority" } else { "majority" };
             table.add([
-                format!("{}, {side}", phase.name()),
-                ends.len().to_string(),
-                count(End::is_answer).to_string(),
-                count(|end| *end == End::Refused).to_string(),
-                count(|end| *end == End::NoAnswer).to_string(),
-                ends.iter()
-                    .filter(|end| log.is_stale(end))
-                    .count()
-                    .to_string(),
-                ms(times.median()),
+                &format!("{}, {side}", phase.name()),
+                &ends.len(),
+                &count(End::is_answer),
+                &count(|end| *end == End::Refused),
+                &count(|end| *end == End::NoAnswer),
+                &ends.iter().filter(|end| log.is_stale(end)).count(),
+                &ms(times.median()),
             ]);
         }
     }
@@ -207,14 +204,13 @@ fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
             }
         }
         let at = |bin: usize| (bin as f64 + 0.5) * time::in_ms(BIN);
-        Line {
-            name: name.into(),
-            points: counts
+        Line::new(
+            name,
+            counts
                 .into_iter()
                 .enumerate()
-                .map(|(bin, count)| (at(bin), f64::from(count)))
-                .collect(),
-        }
+                .map(|(bin, count)| (at(bin), f64::from(count))),
+        )
     };
     let [cut, healed, resumed, end] = [
         workload::CUT.0,
@@ -227,12 +223,12 @@ fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
         "{} nodes under a partition: refuse, or answer with what may be old",
         arguments.hosts
     );
-    let spans = vec![
+    let spans = [
         (cut, healed, "partition"),
         (healed, resumed, "clients pause"),
         (resumed, end, "clients only read"),
     ];
-    let lines = vec![
+    let lines = [
         line("quorum: answered", quorum, &|end| end.end.is_answer()),
         line("quorum: refused, or no answer", quorum, &|end| {
             !end.end.is_answer()
@@ -242,8 +238,7 @@ fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
             at_once.is_stale(end)
         }),
     ];
-    Chart::new(title, lines)
-        .with_labels("time, ms", "requests in 100 ms")
+    Chart::new(title, ["time, ms", "requests in 100 ms"], lines)
         .with_spans(spans)
         .write()
 }

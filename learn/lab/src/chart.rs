@@ -3,9 +3,9 @@
 
 mod axis;
 
-use std::error::Error;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Result, anyhow};
 use plotters::coord::Shift;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
@@ -31,9 +31,22 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    pub(crate) fn new(name: impl Into<String>, points: Vec<(f64, f64)>) -> Self {
-        let name = name.into();
+    pub(crate) fn new(
+        name: impl Into<String>,
+        points: impl IntoIterator<Item = (f64, f64)>,
+    ) -> Self {
+        let (name, points) = (name.into(), Vec::from_iter(points));
         Self { name, points }
+    }
+
+    /// A line with one point for each input. The first error ends it.
+    pub(crate) fn measured<const N: usize>(
+        name: &str,
+        inputs: [u64; N],
+        point: impl Fn(u64) -> Result<(f64, f64)>,
+    ) -> Result<Self> {
+        let points: Result<Vec<_>> = inputs.into_iter().map(point).collect();
+        Ok(Self::new(name, points?))
     }
 }
 
@@ -47,14 +60,16 @@ pub(crate) enum Scale {
 
 /// What a chart shows.
 pub(crate) struct Chart {
-    pub(crate) title: String,
-    pub(crate) x: &'static str,
-    pub(crate) y: &'static str,
-    pub(crate) scale: Scale,
-    /// Spans of x that are shaded, with their names.
-    pub(crate) spans: Vec<(f64, f64, &'static str)>,
-    pub(crate) lines: Vec<Line>,
+    title: String,
+    /// The names of the axes: x, then y.
+    labels: [&'static str; 2],
+    scale: Scale,
+    spans: Vec<Span>,
+    lines: Vec<Line>,
 }
+
+/// A part of the x axis that is shaded, and its name.
+type Span = (f64, f64, &'static str);
 
 /// Colours that colour-blind readers tell apart.
 const COLOURS: [RGBColor; 6] = [
@@ -75,32 +90,30 @@ const DASH: u32 = 14;
 const FONT: &str = "sans-serif";
 
 type Area<'s> = DrawingArea<SVGBackend<'s>, Shift>;
-type Drawn = Result<(), Box<dyn Error>>;
 
 impl Chart {
     /// A chart with linear axes and nothing shaded.
-    pub(crate) fn new(title: impl Into<String>, lines: Vec<Line>) -> Self {
+    pub(crate) fn new(
+        title: impl Into<String>,
+        labels: [&'static str; 2],
+        lines: impl IntoIterator<Item = Line>,
+    ) -> Self {
         Self {
             title: title.into(),
-            x: "",
-            y: "",
+            labels,
             scale: Scale::Linear,
             spans: Vec::new(),
-            lines,
+            lines: Vec::from_iter(lines),
         }
-    }
-
-    /// Names the axes.
-    pub(crate) fn with_labels(self, x: &'static str, y: &'static str) -> Self {
-        Self { x, y, ..self }
     }
 
     pub(crate) fn with_scale(self, scale: Scale) -> Self {
         Self { scale, ..self }
     }
 
-    pub(crate) fn with_spans(self, spans: Vec<(f64, f64, &'static str)>) -> Self {
-        Self { spans, ..self }
+    pub(crate) fn with_spans(mut self, spans: impl IntoIterator<Item = Span>) -> Self {
+        self.spans.extend(spans);
+        self
     }
 
     /// Draws it into the file that `--output` names.
@@ -108,13 +121,13 @@ impl Chart {
     /// # Errors
     ///
     /// The file cannot be written.
-    pub(crate) fn write(&self) -> anyhow::Result<()> {
+    pub(crate) fn write(&self) -> Result<()> {
         let path = crate::report::picture();
         self.draw(path)
-            .map_err(|error| anyhow::anyhow!("{}: {error}", path.display()))
+            .map_err(|error| anyhow!("{}: {error}", path.display()))
     }
 
-    fn draw(&self, path: &Path) -> Drawn {
+    fn draw(&self, path: &Path) -> Result<()> {
         let height = SIZE.1 + ROW * self.lines.len().div_ceil(2) as u32 + ROW / 2;
         let root = SVGBackend::new(path, (SIZE.0, height)).into_drawing_area();
         root.fill(&WHITE)?;
@@ -126,7 +139,7 @@ impl Chart {
         Ok(root.present()?)
     }
 
-    fn plot(&self, area: &Area<'_>) -> Drawn {
+    fn plot(&self, area: &Area<'_>) -> Result<()> {
         let (x, y) = self.axes();
         let mut chart = ChartBuilder::on(area)
             .margin(12)
@@ -137,8 +150,8 @@ impl Chart {
             .build_cartesian_2d(x, y.clone())?;
         chart
             .configure_mesh()
-            .x_desc(self.x)
-            .y_desc(self.y)
+            .x_desc(self.labels[0])
+            .y_desc(self.labels[1])
             .light_line_style(TRANSPARENT)
             .bold_line_style(RGBColor(225, 225, 225))
             .label_style((FONT, 15))
@@ -172,7 +185,7 @@ impl Chart {
         Ok(())
     }
 
-    fn legend(&self, area: &Area<'_>) -> Drawn {
+    fn legend(&self, area: &Area<'_>) -> Result<()> {
         for ((index, line), colour) in (0..).zip(&self.lines).zip(COLOURS.iter().cycle()) {
             let (x, y) = (96 + index % 2 * 420, 12 + index / 2 * ROW as i32);
             area.draw(&Rectangle::new(

@@ -185,16 +185,16 @@ fn table<const N: usize>(events: &[Event<Happened, N>]) {
             ..
         } = &event.what;
         table.add([
-            format!("{place:>2} p{} {}", event.process, event.what),
-            lamport.to_string(),
-            vector.join(" "),
-            seconds(physical.as_micros()),
-            format!(
+            &format!("{place:>2} p{} {}", event.process, event.what),
+            &lamport,
+            &vector.join(" "),
+            &seconds(physical.as_micros()),
+            &format!(
                 "{}+{}",
                 seconds(hybrid.wall().as_micros()),
                 hybrid.logical()
             ),
-            runs.join(" "),
+            &runs.join(" "),
         ]);
     }
     table.print();
@@ -243,11 +243,11 @@ fn sweep_messages(arguments: &Arguments) -> Result<Tally> {
                 _ => (tally::<7>(arguments, messages, 0)?, Dense::<7>::LEN_MAX),
             };
             table.add([
-                processes.to_string(),
-                format!("{messages} %"),
-                percent(tally.concurrent, tally.pairs),
-                percent(tally.invented, tally.concurrent),
-                vector.to_string(),
+                &processes,
+                &format!("{messages} %"),
+                &percent(tally.concurrent, tally.pairs),
+                &percent(tally.invented, tally.concurrent),
+                &vector,
             ]);
             all.pairs += tally.pairs;
             all.concurrent += tally.concurrent;
@@ -279,11 +279,11 @@ fn sweep_drift(arguments: &Arguments) -> Result<Tally> {
             "hybrid: further ahead than clocks differ"
         );
         table.add([
-            drift.to_string(),
-            ms(apart),
-            percent(tally.inverted, tally.messages),
-            ms(ahead.median()),
-            ms(ahead.max()),
+            &drift,
+            &ms(apart),
+            &percent(tally.inverted, tally.messages),
+            &ms(ahead.median()),
+            &ms(ahead.max()),
         ]);
         pairs += tally.pairs;
         last = tally;

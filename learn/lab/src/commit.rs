@@ -78,11 +78,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 _ => ms(micros),
             };
             table.add([
-                format!("{what}: {name}"),
-                (committed.count() * 100 / payments.len()).to_string(),
-                split.to_string(),
-                time(times.median()),
-                time(times.max()),
+                &format!("{what}: {name}"),
+                &(committed.count() * 100 / payments.len()),
+                &split,
+                &time(times.median()),
+                &time(times.max()),
             ]);
             ensure!(
                 split == 0 || protocol == Protocol::ThreePhase,
@@ -142,25 +142,24 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 /// How many payments are in doubt, after so much time.
 fn draw(arguments: &Arguments, payments: [&[Outcome]; 3]) -> Result<()> {
     let end = arguments.away.as_micros() * 6 / 5;
-    let line = |((_, name), payments): (&(Protocol, &str), &[Outcome])| Line {
-        name: (*name).into(),
-        points: (0..=100)
-            .map(|step| {
+    let line = |((_, name), payments): (&(Protocol, &str), &[Outcome])| {
+        Line::new(
+            (*name),
+            (0..=100).map(|step| {
                 let at = Duration::from_micros(end * step / 100);
                 let open = payments.iter().filter(|payment| payment.time > at).count();
                 (time::in_ms(at), open as f64 * 100.0 / payments.len() as f64)
-            })
-            .collect(),
+            }),
+        )
     };
-    let lines = PROTOCOLS.iter().zip(payments).map(line).collect();
-    Chart::new("A payment, and its coordinator is gone", lines)
-        .with_labels("time since the payment began, ms", "undecided payments, %")
-        .with_spans(vec![(
-            0.0,
-            time::in_ms(arguments.away),
-            "the coordinator is gone",
-        )])
-        .write()
+    let lines = PROTOCOLS.iter().zip(payments).map(line);
+    Chart::new(
+        "A payment, and its coordinator is gone",
+        ["time since the payment began, ms", "undecided payments, %"],
+        lines,
+    )
+    .with_spans([(0.0, time::in_ms(arguments.away), "the coordinator is gone")])
+    .write()
 }
 
 #[cfg(test)]

@@ -296,13 +296,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             let messages = summary(|course| course.messages);
             let each = messages.median() as f64 / decisions.median().max(1) as f64;
             table.add([
-                name.into(),
-                by.into(),
-                ms(pause.median()),
-                ms(pause.max()),
-                summary(|course| course.leaders).median().to_string(),
-                decisions.median().to_string(),
-                format!("{each:.1}"),
+                &name,
+                &by,
+                &ms(pause.median()),
+                &ms(pause.max()),
+                &summary(|course| course.leaders).median(),
+                &decisions.median(),
+                &format!("{each:.1}"),
             ]);
             pauses.push((trouble, pause.median(), each));
             if let (Trouble::Crash, Some(course)) = (trouble, courses.first()) {
@@ -310,7 +310,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 let points = points.map(|(at, count)| (*at as f64 / 1_000.0, *count as f64));
                 lines.push(Line::new(
                     format!("{by}: {meaning} {}", time::text(arguments.timeout)),
-                    points.collect(),
+                    points,
                 ));
             }
         }
@@ -318,9 +318,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     table.print();
     answer(arguments, &pauses);
     let title = "After a leader crash: the pause follows from the timeout settings";
-    Chart::new(title, lines)
-        .with_labels("ms since the crash", "decisions")
-        .write()
+    Chart::new(title, ["ms since the crash", "decisions"], lines).write()
 }
 
 /// What the lines say: trouble, pause and messages for each decision, Raft before Paxos.

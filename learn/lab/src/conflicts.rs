@@ -125,9 +125,9 @@ fn by_skew(setting: &Setting) -> Result<()> {
         let skew = Duration::from_millis(skew);
         let tally = measure::<LastWriter>(&Setting { skew, ..*setting })?;
         table.add([
-            format!("{} s", ms(skew.as_millis())),
-            percent(tally.lost, tally.edits),
-            percent(tally.ignored, tally.edits),
+            &format!("{} s", ms(skew.as_millis())),
+            &percent(tally.lost, tally.edits),
+            &percent(tally.ignored, tally.edits),
         ]);
     }
     table.print();
@@ -137,20 +137,16 @@ fn by_skew(setting: &Setting) -> Result<()> {
 fn table(tallies: [&Tally; 3]) {
     let [one, two, three] = WAYS;
     let mut table = Table::new(["", one, two, three]);
-    let mut row = |name: &str, cells: [String; 3]| {
-        let [a, b, c] = cells;
-        table.add([name.into(), a, b, c]);
-    };
     let of_edits = |pick: fn(&Tally) -> u64| tallies.map(|tally| percent(pick(tally), tally.edits));
-    row(LOST, of_edits(|tally| tally.lost));
-    row(IGNORED, of_edits(|tally| tally.ignored));
-    row(
+    table.add_row(LOST, of_edits(|tally| tally.lost));
+    table.add_row(IGNORED, of_edits(|tally| tally.ignored));
+    table.add_row(
         "readers shown a false conflict (*)",
         tallies.map(|tally| percent(tally.false_conflicts, tally.answers)),
     );
-    row(
+    table.add_row(
         "most versions side by side",
-        tallies.map(|tally| tally.versions_max.to_string()),
+        tallies.map(|tally| tally.versions_max),
     );
     let context = [
         LastWriter::CONTEXT_BYTES,
@@ -162,27 +158,22 @@ fn table(tallies: [&Tally; 3]) {
         OneVector::VERSION_BYTES,
         Dotted::VERSION_BYTES,
     ];
-    row(
-        "bytes of context, read and sent back",
-        context.map(|bytes| bytes.to_string()),
-    );
-    row(
-        "bytes stored with each version",
-        version.map(|bytes| bytes.to_string()),
-    );
+    table.add_row("bytes of context, read and sent back", context);
+    table.add_row("bytes stored with each version", version);
     table.print();
 }
 
 /// What is lost and what stands side by side, over time.
 fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Result<()> {
-    let line = |name: &str, tally: &Tally, pick: fn(&(u64, u64)) -> u64| Line {
-        name: name.into(),
-        points: tally
-            .course
-            .iter()
-            .enumerate()
-            .map(|(edit, sums)| (edit as f64, pick(sums) as f64 / setting.seeds as f64))
-            .collect(),
+    let line = |name: &str, tally: &Tally, pick: fn(&(u64, u64)) -> u64| {
+        Line::new(
+            name,
+            tally
+                .course
+                .iter()
+                .enumerate()
+                .map(|(edit, sums)| (edit as f64, pick(sums) as f64 / setting.seeds as f64)),
+        )
     };
     let [last_writer, one_vector, dotted] = tallies;
     let (from, to) = setting.cut();
@@ -190,12 +181,12 @@ fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Resul
         "Edits lost, and versions side by side: {} histories of one document",
         arguments.seeds
     );
-    let spans = vec![(
+    let spans = [(
         f64::from(from),
         f64::from(to),
         "one of 3 replicas is cut off",
     )];
-    let lines = vec![
+    let lines = [
         line("last writer wins: edits lost", last_writer, |sums| sums.0),
         line(
             "version vector: versions side by side",
@@ -209,13 +200,16 @@ fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Resul
         ),
         line("dotted version vectors: edits lost", dotted, |sums| sums.0),
     ];
-    Chart::new(title, lines)
-        .with_labels(
+    Chart::new(
+        title,
+        [
             "edits, one a second",
             "edits or versions, mean of all histories",
-        )
-        .with_spans(spans)
-        .write()
+        ],
+        lines,
+    )
+    .with_spans(spans)
+    .write()
 }
 
 #[cfg(test)]

@@ -77,15 +77,14 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             tally.needless,
             tally.probes,
         ];
-        let [commits, cycles, aborts, needless, probes] = counts.map(|it| it.to_string());
-        table.add([name.into(), commits, cycles, aborts, needless, probes]);
+        table.add_row(name, counts);
         let point = |at: u64| {
             (
                 at as f64 / 1e6,
                 tally.commits.partition_point(|it| *it <= at) as f64,
             )
         };
-        let points = (0..=100).map(|step| point(END * step / 100)).collect();
+        let points = (0..=100).map(|step| point(END * step / 100));
         lines.push(Line::new(name, points));
     }
     table.print();
@@ -97,9 +96,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "{} clients compete for {} locks",
         arguments.clients, arguments.locks
     );
-    Chart::new(title, lines)
-        .with_labels("time, s", "committed transactions")
-        .write()
+    Chart::new(title, ["time, s", "committed transactions"], lines).write()
 }
 
 fn answer([wait, timeout, detect, die, wound, ordered]: &[Tally; 6]) {

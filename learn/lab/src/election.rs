@@ -76,9 +76,9 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "terms without a leader",
     ]);
     let mut course = Vec::new();
-    let mut lines = [("new leader, median", 50), ("new leader, 95 %", 95)]
-        .map(|(name, _)| Line::new(name, Vec::new()));
-    let mut commits = Line::new("first commit, median", Vec::new());
+    let mut lines =
+        [("new leader, median", 50), ("new leader, 95 %", 95)].map(|(name, _)| Line::new(name, []));
+    let mut commits = Line::new("first commit, median", []);
     for latency in arguments.latencies.iter().map(|it| it.as_micros()) {
         let elections: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
             .map(|seed| elect(arguments, latency, seed))
@@ -93,13 +93,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             format!("{}.{:02}", mean / 100, mean % 100)
         };
         table.add([
-            format!("{:?}", latency as f64 / 1_000.0),
-            ms(leader.median()),
-            ms(leader.percentile(95)),
-            ms(leader.max()),
-            ms(commit.median()),
-            hundredths(&candidates),
-            hundredths(&split),
+            &format!("{:?}", latency as f64 / 1_000.0),
+            &ms(leader.median()),
+            &ms(leader.percentile(95)),
+            &ms(leader.max()),
+            &ms(commit.median()),
+            &hundredths(&candidates),
+            &hundredths(&split),
         ]);
         let at = |micros: u64| (latency as f64 / 1000.0, micros as f64 / 1000.0);
         lines[0].points.push(at(leader.median()));
@@ -116,9 +116,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "Time from the crash of a leader, {} nodes, timeouts {timeouts}",
         arguments.hosts
     );
-    Chart::new(title, vec![median, high, commits])
-        .with_labels("one-way latency (ms)", "time since the crash, ms")
-        .write()
+    Chart::new(
+        title,
+        ["one-way latency (ms)", "time since the crash, ms"],
+        [median, high, commits],
+    )
+    .write()
 }
 
 /// What the sweep says; the first latency is taken for a fast network, the last for a slow one.

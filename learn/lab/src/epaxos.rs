@@ -7,6 +7,8 @@ mod replicas;
 pub(crate) mod sites;
 mod world;
 
+use std::iter::once;
+
 use anyhow::Result;
 use clap::{Args, ValueEnum as _, value_parser};
 
@@ -65,10 +67,6 @@ impl Comparison {
     }
 }
 
-fn mean(summary: &Summary) -> u64 {
-    summary.mean_hundredths() / 100
-}
-
 fn tail(summary: &Summary) -> u64 {
     summary.percentile(99)
 }
@@ -112,10 +110,9 @@ fn by_site(row: &Comparison) -> Table {
     let nearest = "round trip to a majority";
     let mut table = Table::new(["site", nearest, "EPaxos", "Multi-Paxos", "Raft"]);
     for (index, site) in Site::value_variants().iter().enumerate() {
-        let [epaxos, multi, raft] =
-            [&row.epaxos, &row.multi, &row.raft].map(|it| ms(mean(&it.at(index))));
-        let round_trip = ms(majority_round_trip(index));
-        table.add([format!("{site:?}"), round_trip, epaxos, multi, raft]);
+        let means = [&row.epaxos, &row.multi, &row.raft].map(|it| it.at(index).mean());
+        let times = once(majority_round_trip(index)).chain(means);
+        table.add_row(format!("{site:?}"), times.map(ms));
     }
     table
 }
@@ -133,17 +130,10 @@ fn by_conflicts(rows: &[Comparison]) -> Table {
     ]);
     for row in rows {
         let commands: usize = row.epaxos.by_site.iter().map(Vec::len).sum();
-        let [epaxos, multi, raft] = [&row.epaxos, &row.multi, &row.raft].map(Latencies::all);
-        table.add([
-            row.conflicts.to_string(),
-            (100 * row.epaxos.fast_commits / commands as u64).to_string(),
-            ms(mean(&epaxos)),
-            ms(tail(&epaxos)),
-            ms(mean(&multi)),
-            ms(tail(&multi)),
-            ms(mean(&raft)),
-            ms(tail(&raft)),
-        ]);
+        let fast = 100 * row.epaxos.fast_commits / commands as u64;
+        let all = [&row.epaxos, &row.multi, &row.raft].map(Latencies::all);
+        let times = all.iter().flat_map(|it| [it.mean(), tail(it)].map(ms));
+        table.add_row(row.conflicts, once(fast.to_string()).chain(times));
     }
     table
 }
@@ -163,10 +153,14 @@ fn answer(rows: &[Comparison], leader: usize) {
                 format!(
                     "The trip to the leader. The mean is {} ms, and {} ms with a leader. At the \
                      leader's own site it is {} ms and {} ms.",
-                    ms(rows[0].leaderless(mean)),
-                    ms(rows[0].with_leader(mean)),
-                    ms(mean(&rows[0].epaxos.at(leader))),
-                    ms(mean(&rows[0].multi.at(leader)).min(mean(&rows[0].raft.at(leader)))),
+                    ms(rows[0].leaderless(Summary::mean)),
+                    ms(rows[0].with_leader(Summary::mean)),
+                    ms(rows[0].epaxos.at(leader).mean()),
+                    ms(rows[0]
+                        .multi
+                        .at(leader)
+                        .mean()
+                        .min(rows[0].raft.at(leader).mean())),
                 ),
             ),
             (
@@ -175,7 +169,7 @@ fn answer(rows: &[Comparison], leader: usize) {
                     "In the mean, {}; at the 99th percentile, {}. A command that conflicts may \
                      need a second round trip, and is executed only when its dependencies have \
                      committed. Later commands of the same member wait behind it.",
-                    crossing(mean),
+                    crossing(Summary::mean),
                     crossing(tail),
                 ),
             ),
@@ -190,21 +184,25 @@ fn answer(rows: &[Comparison], leader: usize) {
 fn chart(rows: &[Comparison]) -> Chart {
     let line = |name: &str, figure: &dyn Fn(&Comparison) -> u64| {
         let point = |row: &Comparison| (row.conflicts as f64, figure(row) as f64 / 1_000.0);
-        Line::new(name, rows.iter().map(point).collect())
+        Line::new(name, rows.iter().map(point))
     };
-    let lines = vec![
-        line("EPaxos: mean", &|row| row.leaderless(mean)),
+    let lines = [
+        line("EPaxos: mean", &|row| row.leaderless(Summary::mean)),
         line("EPaxos: p99", &|row| row.leaderless(tail)),
         line("the better of Multi-Paxos and Raft: mean", &|row| {
-            row.with_leader(mean)
+            row.with_leader(Summary::mean)
         }),
         line("the better of Multi-Paxos and Raft: p99", &|row| {
             row.with_leader(tail)
         }),
     ];
-    Chart::new("Latency on five distant sites", lines).with_labels(
-        "commands that write the shared key, %",
-        "ms until the client has its result",
+    Chart::new(
+        "Latency on five distant sites",
+        [
+            "commands that write the shared key, %",
+            "ms until the client has its result",
+        ],
+        lines,
     )
 }
 
@@ -269,6 +267,6 @@ mod tests {
         });
         let row = row.unwrap();
         assert!(row.epaxos.fast_commits < SITES as u64 * WORKLOAD.commands);
-        assert!(row.with_leader(mean) < row.leaderless(mean));
+        assert!(row.with_leader(Summary::mean) < row.leaderless(Summary::mean));
     }
 }

@@ -84,24 +84,22 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             tally.repeated,
             tally.abandoned,
         ];
-        let [requests, never, once, repeated, abandoned] = counts.map(|it| it.to_string());
-        table.add([name.into(), requests, never, once, repeated, abandoned]);
+        table.add_row(name, counts);
         rows.push(tally);
         let point = |loss| {
             let wrong = payments - run(loss)?.once;
             Ok((loss as f64 / 10.0, 100.0 * wrong as f64 / payments as f64))
         };
-        let points = [0, 100, 200, 300]
-            .into_iter()
-            .map(point)
-            .collect::<Result<_>>()?;
-        lines.push(Line::new(name, points));
+        lines.push(Line::measured(name, [0, 100, 200, 300], point)?);
     }
     table.print();
     answer([0, 1, 2, 3].map(|index| &rows[index]));
-    Chart::new("Payments that were not charged exactly once", lines)
-        .with_labels("lost requests and replies, %", "payments, %")
-        .write()
+    Chart::new(
+        "Payments that were not charged exactly once",
+        ["lost requests and replies, %", "payments, %"],
+        lines,
+    )
+    .write()
 }
 
 fn answer([single, plain, memory, sessions]: [&Tally; 4]) {

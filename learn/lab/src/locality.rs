@@ -157,7 +157,7 @@ fn measure(arguments: &Arguments, design: Design, layout: &Layout, local: u64) -
 fn mean(times: &Summary) -> String {
     match times.count() {
         0 => "-".into(),
-        _ => ms(times.mean_hundredths() / 100),
+        _ => ms(times.mean()),
     }
 }
 
@@ -199,29 +199,32 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let tally = measure(arguments, design, &layout, local);
         let stale = percent(tally.stale, tally.reads.count() as u64);
         table.add([
-            name.into(),
-            mean(&tally.reads),
-            tally.reads.ms(99),
-            mean(&tally.writes),
-            stale,
-            layout.outage(),
+            &name,
+            &mean(&tally.reads),
+            &tally.reads.ms(99),
+            &mean(&tally.writes),
+            &stale,
+            &layout.outage(),
         ]);
         let point = |local| {
             let reads = measure(arguments, design, &layout, local).reads;
             (local as f64, reads.mean_hundredths() as f64 / 100_000.0)
         };
-        lines.push(Line::new(name, [0, 25, 50, 75, 100].map(point).into()));
+        lines.push(Line::new(name, [0, 25, 50, 75, 100].map(point)));
         rows.push((tally, layout));
     }
     table.print();
     say!("The last column is the worst outage of one region, after cached copies expire.");
     answer([0, 1, 2, 3, 4].map(|index| &rows[index]));
-    Chart::new("Read latency by where the data is", lines)
-        .with_labels(
+    Chart::new(
+        "Read latency by where the data is",
+        [
             "requests from the key's home region, %",
             "mean read latency, ms",
-        )
-        .write()
+        ],
+        lines,
+    )
+    .write()
 }
 
 fn answer(

@@ -107,15 +107,15 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     for (paused, row) in PAUSED.iter().zip(&rows) {
         let [nothing, lock, fence, stonith] =
             row.map(|figures| format!("{:.1}", figures.lost_permille()));
-        let refused = row[2].refused.to_string();
+
         table.add([
-            (paused / 10).to_string(),
-            nothing,
-            lock,
-            fence,
-            refused,
-            stonith,
-            row[3].reboots.to_string(),
+            &(paused / 10),
+            &nothing,
+            &lock,
+            &fence,
+            &row[2].refused,
+            &stonith,
+            &row[3].reboots,
         ]);
     }
     table.print();
@@ -360,19 +360,23 @@ impl<'a> File<'a> {
 }
 
 fn draw(arguments: &Arguments, rows: &[[Figures; 4]; PAUSED.len()]) -> Result<()> {
-    let line = |(index, (_, name)): (usize, &(Guard, &str))| Line {
-        name: (*name).into(),
-        points: PAUSED
-            .iter()
-            .zip(rows)
-            .map(|(paused, row)| (*paused as f64 / 10.0, row[index].lost_permille()))
-            .collect(),
+    let line = |(index, (_, name)): (usize, &(Guard, &str))| {
+        Line::new(
+            (*name),
+            PAUSED
+                .iter()
+                .zip(rows)
+                .map(|(paused, row)| (*paused as f64 / 10.0, row[index].lost_permille())),
+        )
     };
-    let lines = GUARDS.iter().enumerate().map(line).collect();
+    let lines = GUARDS.iter().enumerate().map(line);
     let title = format!("{} clients change one file", arguments.clients);
-    Chart::new(title, lines)
-        .with_labels("turns with a pause, %", "changes lost, of 1,000")
-        .write()
+    Chart::new(
+        title,
+        ["turns with a pause, %", "changes lost, of 1,000"],
+        lines,
+    )
+    .write()
 }
 
 #[cfg(test)]

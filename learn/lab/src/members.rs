@@ -88,7 +88,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             .map(|conditions| Figures::of(detector(SETTING), conditions, hours, seed));
         let [calm, lossy, bad, own] = figures.map(|it| format!("{:.1}", it.mistakes));
         let [noticed, _, late, _] = figures.map(|it| format!("{:.0}", it.noticed));
-        table.add([name.into(), noticed, calm, lossy, bad, own, late]);
+        table.add([&name, &noticed, &calm, &lossy, &bad, &own, &late]);
         all.push(figures);
     }
     table.print();
@@ -170,13 +170,16 @@ fn draw(arguments: &Arguments) -> Result<()> {
         });
         // On a logarithmic scale there is no zero.
         let seen = figures.iter().filter(|it| it.mistakes > 0.0);
-        Line::new(name, seen.map(|it| (it.noticed, it.mistakes)).collect())
+        Line::new(name, seen.map(|it| (it.noticed, it.mistakes)))
     };
     let title = "Failure detectors at several settings, with loss and a sender that pauses";
-    Chart::new(title, KINDS.map(line).into())
-        .with_labels("time to detect a crash, ms", "false alarms per hour")
-        .with_scale(Scale::LogLog)
-        .write()
+    Chart::new(
+        title,
+        ["time to detect a crash, ms", "false alarms per hour"],
+        KINDS.map(line),
+    )
+    .with_scale(Scale::LogLog)
+    .write()
 }
 
 #[cfg(test)]

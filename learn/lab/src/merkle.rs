@@ -52,7 +52,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "round trips",
         "keys read",
     ]);
-    let mut lines = METHODS.map(|name| Line::new(name, Vec::new()));
+    let mut lines = METHODS.map(|name| Line::new(name, []));
     let mut verdicts = Vec::new();
     for count in DIFFERENCES {
         let mut changed = items.clone();
@@ -68,11 +68,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 cost.found
             );
             table.add([
-                line.name.clone(),
-                count.to_string(),
-                cost.bytes.to_string(),
-                cost.round_trips.to_string(),
-                cost.keys_read.to_string(),
+                &line.name,
+                &count,
+                &cost.bytes,
+                &cost.round_trips,
+                &cost.keys_read,
             ]);
             line.points.push((count as f64, cost.bytes as f64));
         }
@@ -80,8 +80,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     }
     table.print();
     let title = format!("Finding the differences among {} keys", arguments.keys);
-    Chart::new(title, lines.into())
-        .with_labels("keys that differ", "bytes exchanged")
+    Chart::new(title, ["keys that differ", "bytes exchanged"], lines)
         .with_scale(Scale::LogLog)
         .write()?;
     conclude(

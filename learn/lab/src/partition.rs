@@ -108,12 +108,7 @@ fn table(cuts: &[Cut]) -> Table {
     let mut table = Table::new(["", "median", "most", "runs"]);
     let mut time = |name: &str, pick| {
         let all = times(cuts, pick);
-        table.add([
-            name.into(),
-            all.ms(50),
-            all.ms(100),
-            all.count().to_string(),
-        ]);
+        table.add([&name, &all.ms(50), &all.ms(100), &all.count()]);
     };
     time("ms until the old leader steps down", |it| it.stepped_down);
     time("ms until the other side has a leader", |it| it.elected);
@@ -124,8 +119,7 @@ fn table(cuts: &[Cut]) -> Table {
     });
     let mut count = |name: &str, pick: fn(&Cut) -> u64| {
         let all = Summary::of(cuts.iter().map(pick).filter(|count| *count > 0));
-        let [median, most] = [all.median(), all.max()].map(|it| it.to_string());
-        table.add([name.into(), median, most, all.count().to_string()]);
+        table.add([&name, &all.median(), &all.max(), &all.count()]);
     };
     count("old leader: commands accepted", |it| it.accepted[0]);
     count("old leader: committed during the partition", |it| {
@@ -284,27 +278,31 @@ fn is_level(stage: &Stage, hosts: usize) -> bool {
 }
 
 fn draw(arguments: &Arguments, samples: &[Sample]) -> Result<()> {
-    let line = |name: &str, pick: &dyn Fn(&Sample) -> u64| Line {
-        name: name.into(),
-        points: samples
-            .iter()
-            .map(|sample| (time::in_ms(sample.at), pick(sample) as f64))
-            .collect(),
+    let line = |name: &str, pick: &dyn Fn(&Sample) -> u64| {
+        Line::new(
+            name,
+            samples
+                .iter()
+                .map(|sample| (time::in_ms(sample.at), pick(sample) as f64)),
+        )
     };
     let title = format!(
         "{} nodes, the leader cut off without a majority (first run)",
         arguments.hosts
     );
-    let lines = vec![
+    let lines = [
         line("other side: accepted", &|sample| sample.accepted[1]),
         line("old leader: accepted", &|sample| sample.accepted[0]),
         line("other side: committed", &|sample| sample.committed[1]),
         line("old leader: committed", &|sample| sample.committed[0]),
     ];
-    Chart::new(title, lines)
-        .with_labels("time since the partition began, ms", "commands")
-        .with_spans(vec![(0.0, time::in_ms(arguments.cut), "partition")])
-        .write()
+    Chart::new(
+        title,
+        ["time since the partition began, ms", "commands"],
+        lines,
+    )
+    .with_spans([(0.0, time::in_ms(arguments.cut), "partition")])
+    .write()
 }
 
 #[cfg(test)]

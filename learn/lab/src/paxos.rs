@@ -83,7 +83,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "random, growing: 95 %",
         "random, growing: median",
     ]
-    .map(|name| Line::new(name, Vec::new()));
+    .map(|name| Line::new(name, []));
     for proposers in &arguments.proposers {
         let both = compare(arguments, *proposers, LATENCY, &mut table);
         for (which, ends) in both.iter().enumerate() {
@@ -128,9 +128,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         ],
     );
     let title = "Time until a value is chosen, by backoff (duels are stopped after 10 s)";
-    Chart::new(title, lines.into())
-        .with_labels("proposers", "time until a value is chosen, ms")
-        .write()
+    Chart::new(
+        title,
+        ["proposers", "time until a value is chosen, ms"],
+        lines,
+    )
+    .write()
 }
 
 /// What the row with the longest duels shows. A row has fixed backoff first, then random backoff.
@@ -200,7 +203,7 @@ fn fight(first: u64, count: u64, proposers: u64, latency: u64, wait: Wait) -> En
 fn compare(arguments: &Arguments, proposers: u64, latency: u64, table: &mut Table) -> [Ends; 2] {
     let both = [Wait::Fixed, Wait::Growing]
         .map(|wait| fight(arguments.seed, arguments.seeds, proposers, latency, wait));
-    let [fixed, growing] = both.each_ref().map(|ends| {
+    let cells = both.iter().flat_map(|ends| {
         [
             ends.attempts.median().to_string(),
             ends.time(50),
@@ -208,9 +211,7 @@ fn compare(arguments: &Arguments, proposers: u64, latency: u64, table: &mut Tabl
             ends.time(100),
         ]
     });
-    let ([a, b, c, d], [e, f, g, h]) = (fixed, growing);
-    let name = format!("{proposers}, {} ms", ms(latency));
-    table.add([name, a, b, c, d, e, f, g, h]);
+    table.add_row(format!("{proposers}, {} ms", ms(latency)), cells);
     both
 }
 
@@ -247,11 +248,11 @@ fn crash(arguments: &Arguments) -> Result<(u64, u64)> {
         let messages = Summary::of(recoveries.iter().map(|recovery| recovery.messages));
         let back = Summary::of(recoveries.iter().map(|recovery| recovery.back));
         table.add([
-            ms(latency),
-            ms(decision.median()),
-            ms(decision.percentile(95)),
-            messages.median().to_string(),
-            ms(back.median()),
+            &ms(latency),
+            &ms(decision.median()),
+            &ms(decision.percentile(95)),
+            &messages.median(),
+            &ms(back.median()),
         ]);
         slowest = slowest.max((latency, decision.median()));
     }
@@ -297,10 +298,9 @@ fn cut(arguments: &Arguments) -> Result<[u64; 2]> {
         say!("{name}");
         let mut table = Table::new(["", "time-out alone", "paxos-core"]);
         let counts = [&alone, &ours].map(|(count, _)| count.median());
-        let [one, other] = counts.map(|count| count.to_string());
-        table.add(["new leaders".into(), one, other]);
-        let [one, other] = [&alone, &ours].map(|(_, last)| last.ms(50));
-        table.add(["ms until the last of them".into(), one, other]);
+        table.add_row("new leaders", counts);
+        let times = [&alone, &ours].map(|(_, last)| last.ms(50));
+        table.add_row("ms until the last of them", times);
         table.print();
         made.push(counts);
     }

@@ -48,7 +48,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     );
     let mut network = Network::new(config, &members)?;
     let mut lines = SIDES.map(|side| {
-        ["head", "final checkpoint"].map(|what| Line::new(format!("{side}: {what}"), Vec::new()))
+        ["head", "final checkpoint"].map(|what| Line::new(format!("{side}: {what}"), []))
     });
     let (mut conflict, mut shared) = (None, Vec::new());
     for slot in 0..=SLOTS {
@@ -77,12 +77,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let ([added, finalized], last) =
             (lines[index].each_ref().map(growth), side.node.finalized());
         table.add([
-            SIDES[index].into(),
-            members[index].len().to_string(),
-            added.to_string(),
-            finalized.to_string(),
-            side.undone.to_string(),
-            format!("{:?} at {}", last.hash, last.height),
+            &SIDES[index],
+            &members[index].len(),
+            &added,
+            &finalized,
+            &side.undone,
+            &format!("{:?} at {}", last.hash, last.height),
         ]);
     }
     table.print();
@@ -119,8 +119,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         spans.push((slot as f64, SLOTS as f64, "final checkpoints conflict"));
     }
     lines.push(Line::new("last block that both sides share", shared));
-    Chart::new(title, lines)
-        .with_labels("slot", "height, blocks")
+    Chart::new(title, ["slot", "height, blocks"], lines)
         .with_spans(spans)
         .write()?;
     conclude(
@@ -162,10 +161,10 @@ fn print_evidence(network: &Network, chain: u64) -> Vec<u8> {
                 Offence::SurroundVote => "surround vote",
             };
             table.add([
-                validator.to_string(),
-                offence.into(),
-                describe(evidence.0),
-                describe(evidence.1),
+                &validator,
+                &offence,
+                &describe(evidence.0),
+                &describe(evidence.1),
             ]);
             guilty.push(validator);
         }

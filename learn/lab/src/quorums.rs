@@ -139,12 +139,12 @@ fn compare(setting: &Setting) -> Result<[Tally; 6]> {
     ]);
     for (quorums, tally) in choices.iter().zip(&tallies) {
         table.add([
-            quorums.to_string(),
-            answered(&tally.reads),
-            answered(&tally.writes),
-            times(&tally.reads.times),
-            times(&tally.writes.times),
-            percent(tally.behind.len(), tally.reads.times.len()),
+            &quorums,
+            &answered(&tally.reads),
+            &answered(&tally.writes),
+            &times(&tally.reads.times),
+            &times(&tally.writes.times),
+            &percent(tally.behind.len(), tally.reads.times.len()),
         ]);
         ensure!(
             tally.behind.is_empty() || !quorums.overlap(setting.nodes),
@@ -181,10 +181,10 @@ fn check(setting: &Setting) -> Result<u64> {
             broken = plain;
         }
         table.add([
-            quorums.to_string(),
-            plain.to_string(),
-            left.to_string(),
-            times(&measure(setting, writing_back).reads.times),
+            &quorums,
+            &plain,
+            &left,
+            &times(&measure(setting, writing_back).reads.times),
         ]);
     }
     table.print();
@@ -215,28 +215,32 @@ fn draw(setting: &Setting) -> Result<()> {
     let [_, _, majorities, one, writes, reads] = choices(setting.nodes);
     let choices = [one, reads, writes, majorities];
     let tallies = choices.map(|quorums| measure(setting, quorums));
-    let line = |(quorums, tally): (Quorums, &Tally)| Line {
-        name: quorums.to_string(),
-        points: (0..)
-            .zip(&tally.course)
-            .filter(|(_, (reads, _))| *reads > 0)
-            .map(|(bin, (reads, stale))| {
-                let ms = (bin * BIN + BIN / 2) as f64 / 1_000.0;
-                (ms, *stale as f64 * 1_000.0 / *reads as f64)
-            })
-            .collect(),
+    let line = |(quorums, tally): (Quorums, &Tally)| {
+        Line::new(
+            quorums.to_string(),
+            (0..)
+                .zip(&tally.course)
+                .filter(|(_, (reads, _))| *reads > 0)
+                .map(|(bin, (reads, stale))| {
+                    let ms = (bin * BIN + BIN / 2) as f64 / 1_000.0;
+                    (ms, *stale as f64 * 1_000.0 / *reads as f64)
+                }),
+        )
     };
     let title = format!(
         "Reads that miss an acknowledged write, on {} nodes",
         setting.nodes
     );
-    let lines = choices.into_iter().zip(&tallies).map(line).collect();
-    Chart::new(title, lines)
-        .with_labels(
+    let lines = choices.into_iter().zip(&tallies).map(line);
+    Chart::new(
+        title,
+        [
             "ms since the last write was acknowledged",
             "stale reads per 1,000",
-        )
-        .write()
+        ],
+        lines,
+    )
+    .write()
 }
 
 #[cfg(test)]

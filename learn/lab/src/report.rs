@@ -82,8 +82,15 @@ impl Table {
         }
     }
 
-    pub(crate) fn add<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.to_vec());
+    pub(crate) fn add<const N: usize>(&mut self, cells: [&dyn Display; N]) {
+        self.rows.push(cells.map(|it| it.to_string()).into());
+    }
+
+    /// Adds a row whose cells, after the first, are of one type.
+    pub(crate) fn add_row(&mut self, name: impl Display, cells: impl IntoIterator<Item: Display>) {
+        let mut row = vec![name.to_string()];
+        row.extend(cells.into_iter().map(|it| it.to_string()));
+        self.rows.push(row);
     }
 
     pub(crate) fn print(&self) {
@@ -100,9 +107,7 @@ impl Table {
 
     /// No column is wider than its numbers or its longest word, unless there is room for heads of fewer lines.
     fn text(&self) -> String {
-        let Some((head, body)) = self.rows.split_first() else {
-            return String::new();
-        };
+        let (head, body) = (&self.rows[0], &self.rows[1..]);
         let length = |text: &str| text.chars().count();
         let mut widths: Vec<usize> = (0..head.len())
             .map(|column| {
@@ -134,15 +139,11 @@ impl Table {
         };
         for at in 0..lines {
             // The last lines of all heads stand beside each other.
-            let part = |head: &Vec<String>| {
-                let place = (at + head.len()).checked_sub(lines)?;
-                head.get(place).cloned()
-            };
-            let parts: Vec<String> = heads
-                .iter()
-                .map(|head| part(head).unwrap_or_default())
-                .collect();
-            line(parts.iter().map(String::as_str).collect());
+            let parts = heads.iter().map(|head| {
+                let place = (at + head.len()).checked_sub(lines);
+                place.map_or("", |place| &head[place])
+            });
+            line(parts.collect());
         }
         for row in body {
             line(row.iter().map(String::as_str).collect());
@@ -151,18 +152,17 @@ impl Table {
     }
 
     fn markdown(&self) -> String {
-        let row = |cells: &[String]| {
+        let row = |cells: &Vec<String>| {
             let cells: Vec<_> = cells
                 .iter()
                 .map(|cell| cell.trim().replace('|', "\\|"))
                 .collect();
             format!("| {} |\n", cells.join(" | "))
         };
-        let mut rows = self.rows.iter().map(|cells| row(cells));
-        let head = rows.next().unwrap_or_default();
-        let columns = self.rows.first().map_or(0, Vec::len);
-        let numbers = "---:|".repeat(columns.saturating_sub(1));
-        format!("\n{head}|---|{numbers}\n{}\n", rows.collect::<String>())
+        let (head, body) = (&self.rows[0], &self.rows[1..]);
+        let numbers = "---:|".repeat(head.len() - 1);
+        let body: String = body.iter().map(row).collect();
+        format!("\n{}|---|{numbers}\n{body}\n", row(head))
     }
 
     fn csv(&self) -> String {
@@ -217,8 +217,8 @@ mod tests {
 
     fn table() -> Table {
         let mut table = Table::new(["latency, ms", "new leader, median", "slowest"]);
-        table.add(["0.1", "212.5", "1,300"].map(String::from));
-        table.add(["20", "9", "-"].map(String::from));
+        table.add([&0.1, &212.5, &"1,300"]);
+        table.add_row(20, ["9", "-"]);
         table
     }
 

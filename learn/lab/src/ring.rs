@@ -61,13 +61,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let figures = Figures::of(way, nodes, keys);
         let [joins, leaves, fails] = figures.moved.map(ratio);
         table.add([
-            way.name.into(),
-            bytes(figures.bytes),
-            format!("{:.1}", figures.nanos),
-            format!("{:.2}", figures.busiest),
-            joins,
-            leaves,
-            fails,
+            &way.name,
+            &bytes(figures.bytes),
+            &format!("{:.1}", figures.nanos),
+            &format!("{:.2}", figures.busiest),
+            &joins,
+            &leaves,
+            &fails,
         ]);
         let [joins, leaves, _] = figures.moved;
         ensure!(
@@ -226,22 +226,25 @@ fn draw(arguments: &Arguments) -> Result<()> {
         first: arguments.seed,
         count: arguments.keys.min(200_000),
     };
-    let line = |way: &Way| Line {
-        name: way.name.into(),
-        points: NODES
-            .map(|nodes| {
+    let line = |way: &Way| {
+        Line::new(
+            way.name,
+            NODES.map(|nodes| {
                 let before = (way.place)(nodes, None);
                 let moved = moved(way, &before, nodes, keys, Event::Fail);
                 (f64::from(nodes), moved)
-            })
-            .to_vec(),
+            }),
+        )
     };
-    let lines = WAYS.iter().filter(|way| way.is_drawn).map(line).collect();
+    let lines = WAYS.iter().filter(|way| way.is_drawn).map(line);
     let title = "Keys that move when a node fails, over the least possible";
-    Chart::new(title, lines)
-        .with_labels("nodes", "times the keys of the node that failed")
-        .with_scale(Scale::LogLog)
-        .write()
+    Chart::new(
+        title,
+        ["nodes", "times the keys of the node that failed"],
+        lines,
+    )
+    .with_scale(Scale::LogLog)
+    .write()
 }
 
 #[cfg(test)]

@@ -71,7 +71,7 @@ impl Row {
     }
 
     fn time(&self) -> String {
-        ms(Summary::of(self.0.iter().map(|it| it.time)).mean_hundredths() / 100)
+        ms(Summary::of(self.0.iter().map(|it| it.time)).mean())
     }
 }
 
@@ -102,16 +102,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (mut rows, mut lines) = (Vec::new(), Vec::new());
     for (design, name) in DESIGNS {
         let row = Row::of(arguments, design)?;
-        let [booked, undone, stuck, wrong] = [End::Booked, End::Undone, End::Stuck, End::Wrong]
-            .map(|end| row.count(end).to_string());
+        let [booked, undone, stuck, wrong] =
+            [End::Booked, End::Undone, End::Stuck, End::Wrong].map(|end| row.count(end));
         table.add([
-            name.into(),
-            booked,
-            undone,
-            stuck,
-            wrong,
-            row.messages(),
-            row.time(),
+            &name,
+            &booked,
+            &undone,
+            &stuck,
+            &wrong,
+            &row.messages(),
+            &row.time(),
         ]);
         rows.push(row);
         let point = |loss| {
@@ -128,20 +128,19 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 100.0 * wrong as f64 / arguments.seeds as f64,
             ))
         };
-        let points = [0, 50, 100, 200, 300]
-            .into_iter()
-            .map(point)
-            .collect::<Result<_>>()?;
-        lines.push(Line::new(name, points));
+        lines.push(Line::measured(name, [0, 50, 100, 200, 300], point)?);
     }
     table.print();
     say!(
         "Wrong: a step was left behind, or done twice. Stuck: the saga reports that a compensation got no answer."
     );
     answer([0, 1, 2, 3].map(|index| &rows[index]));
-    Chart::new("Trips that end half booked, or booked twice", lines)
-        .with_labels("lost messages, %", "wrong trips, %")
-        .write()
+    Chart::new(
+        "Trips that end half booked, or booked twice",
+        ["lost messages, %", "wrong trips, %"],
+        lines,
+    )
+    .write()
 }
 
 fn answer([uncompensated, unguarded, orchestrated, choreographed]: [&Row; 4]) {

@@ -157,19 +157,22 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 .map(|start| BTreeSet::from_iter(&owners[*start..][..SCAN_KEYS]).len());
             let scan = touched.sum::<usize>() as f64 / SCANS as f64;
             table.add([
-                name.into(),
-                format!("{load:.1} %"),
-                format!("{:.1} %", busiest(&owners)),
-                format!("{scan:.1}"),
+                &name,
+                &format!("{load:.1} %"),
+                &format!("{:.1} %", busiest(&owners)),
+                &format!("{scan:.1}"),
             ]);
             lines.push(Line::new(format!("{name} sharding"), points));
             (load, scan)
         });
     table.print();
     let title = format!("Write load on {nodes} nodes when the keys are {kind}");
-    Chart::new(title, lines)
-        .with_labels("keys written", "writes on the busiest node, %")
-        .write()?;
+    Chart::new(
+        title,
+        ["keys written", "writes on the busiest node, %"],
+        lines,
+    )
+    .write()?;
     let verdict = if range_load > 1.5 * hash_load {
         "Yes"
     } else {

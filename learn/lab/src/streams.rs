@@ -75,12 +75,11 @@ fn clicks(delay_max: u64, random: &mut Random) -> Vec<Event> {
 /// Prints the windows by processing time and by event time, and returns a verdict on each.
 fn compare_times(arguments: &Arguments, log: &[Event]) -> Result<[String; 2]> {
     let truth = add_up(log.iter().map(|it| (it.happened / WINDOW, 1)));
-    let line = |name: &str, totals: &Totals| Line {
-        name: name.into(),
-        points: totals
-            .range(..WINDOWS)
-            .map(|(x, y)| (*x as f64, *y as f64))
-            .collect(),
+    let line = |name: &str, totals: &Totals| {
+        Line::new(
+            name,
+            totals.range(..WINDOWS).map(|(x, y)| (*x as f64, *y as f64)),
+        )
     };
     let mut table = Table::new([
         "windows by",
@@ -102,7 +101,7 @@ fn compare_times(arguments: &Arguments, log: &[Event]) -> Result<[String; 2]> {
         let verdict = format!(
             "With {name}, {wrong} of {WINDOWS} windows were wrong and {dropped} events were dropped. The median result came {wait} after its window."
         );
-        table.add([name.into(), wrong.to_string(), dropped.to_string(), wait]);
+        table.add([&name, &wrong, &dropped, &wait]);
         (line(name, &totals), verdict)
     };
     let restamped = Vec::from_iter(log.iter().map(|it| Event {
@@ -127,9 +126,12 @@ fn compare_times(arguments: &Arguments, log: &[Event]) -> Result<[String; 2]> {
         }
     }
     table.print();
-    Chart::new("Clicks counted in windows of one second", lines)
-        .with_labels("start of the window, s", "clicks")
-        .write()?;
+    Chart::new(
+        "Clicks counted in windows of one second",
+        ["start of the window, s", "clicks"],
+        lines,
+    )
+    .write()?;
     Ok([processing, chosen])
 }
 
@@ -167,12 +169,7 @@ fn compare_recoveries(arguments: &Arguments, log: &[Event], random: &mut Random)
     ]
     .map(|(name, replayed, totals)| {
         let changed = wrong_windows(&totals, &right);
-        table.add([
-            name.into(),
-            replayed.to_string(),
-            totals.values().sum::<u64>().to_string(),
-            changed.to_string(),
-        ]);
+        table.add([&name, &replayed, &totals.values().sum::<u64>(), &changed]);
         changed
     });
     table.print();

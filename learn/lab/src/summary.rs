@@ -48,6 +48,11 @@ impl Summary {
         }
     }
 
+    /// The mean, rounded down.
+    pub(crate) fn mean(&self) -> u64 {
+        self.mean_hundredths() / 100
+    }
+
     /// The mean, in hundredths.
     pub(crate) fn mean_hundredths(&self) -> u64 {
         let count = self.0.len().max(1) as u64;

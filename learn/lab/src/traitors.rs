@@ -80,8 +80,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     for generals in traitors + 2..=largest {
         let [pbft, paxos] =
             [pbft::run, paxos::run].map(|protocol| splits(protocol, generals, traitors));
-        table
-            .add([generals, generals - traitors - 1, pbft, paxos].map(|number| number.to_string()));
+        table.add_row(generals, [generals - traitors - 1, pbft, paxos]);
         safe_from = if pbft > 0 { generals + 1 } else { safe_from };
     }
     table.print();

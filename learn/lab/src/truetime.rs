@@ -141,7 +141,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "commit wait: wrong order",
         "ms, median",
     ]);
-    let mut lines = ["no wait", "commit wait"].map(|name| Line::new(name, Vec::new()));
+    let mut lines = ["no wait", "commit wait"].map(|name| Line::new(name, []));
     let eighths = |count| {
         arguments
             .uncertainty
@@ -154,7 +154,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let row = both(uncertainty)?;
         let [wrong, left] = row.each_ref().map(|it| percent(it.inverted, pairs));
         let [fast, slow] = row.each_ref().map(|it| it.latencies.ms(50));
-        table.add([time::text(uncertainty), wrong, fast, left, slow]);
+        table.add([&time::text(uncertainty), &wrong, &fast, &left, &slow]);
         for (line, tally) in lines.iter_mut().zip(row) {
             line.points.push((
                 time::in_ms(uncertainty),
@@ -164,12 +164,15 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     }
     table.print();
     answer(arguments, pairs, &both(arguments.uncertainty)?);
-    Chart::new("What commit wait costs", lines.into())
-        .with_labels(
+    Chart::new(
+        "What commit wait costs",
+        [
             "declared clock uncertainty, ms",
             "commit latency, median, ms",
-        )
-        .write()
+        ],
+        lines,
+    )
+    .write()
 }
 
 fn answer(arguments: &Arguments, pairs: u64, [plain, waited]: &[Tally; 2]) {

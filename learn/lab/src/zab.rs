@@ -130,15 +130,8 @@ impl History {
                 violation = violation.or((update.base != last).then_some(cells));
                 (last, right) = (id, right + update.amount);
             }
-            let [name, base, previous] = cells.map(String::from);
-            table.add([
-                slot.to_string(),
-                name,
-                base,
-                previous,
-                self.balance(last).to_string(),
-                right.to_string(),
-            ]);
+            let [name, base, previous] = cells;
+            table.add([&slot, &name, &base, &previous, &self.balance(last), &right]);
             points.push((slot as f64 + 1.0, self.balance(last).into()));
         }
         table.print();
@@ -173,9 +166,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (prefix, prefix_verdict) =
         History::run::<Chain>(arguments)?.report("Prefix mode (Zab's guarantee)");
     let title = "One history, with and without the guarantee of primary order";
-    Chart::new(title, vec![plain, prefix])
-        .with_labels("slots decided", "balance of the account")
-        .write()?;
+    Chart::new(
+        title,
+        ["slots decided", "balance of the account"],
+        [plain, prefix],
+    )
+    .write()?;
     conclude(
         [
             ("Did plain Multi-Paxos keep primary order?", plain_verdict),

@@ -111,32 +111,33 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     for (period, [.., last]) in (1..).zip(run.chain.as_chunks::<PERIOD_BLOCKS>().0) {
         let seconds = (last.time - start) as f64 / PERIOD_BLOCKS as f64;
         table.add([
-            period.to_string(),
-            last.difficulty.to_string(),
-            format!("{seconds:.1} s"),
-            format!("{:?}", last.hash()),
+            &period,
+            &last.difficulty,
+            &format!("{seconds:.1} s"),
+            &format!("{:?}", last.hash()),
         ]);
         points.push((f64::from(period), seconds));
         (start, difficulty) = (last.time, last.difficulty);
     }
     table.print();
     let [before, after, end] = [SLOW_PERIODS - 1, SLOW_PERIODS, PERIODS - 1].map(|it| points[it].1);
-    let target = Line {
-        name: "target".into(),
-        points: [1.0, PERIODS as f64]
-            .map(|it| (it, TARGET_SECONDS.into()))
-            .into(),
-    };
+    let target = Line::new(
+        "target",
+        [1.0, PERIODS as f64].map(|it| (it, TARGET_SECONDS.into())),
+    );
     let grown = (growth > 1).then_some((
         SLOW_PERIODS as f64 + 0.5,
         PERIODS as f64,
         "higher hash rate",
     ));
-    let lines = vec![Line::new("measured", points), target];
-    Chart::new("Difficulty adjustment", lines)
-        .with_labels("period", "mean time per block, s")
-        .with_spans(grown.into_iter().collect())
-        .write()?;
+    let lines = [Line::new("measured", points), target];
+    Chart::new(
+        "Difficulty adjustment",
+        ["period", "mean time per block, s"],
+        lines,
+    )
+    .with_spans(grown)
+    .write()?;
     let forks = match run.mined - run.chain.len() as u64 {
         0 => format!(
             "No: all {} blocks are in the chain. A fork needs a miner that finds a block before it hears of the latest one.{}",

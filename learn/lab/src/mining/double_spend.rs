@@ -130,7 +130,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (mut lines, mut advice, mut inside) = (Vec::new(), Vec::new(), [0; 2]);
     for &percent in &arguments.shares {
         let mut curves = ["exact", "measured", "Nakamoto's formula"]
-            .map(|name| Line::new(format!("{percent} %: {name}"), Vec::new()));
+            .map(|name| Line::new(format!("{percent} %: {name}"), []));
         let mut enough = None;
         for waited in CONFIRMATIONS {
             let risk = measure(
@@ -145,12 +145,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             inside[1] += usize::from(risk.contains(nakamoto));
             enough = enough.or((risk.high < 0.001).then_some(waited));
             table.add([
-                format!("{percent} %"),
-                waited.to_string(),
-                format!("{:.5}", risk.value),
-                format!("{:.5} to {:.5}", risk.low, risk.high),
-                format!("{exact:.7}"),
-                format!("{nakamoto:.7}"),
+                &format!("{percent} %"),
+                &waited,
+                &format!("{:.5}", risk.value),
+                &format!("{:.5} to {:.5}", risk.low, risk.high),
+                &format!("{exact:.7}"),
+                &format!("{nakamoto:.7}"),
             ]);
             for (curve, value) in curves.iter_mut().zip([exact, risk.value, nakamoto]) {
                 curve.points.push((waited.into(), value));
@@ -164,13 +164,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     }
     table.print();
     let title = "Double spending, by the attacker's share of the hash rate";
-    Chart::new(title, lines)
-        .with_labels(
+    Chart::new(
+        title,
+        [
             "blocks that the merchant waits for",
             "probability that the payment is undone",
-        )
-        .with_scale(Scale::LogY)
-        .write()?;
+        ],
+        lines,
+    )
+    .with_scale(Scale::LogY)
+    .write()?;
     let ([exact, nakamoto], rows) = (inside, CONFIRMATIONS.len() * arguments.shares.len());
     conclude(
         [

@@ -104,8 +104,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ]);
     let (mut lines, mut verdicts, mut inside) = (Vec::new(), Vec::new(), 0);
     for &gamma in &arguments.gamma {
-        let mut curves = ["exact", "measured"]
-            .map(|name| Line::new(format!("gamma {gamma} %: {name}"), Vec::new()));
+        let mut curves =
+            ["exact", "measured"].map(|name| Line::new(format!("gamma {gamma} %: {name}"), []));
         let mut pays = None;
         for share in SHARES {
             let pool = Pool { share, gamma };
@@ -113,11 +113,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             inside += usize::from(earned.contains(pool.exact()));
             pays = pays.or((earned.low > share as f64).then_some(share));
             table.add([
-                gamma.to_string(),
-                share.to_string(),
-                format!("{:.2}", earned.value),
-                format!("{:.2} to {:.2}", earned.low, earned.high),
-                format!("{:.2}", pool.exact()),
+                &gamma,
+                &share,
+                &format!("{:.2}", earned.value),
+                &format!("{:.2} to {:.2}", earned.low, earned.high),
+                &format!("{:.2}", pool.exact()),
             ]);
             curves[0].points.push((share as f64, pool.exact()));
             curves[1].points.push((share as f64, earned.value));
@@ -134,14 +134,17 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     table.print();
     lines.push(Line::new(
         "honest mining",
-        SHARES.map(|it| (it as f64, it as f64)).into(),
+        SHARES.map(|it| (it as f64, it as f64)),
     ));
-    Chart::new("What a selfish pool earns", lines)
-        .with_labels(
+    Chart::new(
+        "What a selfish pool earns",
+        [
             "the pool's share of the hash rate, %",
             "its share of the chain, %",
-        )
-        .write()?;
+        ],
+        lines,
+    )
+    .write()?;
     let rows = SHARES.len() * arguments.gamma.len();
     conclude(
         [
