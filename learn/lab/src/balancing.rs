@@ -14,8 +14,8 @@ use hashring::balance::{
 use hashring::{Key, Weighted};
 use simulator::world::random::{Random, Stream};
 
+use crate::agenda::Agenda;
 use crate::chart::{Chart, Line, Scale};
-use crate::paxos::agenda::Agenda;
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, percent};
 

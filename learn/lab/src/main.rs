@@ -1,5 +1,6 @@
 //! Experiments, in numbers and a picture: `cargo run --release -p lab -- --help`.
 
+mod agenda;
 mod balancing;
 mod bulkheads;
 mod bully;

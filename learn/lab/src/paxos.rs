@@ -4,7 +4,6 @@
 //! causes: dueling proposers preempt each other, `[Lamport01 §2.4]`; the leader that prevents such
 //! duels crashes; or a partial partition makes members depose each other forever, `[Ng23]`.
 
-pub(crate) mod agenda;
 mod duel;
 mod failures;
 pub(crate) mod group;

@@ -7,7 +7,7 @@ use quorum::{Member, MemberSet};
 use simulator::world::random::{Random, Stream};
 
 use super::Arguments;
-use crate::paxos::agenda::Agenda;
+use crate::agenda::Agenda;
 
 /// The number of timeouts after which an election counts as failed.
 pub(super) const LIMIT: u64 = 20;

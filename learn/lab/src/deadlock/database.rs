@@ -8,7 +8,7 @@ use quorum::Member;
 use simulator::world::random::{Random, Stream};
 
 use super::Arguments;
-use crate::paxos::agenda::Agenda;
+use crate::agenda::Agenda;
 
 pub(super) const CLIENTS_MAX: usize = 32;
 pub(super) const LOCKS_EACH: usize = 3;

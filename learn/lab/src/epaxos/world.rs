@@ -8,7 +8,7 @@ use simulator::world::random::{Random, Stream};
 
 use super::replicas::{Outputs, Replica, Request, SHARED_KEY};
 use super::sites::{SITES, one_way};
-use crate::paxos::agenda::Agenda;
+use crate::agenda::Agenda;
 use crate::summary::Summary;
 
 /// How long a write takes.

@@ -13,7 +13,7 @@ use simulator::stage::Stage;
 use simulator::world::random::{Random, Stream};
 
 use super::Arguments;
-use crate::paxos::agenda::Agenda;
+use crate::agenda::Agenda;
 use crate::raft;
 
 pub(super) const CLIENTS: usize = 8;

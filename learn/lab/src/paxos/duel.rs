@@ -9,7 +9,7 @@ use quorum::systems::ReadWrite;
 use quorum::{Majority, Member, MemberSet};
 use simulator::world::random::{Random, Stream};
 
-use super::agenda::Agenda;
+use crate::agenda::Agenda;
 
 /// How often the longest wait doubles at most.
 const DOUBLINGS_MAX: u32 = 6;

@@ -2,7 +2,7 @@
 
 use simulator::world::random::{Random, Stream};
 
-use super::agenda::Agenda;
+use crate::agenda::Agenda;
 
 /// Which links there are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,7 +7,7 @@ use coordination_core::saga::{self, Admission, Barrier, Orchestrator, Outcome, R
 use simulator::world::random::{Random, Stream};
 
 use super::Arguments;
-use crate::paxos::agenda::Agenda;
+use crate::agenda::Agenda;
 
 pub(super) const TIMEOUT: Duration = Duration::from_millis(100);
 const STEPS: usize = 3;
