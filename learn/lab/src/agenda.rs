@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use clocks::{Duration, Instant};
+use clocks::Instant;
 
 /// Events, each at its time; those of one moment in the order in which they were added. Times are microseconds.
 pub(crate) struct Agenda<E> {
@@ -26,7 +26,7 @@ impl<E> Agenda<E> {
 
     /// The current time, as a state machine takes it.
     pub(crate) const fn instant(&self) -> Instant {
-        Instant::ZERO.saturating_add(Duration::from_micros(self.now))
+        Instant::from_micros(self.now)
     }
 
     /// Adds `event` at a machine's deadline, unless `alarm` shows that it was added before.
@@ -39,7 +39,7 @@ impl<E> Agenda<E> {
         if std::mem::replace(alarm, deadline) != deadline
             && let Some(deadline) = deadline
         {
-            self.add(deadline.saturating_since(self.instant()).as_micros(), event);
+            self.add(deadline.as_micros().saturating_sub(self.now), event);
         }
     }
 

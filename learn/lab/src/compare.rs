@@ -7,12 +7,14 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use clocks::Duration;
-use simulator::stage::{self, Stage};
+use simulator::stage::Stage;
 use simulator::world::stats::Count;
 
 use crate::chart::{Chart, Line};
+use crate::paxos::failures::Election;
 use crate::paxos::group::{self, Group};
 use crate::paxos::network::Links;
+use crate::raft;
 use crate::report::{Table, conclude, say};
 use crate::summary::{Summary, ms, seeds};
 use crate::time;
@@ -62,8 +64,6 @@ const TROUBLES: [(Trouble, &str); 4] = [
 
 /// A group of either kind. Times are microseconds.
 trait Log: Sized {
-    const NAME: &'static str;
-
     /// A group that has a leader.
     fn settled(arguments: &Arguments, seed: u64) -> Result<Self>;
     fn now(&self) -> u64;
@@ -79,22 +79,11 @@ trait Log: Sized {
 }
 
 impl Log for Stage {
-    const NAME: &'static str = "Raft";
-
     fn settled(arguments: &Arguments, seed: u64) -> Result<Self> {
-        let latency = arguments.latency;
-        let timeout = arguments.timeout;
-        let write = Duration::from_micros(WRITE);
-        let setting = stage::Setting {
-            hosts: NODES,
-            latency: (
-                latency.saturating_div(2),
-                latency.saturating_mul(3).saturating_div(2),
-            ),
-            election_timeout: (timeout, timeout.saturating_mul(2)),
-            heartbeat: timeout.saturating_div(4),
-            write: (write, write),
-        };
+        let latency =
+            [1, 3].map(|halves| arguments.latency.saturating_mul(halves).saturating_div(2));
+        let mut setting = raft::setting(NODES, latency.into(), arguments.timeout);
+        setting.write = [Duration::from_micros(WRITE); 2].into();
         Ok(Stage::settled(setting, seed)?)
     }
 
@@ -141,8 +130,6 @@ impl Log for Stage {
 const WRITE: u64 = 1_000;
 
 impl Log for Group {
-    const NAME: &'static str = "Paxos";
-
     fn settled(arguments: &Arguments, seed: u64) -> Result<Self> {
         let setting = group::Setting {
             nodes: NODES,
@@ -167,7 +154,7 @@ impl Log for Group {
     }
 
     fn leads(&self, at: usize) -> bool {
-        Group::leads(self, at)
+        Election::leads(self, at)
     }
 
     fn propose(&mut self, at: usize) -> Result<()> {
@@ -285,8 +272,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let mut pauses = Vec::new();
     for (trouble, name) in TROUBLES {
         let both = [
-            (Stage::NAME, Course::all::<Stage>(arguments, trouble)?),
-            (Group::NAME, Course::all::<Group>(arguments, trouble)?),
+            ("Raft", Course::all::<Stage>(arguments, trouble)?),
+            ("Paxos", Course::all::<Group>(arguments, trouble)?),
         ];
         let meanings = ["an election timeout from", "several election rounds of"];
         for ((by, courses), meaning) in both.into_iter().zip(meanings) {
@@ -304,7 +291,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 &decisions.median(),
                 &format!("{each:.1}"),
             ]);
-            pauses.push((trouble, pause.median(), each));
+            pauses.push((pause.median(), each));
             if let (Trouble::Crash, Some(course)) = (trouble, courses.first()) {
                 let points = course.decisions.iter();
                 let points = points.map(|(at, count)| (*at as f64 / 1_000.0, *count as f64));
@@ -321,12 +308,9 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     Chart::new(title, ["ms since the crash", "decisions"], lines).write()
 }
 
-/// What the lines say: trouble, pause and messages for each decision, Raft before Paxos.
-fn answer(arguments: &Arguments, lines: &[(Trouble, u64, f64)]) {
-    let of = |trouble| {
-        let mut found = lines.iter().filter(|line| line.0 == trouble);
-        [found.next(), found.next()].map(|line| line.map_or((0, 0.0), |line| (line.1, line.2)))
-    };
+/// What the lines say: the pause, and the messages for each decision, Raft before Paxos.
+fn answer(arguments: &Arguments, lines: &[(u64, f64)]) {
+    let of = |trouble: Trouble| [0, 1].map(|log| lines[2 * trouble as usize + log]);
     let pauses = of(Trouble::Crash).map(|line| line.0);
     let [timeouts, rounds] = pauses.map(|it| it as f64 / arguments.timeout.as_micros() as f64);
     let [(_, raft), (_, paxos)] = of(Trouble::Nothing);

@@ -20,6 +20,7 @@ mod locks;
 mod members;
 mod merkle;
 mod mining;
+mod nodes;
 mod partition;
 mod paxos;
 mod proof_of_stake;

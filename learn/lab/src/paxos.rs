@@ -5,7 +5,7 @@
 //! duels crashes; or a partial partition makes members depose each other forever, `[Ng23]`.
 
 mod duel;
-mod failures;
+pub(crate) mod failures;
 pub(crate) mod group;
 pub(crate) mod network;
 mod timeout;
@@ -291,9 +291,8 @@ fn cut(arguments: &Arguments) -> Result<[u64; 2]> {
     ];
     let mut made = Vec::new();
     for (name, nodes, links) in cases {
-        let range = (arguments.seed, arguments.seeds);
-        let alone = elections::<Electorate>(range, nodes, links)?;
-        let ours = elections::<Group>(range, nodes, links)?;
+        let alone = elections::<Electorate>(arguments, nodes, links)?;
+        let ours = elections::<Group>(arguments, nodes, links)?;
         say!("{name}");
         let mut table = Table::new(["", "time-out alone", "paxos-core"]);
         let counts = [&alone, &ours].map(|(count, _)| count.median());
@@ -303,16 +302,16 @@ fn cut(arguments: &Arguments) -> Result<[u64; 2]> {
         table.print();
         made.push(counts);
     }
-    Ok(made.first().copied().unwrap_or_default())
+    Ok(made[0])
 }
 
 /// How many leaders there are after a cut, and when the last of them came.
 fn elections<E: Election>(
-    (first, count): (u64, u64),
+    arguments: &Arguments,
     nodes: usize,
     links: fn(usize) -> Links,
 ) -> Result<(Summary, Summary)> {
-    let times: Result<Vec<_>> = seeds(first, count)
+    let times: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
         .map(|seed| changes::<E>(group_of(nodes, 1_000), seed, links, LIMIT))
         .collect();
     let times = times?;

@@ -7,6 +7,8 @@ use coordination_core::commit::{Decision, Participant, Parties, Standing, Transa
 use quorum::{Member, MemberSet};
 use simulator::world::random::{Random, Stream};
 
+use crate::nodes::member;
+
 const PAYMENT: Transaction = Transaction(1);
 const BANKS: usize = 2;
 /// How long a member waits before it asks again, or takes another one for dead.
@@ -270,8 +272,4 @@ impl Machine {
             Self::Site(site) => site.handle_timeout(now),
         }
     }
-}
-
-fn member(index: usize) -> Member {
-    Member::new(index).expect("a small number")
 }

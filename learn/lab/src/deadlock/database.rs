@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use clocks::Instant;
 use coordination_core::deadlock::{Detector, Probe, WaitDie, WoundWait, wait_die, wound_wait};
-use quorum::Member;
+
 use simulator::world::random::{Random, Stream};
 
 use super::Arguments;
 use crate::agenda::Agenda;
+use crate::nodes::member;
 
 pub(super) const CLIENTS_MAX: usize = 32;
 pub(super) const LOCKS_EACH: usize = 3;
@@ -97,10 +98,6 @@ pub(super) fn run(arguments: &Arguments, policy: Policy) -> Tally {
     }
     database.tally.blocked = database.clients.iter().filter_map(|it| it.wait).count();
     database.tally
-}
-
-fn member(client: usize) -> Member {
-    Member::new(client).expect("there are fewer clients than members")
 }
 
 impl Database<'_> {

@@ -1,15 +1,15 @@
 //! The state machines of `raft-core` and `paxos-core` behind one interface.
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clocks::{BufferTooSmall, Canonical, DecodeError, Duration, Instant};
+use paxos_core::Ticket;
 use paxos_core::egalitarian::{self, Access, Command, Egalitarian, Outcome, Parts, ProposeError};
 use paxos_core::multi::{self, Entry, Multi, Role, Slot};
-use paxos_core::{Config, Epoch, Ticket};
-use quorum::systems::ReadWrite;
-use quorum::{Majority, Member, MemberSet, NodeId};
+use quorum::{Majority, NodeId};
 use raft_core::{Change, Committed, Raft, Ready, Standing};
 
 use super::sites::SITES;
+use crate::nodes::{member, paxos_config};
 
 /// One key for each site, and one that all sites share.
 const KEYS: usize = SITES + 1;
@@ -95,10 +95,6 @@ pub(super) trait Replica: Sized {
     }
 }
 
-fn member(site: usize) -> Result<Member> {
-    Member::new(site).context("too many sites")
-}
-
 pub(super) type EPaxos = Box<Egalitarian<Request, SITES, 64, KEYS>>;
 
 impl Replica for EPaxos {
@@ -108,7 +104,7 @@ impl Replica for EPaxos {
     fn group(_: usize, _: usize) -> Result<Vec<Self>> {
         let start = |site| {
             let config = egalitarian::Config {
-                me: member(site)?,
+                me: member(site),
                 cluster: 1,
                 timeout: TIMEOUT,
             };
@@ -132,7 +128,7 @@ impl Replica for EPaxos {
     }
 
     fn receive(&mut self, now: Instant, from: usize, frame: &[u8]) -> Result<()> {
-        Ok(self.handle_frame(now, member(from)?, frame)?)
+        Ok(self.handle_frame(now, member(from), frame)?)
     }
 
     fn wake(&mut self, now: Instant) -> Result<()> {
@@ -195,10 +191,8 @@ impl Replica for MultiPaxos {
     const HAS_LEADER: bool = true;
 
     fn group(leader: usize, _: usize) -> Result<Vec<Self>> {
-        let majority = Majority::new(MemberSet::first(SITES));
-        let rule = ReadWrite::new(majority, majority)?;
         let start = |site| {
-            let config = Config::new(member(site)?, Epoch::FIRST, rule, MemberSet::EMPTY, TIMEOUT)?;
+            let config = paxos_config(site, SITES, TIMEOUT);
             let (recovered, reluctance) = (multi::Recovered::blank(), 4 * u8::from(site != leader));
             let mut node =
                 Multi::restore(config, recovered, Slot::ZERO, reluctance, 1, Instant::ZERO)?;
@@ -218,7 +212,7 @@ impl Replica for MultiPaxos {
     }
 
     fn receive(&mut self, now: Instant, from: usize, frame: &[u8]) -> Result<()> {
-        Ok(self.node.handle_frame(now, member(from)?, frame)?)
+        Ok(self.node.handle_frame(now, member(from), frame)?)
     }
 
     fn wake(&mut self, now: Instant) -> Result<()> {
@@ -338,7 +332,7 @@ impl Replica for RaftLog {
         }
         while let Some(draft) = node.poll_draft(now, Ready::All, &mut buffer)? {
             let frame = draft.fill(0, &[]);
-            let frame = frame.ok_or_else(|| anyhow!("a Raft follower needs a snapshot"))?;
+            let frame = frame.context("a Raft follower needs a snapshot")?;
             let to = frame.to.value() as usize - 1;
             outputs.frames.push((to, frame.bytes.into()));
         }

@@ -131,7 +131,7 @@ impl<R: Replica> World<R> {
     fn advance(&mut self, time: u64) -> Result<()> {
         let end = self.agenda.now() + time;
         while let Some((site, event)) = self.agenda.next_before(end) {
-            let now = Instant::from_micros(self.agenda.now());
+            let now = self.agenda.instant();
             let replica = &mut self.replicas[site];
             match event {
                 Event::Request(request) => self.waiting[site].push_back(request),
@@ -148,23 +148,21 @@ impl<R: Replica> World<R> {
     fn serve(&mut self, site: usize) -> Result<()> {
         let (now, mut outputs) = (self.agenda.now(), Outputs::default());
         let replica = &mut self.replicas[site];
-        replica.drain(Instant::from_micros(now), &mut outputs)?;
+        replica.drain(self.agenda.instant(), &mut outputs)?;
         while let Some(request) = self.waiting[site].front()
             && replica.submit(*request)?
         {
             self.waiting[site].pop_front();
-            replica.drain(Instant::from_micros(now), &mut outputs)?;
+            replica.drain(self.agenda.instant(), &mut outputs)?;
         }
         if let Some(ticket) = replica.begin_write() {
             self.agenda.add(WRITE, (site, Event::Stored(ticket)));
         }
-        let alarm = replica.deadline();
-        if std::mem::replace(&mut self.alarms[site], alarm) != alarm
-            && let Some(alarm) = alarm
-        {
-            let delay = alarm.as_micros().saturating_sub(now);
-            self.agenda.add(delay, (site, Event::Wake));
-        }
+        self.agenda.set_alarm(
+            &mut self.alarms[site],
+            replica.deadline(),
+            (site, Event::Wake),
+        );
         for (to, frame) in outputs.frames {
             let event = (to, Event::Frame(site, frame));
             self.agenda.add(one_way(site, to), event);

@@ -3,13 +3,13 @@
 //! The proposers and acceptors are the roles of `paxos-core`, which have no timers. This module
 //! adds the backoff of a preempted proposer, which determines the outcome.
 
-use paxos_core::synod::{Acceptor, Learner, Memory, Message, Preparation, Proposer, Vote};
+use paxos_core::synod::{Acceptor, Learner, Memory, Message, Preparation, Proposer};
 use paxos_core::{Ballot, Epoch, Ticket};
-use quorum::systems::ReadWrite;
-use quorum::{Majority, Member, MemberSet};
+use quorum::{Majority, MemberSet};
 use simulator::world::random::{Random, Stream};
 
 use crate::agenda::Agenda;
+use crate::nodes::member;
 
 /// How often the longest wait doubles at most.
 const DOUBLINGS_MAX: u32 = 6;
@@ -86,7 +86,7 @@ struct Contestant {
 /// Acceptors, proposers, and the messages in flight between them.
 pub(super) struct Duel {
     setting: Setting,
-    rule: ReadWrite<Majority, Majority>,
+    rule: Majority,
     acceptors: Vec<Acceptor<u8>>,
     contestants: Vec<Contestant>,
     agenda: Agenda<Event>,
@@ -100,7 +100,6 @@ pub(super) struct Duel {
 impl Duel {
     /// A proposer for each of `starts`, when it makes its first attempt. Each would like its own number to be the value.
     pub(super) fn new(setting: Setting, starts: &[u64], seed: u64) -> Self {
-        let majority = Majority::new(MemberSet::first(setting.acceptors));
         let contestant = |at| Contestant {
             proposer: Proposer::new(Epoch::FIRST, member(at), None),
             phase: Phase::Waiting,
@@ -112,7 +111,7 @@ impl Duel {
         }
         Self {
             setting,
-            rule: ReadWrite::new(majority, majority).expect("majorities meet"),
+            rule: Majority::new(MemberSet::first(setting.acceptors)),
             acceptors: vec![Acceptor::restore(Memory::BLANK, 1); setting.acceptors],
             contestants: (0..starts.len()).map(contestant).collect(),
             agenda,
@@ -220,7 +219,7 @@ impl Duel {
             }
             (Phase::Accepting(learner), Message::Accepted { ballot }) => {
                 learner.handle_accepted(from, ballot);
-                if let Some(value) = learner.chosen(self.rule.write()).copied() {
+                if let Some(value) = learner.chosen(&self.rule).copied() {
                     let time = self.agenda.now();
                     self.end = Some(End { time, value });
                     self.tell(News::Learns(to, value));
@@ -239,13 +238,12 @@ impl Duel {
         else {
             return;
         };
-        match preparation.permit(self.rule.read()) {
+        match preparation.permit(&self.rule) {
             Ok(permit) => {
                 let vote = permit.accept(at as u8);
                 contestant.phase = Phase::Accepting(Learner::new(vote));
-                let Vote { ballot, value } = vote;
-                self.tell(News::Proposes(ballot, value));
-                self.ask(at, ballot, &Message::Accept(vote));
+                self.tell(News::Proposes(vote.ballot, vote.value));
+                self.ask(at, vote.ballot, &Message::Accept(vote));
             }
             Err(preparation) => contestant.phase = Phase::Preparing(preparation),
         }
@@ -288,8 +286,4 @@ impl Duel {
             self.news.push((now, news));
         }
     }
-}
-
-fn member(at: usize) -> Member {
-    Member::new(at).expect("few members")
 }

@@ -4,7 +4,6 @@ use anyhow::{Result, bail, ensure};
 
 use super::group::{Group, Setting};
 use super::network::Links;
-use super::timeout::Electorate;
 
 /// Longer than anything takes that ends at all, in microseconds.
 const LIMIT: u64 = 60_000_000;
@@ -75,50 +74,13 @@ fn decide(group: &mut Group) -> Result<usize> {
 }
 
 /// A way to find a leader.
-pub(super) trait Election {
+pub(crate) trait Election {
+    /// A group that has just been started.
     fn new(setting: Setting, seed: u64) -> Self;
     /// Lets the next thing happen, and says what time it is then.
     fn step(&mut self) -> u64;
     fn cut(&mut self, links: Links);
     fn leads(&self, at: usize) -> bool;
-}
-
-impl Election for Group {
-    fn new(setting: Setting, seed: u64) -> Self {
-        Group::new(setting, seed)
-    }
-
-    fn step(&mut self) -> u64 {
-        Group::step(self);
-        self.network.now()
-    }
-
-    fn cut(&mut self, links: Links) {
-        self.network.links = links;
-    }
-
-    fn leads(&self, at: usize) -> bool {
-        Group::leads(self, at)
-    }
-}
-
-impl Election for Electorate {
-    fn new(setting: Setting, seed: u64) -> Self {
-        Electorate::new(setting, seed)
-    }
-
-    fn step(&mut self) -> u64 {
-        Electorate::step(self);
-        self.network.now()
-    }
-
-    fn cut(&mut self, links: Links) {
-        self.network.links = links;
-    }
-
-    fn leads(&self, at: usize) -> bool {
-        Electorate::leads(self, at)
-    }
 }
 
 /// Cuts links, leaving those that `links` returns for the leader. Returns the times of the

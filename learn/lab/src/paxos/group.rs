@@ -1,12 +1,12 @@
 //! A simulated `paxos-core` log: each node's state machine, storage and network.
 
-use clocks::{Duration, Instant};
+use clocks::Duration;
 use paxos_core::multi::{Multi, Recovered, Role, Slot};
-use paxos_core::{Config, Epoch, Ticket};
-use quorum::systems::ReadWrite;
-use quorum::{Majority, Member, MemberSet};
+use quorum::Majority;
 
-use super::network::{Event, Network};
+use super::failures::Election;
+use super::network::{Event, Links, Network};
+use crate::nodes::{member, paxos_config};
 
 /// The length of the window.
 const WINDOW: usize = 64;
@@ -41,12 +41,11 @@ pub(crate) struct Group {
     setting: Setting,
     seed: u64,
     nodes: Vec<Node>,
-    pub(crate) network: Network<Vec<u8>, Ticket>,
+    pub(crate) network: Network<Vec<u8>>,
 }
 
-impl Group {
-    /// A group that has just been started.
-    pub(crate) fn new(setting: Setting, seed: u64) -> Self {
+impl Election for Group {
+    fn new(setting: Setting, seed: u64) -> Self {
         let node = |_| Node::default();
         let mut group = Self {
             setting,
@@ -60,22 +59,33 @@ impl Group {
         group
     }
 
+    fn step(&mut self) -> u64 {
+        let (at, event) = self.network.agenda.next().expect("timers go on for ever");
+        self.handle(at, event);
+        self.network.now()
+    }
+
+    fn cut(&mut self, links: Links) {
+        self.network.links = links;
+    }
+
+    fn leads(&self, at: usize) -> bool {
+        let machine = self.nodes[at].machine.as_ref();
+        machine.is_some_and(|machine| machine.role() == Role::Leader)
+    }
+}
+
+impl Group {
     /// Starts a node, or restarts it from its storage.
     pub(crate) fn start(&mut self, at: usize) {
-        let now = self.now();
+        let now = self.network.agenda.instant();
         let node = &mut self.nodes[at];
         let mut recovered = Recovered::blank();
         for record in &node.journal {
             recovered.replay(record).expect("what was written");
         }
-        let majority = Majority::new(MemberSet::first(self.setting.nodes));
-        let config = Config {
-            me: member(at),
-            epoch: Epoch::FIRST,
-            rule: ReadWrite::new(majority, majority).expect("majorities meet"),
-            learners: MemberSet::EMPTY,
-            patience: Duration::from_micros(self.setting.patience),
-        };
+        let patience = Duration::from_micros(self.setting.patience);
+        let config = paxos_config(at, self.setting.nodes, patience);
         node.starts += 1;
         let seed = self.seed << 16 | node.starts << 8 | at as u64;
         // It is given again what it does not keep.
@@ -89,36 +99,28 @@ impl Group {
         self.nodes[at].machine = None;
     }
 
-    /// The next event.
-    pub(crate) fn step(&mut self) {
-        let event = self.network.next().expect("timers go on for ever");
-        self.handle(event);
-    }
-
     /// Advances the simulation by `time` microseconds.
     pub(crate) fn advance(&mut self, time: u64) {
         let end = self.network.now() + time;
-        while let Some(event) = self.network.next_before(end) {
-            self.handle(event);
+        while let Some((at, event)) = self.network.agenda.next_before(end) {
+            self.handle(at, event);
         }
     }
 
-    fn handle(&mut self, event: Event<Vec<u8>, Ticket>) {
-        let now = self.now();
-        let at = match &event {
-            Event::Wake(at) | Event::Arrive(_, at, _) | Event::Stored(at, _) => *at,
-        };
+    fn handle(&mut self, at: usize, event: Event<Vec<u8>>) {
+        let now = self.network.agenda.instant();
+
         let node = &mut self.nodes[at];
         let Some(machine) = &mut node.machine else {
             return;
         };
         match event {
-            Event::Wake(_) => machine.handle_timeout(now),
-            Event::Arrive(from, _, frame) => {
+            Event::Wake => machine.handle_timeout(now),
+            Event::Arrive(from, frame) => {
                 let heard = machine.handle_frame(now, member(from), &frame);
                 heard.expect("a frame of this group");
             }
-            Event::Stored(_, ticket) => {
+            Event::Stored(ticket) => {
                 if machine.handle_persisted(now, &ticket).is_ok() {
                     node.journal.push(core::mem::take(&mut node.writing));
                 }
@@ -137,7 +139,8 @@ impl Group {
         if let Some(write) = machine.poll_persist() {
             let record = write.record(&mut buffer).expect("room for a record");
             node.writing = record.to_vec();
-            network.store(at, self.setting.write, write.into_ticket());
+            let stored = Event::Stored(write.into_ticket());
+            network.agenda.add(self.setting.write, (at, stored));
         }
         while let Some(frame) = machine.poll_frame(&mut buffer).expect("room for a frame") {
             network.send(at, frame.to.index(), frame.bytes.to_vec());
@@ -153,18 +156,9 @@ impl Group {
         }
     }
 
-    fn now(&self) -> Instant {
-        Instant::from_micros(self.network.now())
-    }
-
     /// Who leads; the first one who believes so.
     pub(crate) fn leader(&self) -> Option<usize> {
         (0..self.nodes.len()).find(|at| self.leads(*at))
-    }
-
-    pub(crate) fn leads(&self, at: usize) -> bool {
-        let machine = self.nodes[at].machine.as_ref();
-        machine.is_some_and(|machine| machine.role() == Role::Leader)
     }
 
     /// How much of the log a node knows to be decided.
@@ -180,8 +174,4 @@ impl Group {
         self.serve(at);
         Some(slot)
     }
-}
-
-fn member(at: usize) -> Member {
-    Member::new(at).expect("few members")
 }

@@ -1,5 +1,6 @@
 //! Nodes with timers, and links of which some are cut.
 
+use paxos_core::Ticket;
 use simulator::world::random::{Random, Stream};
 
 use crate::agenda::Agenda;
@@ -25,27 +26,28 @@ impl Links {
 }
 
 /// What may happen to a node.
-pub(crate) enum Event<M, T> {
+pub(crate) enum Event<M> {
     /// Its timer.
-    Wake(usize),
-    /// A message of the first reaches the second.
-    Arrive(usize, usize, M),
+    Wake,
+    /// A message of this node arrives.
+    Arrive(usize, M),
     /// A write completed. It does not count if the node has crashed since the write began.
-    Stored(usize, T),
+    Stored(Ticket),
 }
 
 /// Between the nodes. Times are microseconds.
-pub(crate) struct Network<M, T> {
+pub(crate) struct Network<M> {
     pub(crate) links: Links,
     /// One way; each message takes between half and one and a half times as long.
     latency: u64,
-    agenda: Agenda<Event<M, T>>,
-    random: Random,
+    /// Each event, with the node at which it happens.
+    pub(super) agenda: Agenda<(usize, Event<M>)>,
+    pub(super) random: Random,
     /// Messages that were sent.
     pub(crate) sent: u64,
 }
 
-impl<M, T> Network<M, T> {
+impl<M> Network<M> {
     pub(crate) fn new(latency: u64, seed: u64) -> Self {
         Self {
             links: Links::All,
@@ -60,36 +62,17 @@ impl<M, T> Network<M, T> {
         self.agenda.now()
     }
 
-    pub(crate) fn next(&mut self) -> Option<Event<M, T>> {
-        self.agenda.next()
-    }
-
-    /// The next event before `end`. If there is none, time advances to `end`.
-    pub(crate) fn next_before(&mut self, end: u64) -> Option<Event<M, T>> {
-        self.agenda.next_before(end)
-    }
-
     pub(crate) fn send(&mut self, from: usize, to: usize, message: M) {
         self.sent += 1;
         if self.links.join(from, to) {
             let delay = self.random.between(self.latency / 2, self.latency * 3 / 2);
-            self.agenda.add(delay, Event::Arrive(from, to, message));
+            self.agenda.add(delay, (to, Event::Arrive(from, message)));
         }
-    }
-
-    /// Starts a write that takes `write` microseconds.
-    pub(crate) fn store(&mut self, at: usize, write: u64, ticket: T) {
-        self.agenda.add(write, Event::Stored(at, ticket));
     }
 
     /// The timer of a node is to ring at `time`.
     pub(crate) fn wake(&mut self, at: usize, time: u64) {
         let delay = time.saturating_sub(self.agenda.now());
-        self.agenda.add(delay, Event::Wake(at));
-    }
-
-    /// A time between the two.
-    pub(crate) fn draw(&mut self, min: u64, max: u64) -> u64 {
-        self.random.between(min, max)
+        self.agenda.add(delay, (at, Event::Wake));
     }
 }

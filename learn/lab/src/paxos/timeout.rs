@@ -5,11 +5,13 @@
 //! ballots.
 
 use paxos_core::synod::{Acceptor, Memory, Message, Permit, Preparation, Proposer};
-use paxos_core::{Ballot, Epoch, Ticket};
-use quorum::{Majority, Member, MemberSet};
+use paxos_core::{Ballot, Epoch};
+use quorum::{Majority, MemberSet};
 
+use super::failures::Election;
 use super::group::Setting;
-use super::network::{Event, Network};
+use super::network::{Event, Links, Network};
+use crate::nodes::member;
 
 enum Phase {
     Following,
@@ -29,11 +31,11 @@ pub(super) struct Electorate {
     setting: Setting,
     rule: Majority,
     nodes: Vec<Node>,
-    pub(super) network: Network<Message<u8>, Ticket>,
+    network: Network<Message<u8>>,
 }
 
-impl Electorate {
-    pub(super) fn new(setting: Setting, seed: u64) -> Self {
+impl Election for Electorate {
+    fn new(setting: Setting, seed: u64) -> Self {
         let node = |at| Node {
             acceptor: Acceptor::restore(Memory::BLANK, 1),
             proposer: Proposer::new(Epoch::FIRST, member(at), None),
@@ -52,27 +54,31 @@ impl Electorate {
         electorate
     }
 
-    /// The next event.
-    pub(super) fn step(&mut self) {
-        match self.network.next().expect("timers go on for ever") {
-            Event::Wake(at) => {
-                if self.nodes[at].alarm <= self.network.now() {
-                    self.wake(at);
-                }
-            }
-            Event::Arrive(from, to, message) => self.hear(from, to, message),
-            Event::Stored(at, ticket) => {
+    fn step(&mut self) -> u64 {
+        let (at, event) = self.network.agenda.next().expect("timers go on for ever");
+        match event {
+            Event::Wake if self.nodes[at].alarm <= self.network.now() => self.wake(at),
+            Event::Wake => {}
+            Event::Arrive(from, message) => self.hear(from, at, message),
+            Event::Stored(ticket) => {
                 let stored = self.nodes[at].acceptor.handle_persisted(&ticket);
                 stored.expect("its own ticket");
                 self.answer(at);
             }
         }
+        self.network.now()
     }
 
-    pub(super) fn leads(&self, at: usize) -> bool {
+    fn cut(&mut self, links: Links) {
+        self.network.links = links;
+    }
+
+    fn leads(&self, at: usize) -> bool {
         matches!(self.nodes[at].phase, Phase::Leading(_))
     }
+}
 
+impl Electorate {
     /// The timer fired: a leader repeats its prepare, and any other node campaigns.
     fn wake(&mut self, at: usize) {
         let node = &mut self.nodes[at];
@@ -101,7 +107,7 @@ impl Electorate {
         let delay = if self.leads(at) {
             patience / 4
         } else {
-            self.network.draw(patience, 2 * patience)
+            self.network.random.between(patience, 2 * patience)
         };
         let alarm = self.network.now() + delay;
         self.nodes[at].alarm = alarm;
@@ -111,8 +117,8 @@ impl Electorate {
     /// Runs an acceptor's pending writes and responses.
     fn answer(&mut self, at: usize) {
         if let Some(write) = self.nodes[at].acceptor.poll_persist() {
-            let ticket = write.into_ticket();
-            self.network.store(at, self.setting.write, ticket);
+            let stored = Event::Stored(write.into_ticket());
+            self.network.agenda.add(self.setting.write, (at, stored));
         }
         while let Some((to, message)) = self.nodes[at].acceptor.poll_transmit() {
             if to.index() == at {
@@ -172,8 +178,4 @@ impl Electorate {
         node.phase = Phase::Following;
         self.rest(at);
     }
-}
-
-fn member(at: usize) -> Member {
-    Member::new(at).expect("few members")
 }

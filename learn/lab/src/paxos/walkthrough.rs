@@ -1,7 +1,5 @@
 //! A step-by-step account of one duel between proposers.
 
-use std::fmt::Write as _;
-
 use paxos_core::Ballot;
 
 use super::duel::{Duel, End, News, Setting, Wait};
@@ -66,12 +64,10 @@ fn fight(wait: Wait) -> (Duel, Option<End>) {
 
 /// What happened until then, a line for each thing.
 fn told(duel: &Duel, until: u64) -> String {
-    let mut lines = String::new();
-    for (time, news) in duel.news.iter().filter(|(time, _)| *time <= until) {
-        // Writing to a String cannot fail.
-        let _ = writeln!(lines, "  {:>3} ms  {}", time / 1_000, describe(*news));
-    }
-    lines
+    let news = duel.news.iter().filter(|(time, _)| *time <= until);
+    let line =
+        |&(time, news): &(u64, News)| format!("  {:>3} ms  {}\n", time / 1_000, describe(news));
+    news.map(line).collect()
 }
 
 fn describe(news: News) -> String {

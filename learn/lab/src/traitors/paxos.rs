@@ -2,35 +2,22 @@
 
 use paxos_core::clocks::{Duration, Instant};
 use paxos_core::synod::{Memory, Message, Synod, Vote};
-use paxos_core::{Ballot, Config, Epoch};
-use quorum::systems::read_write;
-use quorum::{Member, MemberSet};
+use paxos_core::{Ballot, Epoch};
+use quorum::Member;
 
 use super::camp::{Camp, Outcome};
 use super::picture::Picture;
+use crate::nodes::paxos_config;
 
 pub(super) fn run(camp: Camp) -> Outcome {
-    let (members, majority) = (
-        MemberSet::first(camp.generals.into()),
-        usize::from(camp.generals) / 2 + 1,
-    );
-    let rule = read_write(members, majority, majority).expect("majorities meet");
-    let (ballot, now, mut picture) = (
-        Ballot::first(Epoch::FIRST, Member::FIRST),
-        Instant::ZERO,
-        Picture::new(camp.title, camp.generals),
-    );
-    let general = |me: Member| {
-        let config = Config::new(
-            me,
-            Epoch::FIRST,
-            rule,
-            MemberSet::EMPTY,
-            Duration::from_secs(1),
-        );
-        Synod::restore(config.expect("sound settings"), Memory::BLANK, 0, now)
+    let (count, now) = (camp.generals.into(), Instant::ZERO);
+    let ballot = Ballot::first(Epoch::FIRST, Member::FIRST);
+    let mut picture = Picture::new(camp.title, camp.generals);
+    let general = |me| {
+        let config = paxos_config(me, count, Duration::from_secs(1));
+        Synod::restore(config, Memory::BLANK, 0, now)
     };
-    let mut generals: Vec<_> = members.iter().map(general).collect();
+    let mut generals: Vec<_> = (0..count).map(general).collect();
     for (micros, kind) in [(0, "accept"), (20_000, "chosen")] {
         for me in camp.loyal() {
             let (lane, value) = (usize::from(me), camp.told(me));

@@ -1,11 +1,11 @@
 //! Three Multi-Paxos nodes whose messages arrive only where the script lets them.
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, ensure};
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::multi::{Chain, Chosen, Entry, Link, Multi, Recovered, Role, Slot};
-use paxos_core::{Config, Epoch};
-use quorum::systems::ReadWrite;
-use quorum::{Majority, MemberSet};
+use quorum::Majority;
+
+use crate::nodes::{member, paxos_config};
 
 type Node<V> = Multi<V, Majority, Majority, 3, 16>;
 
@@ -62,16 +62,8 @@ const NOW: Instant = Instant::ZERO;
 
 impl<M: Mode> Cluster<M> {
     pub(super) fn new() -> Result<Self> {
-        let majority = Majority::new(MemberSet::first(3));
-        let rule = ReadWrite::new(majority, majority)?;
         let start = |me| {
-            let config = Config::new(
-                me,
-                Epoch::FIRST,
-                rule,
-                MemberSet::EMPTY,
-                Duration::from_secs(1),
-            )?;
+            let config = paxos_config(me, 3, Duration::from_secs(1));
             let node = Multi::restore(config, Recovered::blank(), Slot::ZERO, 0, 1, NOW)?;
             Ok(Replica {
                 node,
@@ -79,19 +71,16 @@ impl<M: Mode> Cluster<M> {
                 delivered: Vec::new(),
             })
         };
-        MemberSet::first(3)
-            .iter()
-            .map(start)
-            .collect::<Result<_>>()
-            .map(Self)
+        (0..3).map(start).collect::<Result<_>>().map(Self)
     }
 
     pub(super) fn elect(&mut self, leader: usize, connected: &[usize]) -> Result<()> {
         self.0[leader].node.campaign(NOW);
         self.exchange(connected)?;
-        if self.0[leader].node.role() != Role::Leader {
-            bail!("node {leader} was not elected");
-        }
+        ensure!(
+            self.0[leader].node.role() == Role::Leader,
+            "node {leader} was not elected"
+        );
         Ok(())
     }
 
@@ -105,20 +94,17 @@ impl<M: Mode> Cluster<M> {
     pub(super) fn exchange(&mut self, connected: &[usize]) -> Result<()> {
         loop {
             let (mut frames, mut buffer) = (Vec::new(), [0; 512]);
-            for from in MemberSet::first(3)
-                .iter()
-                .filter(|it| connected.contains(&it.index()))
-            {
+            for from in (0..3).filter(|it| connected.contains(it)) {
                 let Replica {
                     node,
                     mode,
                     delivered,
-                } = &mut self.0[from.index()];
+                } = &mut self.0[from];
                 while let Some(ticket) = node.poll_persist().map(|write| write.into_ticket()) {
                     node.handle_persisted(NOW, &ticket)?;
                 }
                 while let Some(frame) = node.poll_frame(&mut buffer)? {
-                    frames.push((from, frame.to.index(), frame.bytes.to_vec()));
+                    frames.push((member(from), frame.to.index(), frame.bytes.to_vec()));
                 }
                 while let Some(chosen) = node.poll_chosen() {
                     delivered.push(mode.deliver(&chosen));
