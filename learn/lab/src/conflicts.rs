@@ -23,7 +23,7 @@ use crate::summary::{ms, percent};
 use crate::time;
 use document::Document;
 use replica::{Dotted, LastWriter, OneVector, Replica};
-use runs::{Setting, Tally, measure};
+use runs::{Tally, measure};
 
 /// Options of `conflicts`.
 #[derive(Args, Debug)]
@@ -61,16 +61,10 @@ const IGNORED: &str = "lost to a version that their author had read";
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     walkthrough::tell()?;
-    let setting = Setting {
-        seeds: arguments.seeds,
-        seed: arguments.seed,
-        edits: arguments.edits,
-        skew: arguments.skew,
-        typing: arguments.typing,
-    };
-    let last_writer = measure::<LastWriter>(&setting)?;
-    let one_vector = measure::<OneVector>(&setting)?;
-    let dotted = measure::<Dotted>(&setting)?;
+
+    let last_writer = measure::<LastWriter>(arguments)?;
+    let one_vector = measure::<OneVector>(arguments)?;
+    let dotted = measure::<Dotted>(arguments)?;
     say!(
         "\n{} histories of {} edits, one a second, by 6 people at 3 replicas. One replica is cut off for the middle third. Clocks \
          are up to {} ms apart.\n",
@@ -79,12 +73,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         time::in_ms(arguments.skew)
     );
     table([&last_writer, &one_vector, &dotted]);
-    by_skew(&setting)?;
+    by_skew(arguments)?;
     ensure!(
         dotted.lost == 0 && dotted.false_conflicts == 0,
         "dotted version vectors lost an edit or showed a false conflict"
     );
-    draw(arguments, &setting, [&last_writer, &one_vector, &dotted])?;
+    draw(arguments, [&last_writer, &one_vector, &dotted])?;
     conclude(
         [
             (
@@ -118,12 +112,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 }
 
 /// What the last writer loses by clocks that are less or more wrong.
-fn by_skew(setting: &Setting) -> Result<()> {
+fn by_skew(setting: &Arguments) -> Result<()> {
     say!("\nThe last writer, by how far the clocks are apart");
     let mut table = Table::new(["clocks apart by up to", LOST, IGNORED]);
     for skew in SKEWS {
         let skew = Duration::from_millis(skew);
-        let tally = measure::<LastWriter>(&Setting { skew, ..*setting })?;
+        let tally = measure::<LastWriter>(&Arguments { skew, ..*setting })?;
         table.add([
             &format!("{} s", ms(skew.as_millis())),
             &percent(tally.lost, tally.edits),
@@ -164,19 +158,12 @@ fn table(tallies: [&Tally; 3]) {
 }
 
 /// What is lost and what stands side by side, over time.
-fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Result<()> {
-    let line = |name: &str, tally: &Tally, pick: fn(&(u64, u64)) -> u64| {
-        Line::new(
-            name,
-            tally
-                .course
-                .iter()
-                .enumerate()
-                .map(|(edit, sums)| (edit as f64, pick(sums) as f64 / setting.seeds as f64)),
-        )
+fn draw(arguments: &Arguments, [last_writer, one_vector, dotted]: [&Tally; 3]) -> Result<()> {
+    let line = |name: &str, sums: &[u64]| {
+        let means = sums.iter().map(|sum| *sum as f64 / arguments.seeds as f64);
+        Line::new(name, (0..).map(f64::from).zip(means))
     };
-    let [last_writer, one_vector, dotted] = tallies;
-    let (from, to) = setting.cut();
+    let (from, to) = arguments.cut();
     let title = format!(
         "Edits lost, and versions side by side: {} histories of one document",
         arguments.seeds
@@ -187,18 +174,16 @@ fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Resul
         "one of 3 replicas is cut off",
     )];
     let lines = [
-        line("last writer wins: edits lost", last_writer, |sums| sums.0),
+        line("last writer wins: edits lost", &last_writer.lost_after),
         line(
             "version vector: versions side by side",
-            one_vector,
-            |sums| sums.1,
+            &one_vector.versions_after,
         ),
         line(
             "dotted version vectors: versions side by side",
-            dotted,
-            |sums| sums.1,
+            &dotted.versions_after,
         ),
-        line("dotted version vectors: edits lost", dotted, |sums| sums.0),
+        line("dotted version vectors: edits lost", &dotted.lost_after),
     ];
     Chart::new(
         title,
@@ -216,7 +201,7 @@ fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Resul
 mod tests {
     use super::*;
 
-    const SETTING: Setting = Setting {
+    const SETTING: Arguments = Arguments {
         seeds: 20,
         seed: 1,
         edits: 60,
@@ -236,7 +221,7 @@ mod tests {
     #[test]
     fn clocks_that_agree_lose_only_what_was_written_at_once() {
         let skew = Duration::ZERO;
-        let tally = measure::<LastWriter>(&Setting { skew, ..SETTING }).unwrap();
+        let tally = measure::<LastWriter>(&Arguments { skew, ..SETTING }).unwrap();
         assert!(tally.lost > 0);
         assert_eq!(tally.ignored, 0);
     }

@@ -11,17 +11,18 @@ mod world;
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use clap::builder::RangedU64ValueParser;
 use clocks::Duration;
 
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 use crate::summary::{Summary, ms};
 use crate::time;
-use runs::{Answers, BIN, Setting, Tally, contradictions, measure};
+use runs::{Answers, BIN, Tally, contradictions, measure};
 use world::{Quorums, REQUEST_TIMEOUT};
 
 /// Options of `quorums`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Random histories of each choice.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
@@ -30,28 +31,23 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Nodes: 3 to 7, of which the largest minority is cut off.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=7))]
-    nodes: u64,
+    #[arg(long, default_value_t = 3, value_parser = RangedU64ValueParser::<usize>::from(3..=7))]
+    nodes: usize,
     /// The highest one-way latency; the lowest is a tenth of it. A bare number is milliseconds.
     #[arg(long, default_value = "20ms", value_parser = time::millis(1..=25))]
     latency: Duration,
     /// Lost messages per thousand.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=500))]
     loss: u64,
+    /// The number of nodes, each with one client, that are partitioned from the rest.
+    #[arg(skip)]
+    cut: usize,
 }
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     walkthrough::tell()?;
-    let nodes = arguments.nodes as usize;
-    let whole = Setting {
-        nodes,
-        seeds: arguments.seeds,
-        seed: arguments.seed,
-        latency: arguments.latency.as_micros(),
-        loss: arguments.loss,
-        cut: 0,
-    };
+    let nodes = arguments.nodes;
     say!(
         "\n{} histories of 1 s. Each of {nodes} clients writes a register of its own and reads all. A message takes up to {} ms, \
          {} in 1000 are lost, and a client without a quorum after {} ms gives up.\n",
@@ -61,12 +57,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         REQUEST_TIMEOUT / 1_000
     );
     say!("Without a partition");
-    let at_once = compare(&whole)?;
+    let at_once = compare(arguments)?;
     let cut = (nodes - 1) / 2;
     say!("\n{cut} of the nodes cut off, with as many clients");
-    let apart = compare(&Setting { cut, ..whole })?;
-    let broken = check(&whole)?;
-    draw(&whole)?;
+    let apart = compare(&Arguments { cut, ..*arguments })?;
+    let broken = check(arguments)?;
+    draw(arguments)?;
     let [all, _, majority, one, ..] = choices(nodes);
     let (missed, reads) = (&at_once[3], &apart[3]);
     conclude(
@@ -92,7 +88,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 format!(
                     "To see every acknowledged write, yes. Of {} short histories with {majority}, \
                      {broken} were not linearizable, and none if readers write back. {}",
-                    whole.seeds * SHORT,
+                    arguments.seeds * SHORT,
                     match broken {
                         0 => "The example at the top was too rare for this run: raise --seeds.",
                         _ => "So overlap alone does not give linearizability.",
@@ -126,7 +122,7 @@ fn choices(nodes: usize) -> [Quorums; 6] {
 }
 
 /// The choices, each in a line.
-fn compare(setting: &Setting) -> Result<[Tally; 6]> {
+fn compare(setting: &Arguments) -> Result<[Tally; 6]> {
     let choices = choices(setting.nodes);
     let tallies = choices.map(|quorums| measure(setting, quorums));
     let mut table = Table::new([
@@ -157,7 +153,7 @@ fn compare(setting: &Setting) -> Result<[Tally; 6]> {
 
 /// Prints the checker's verdict on each choice, and the cost of linearizability. Returns the number
 /// of histories with majority quorums that are not linearizable.
-fn check(setting: &Setting) -> Result<u64> {
+fn check(setting: &Arguments) -> Result<u64> {
     say!(
         "\n{} short histories (one write, two reads by each client) without a partition",
         setting.seeds * SHORT
@@ -210,28 +206,25 @@ fn times(times: &[u64]) -> String {
 }
 
 /// Plots how soon after its acknowledgement a write is visible to all reads.
-fn draw(setting: &Setting) -> Result<()> {
+fn draw(setting: &Arguments) -> Result<()> {
     // Those that overlap miss nothing; one of them is shown beside the others.
     let [_, _, majorities, one, writes, reads] = choices(setting.nodes);
-    let choices = [one, reads, writes, majorities];
-    let tallies = choices.map(|quorums| measure(setting, quorums));
-    let line = |(quorums, tally): (Quorums, &Tally)| {
-        Line::new(
-            quorums.to_string(),
-            (0..)
-                .zip(&tally.course)
-                .filter(|(_, (reads, _))| *reads > 0)
-                .map(|(bin, (reads, stale))| {
-                    let ms = (bin * BIN + BIN / 2) as f64 / 1_000.0;
-                    (ms, *stale as f64 * 1_000.0 / *reads as f64)
-                }),
-        )
+
+    let line = |quorums: Quorums| {
+        let bins = (0..).zip(measure(setting, quorums).course);
+        let points = bins
+            .filter(|(_, (reads, _))| *reads > 0)
+            .map(|(bin, (reads, stale))| {
+                let ms = (bin * BIN + BIN / 2) as f64 / 1_000.0;
+                (ms, stale as f64 * 1_000.0 / reads as f64)
+            });
+        Line::new(quorums.to_string(), points)
     };
     let title = format!(
         "Reads that miss an acknowledged write, on {} nodes",
         setting.nodes
     );
-    let lines = choices.into_iter().zip(&tallies).map(line);
+    let lines = [one, reads, writes, majorities].map(line);
     Chart::new(
         title,
         [
@@ -249,11 +242,11 @@ mod tests {
 
     /// Slow enough that clients resend just before a response arrives, and so get duplicate
     /// responses.
-    const SETTING: Setting = Setting {
+    const SETTING: Arguments = Arguments {
         nodes: 5,
         seeds: 10,
         seed: 1,
-        latency: 40_000,
+        latency: Duration::from_millis(40),
         loss: 100,
         cut: 0,
     };
@@ -263,7 +256,7 @@ mod tests {
         for cut in [0, 2] {
             for write in 1..=5 {
                 let quorums = Quorums::new(write, 6 - write);
-                let tally = measure(&Setting { cut, ..SETTING }, quorums);
+                let tally = measure(&Arguments { cut, ..SETTING }, quorums);
                 assert_eq!(tally.behind, [], "{quorums}, {cut} cut off");
                 assert!(tally.reads.times.len() + tally.writes.times.len() > 1_000);
             }
@@ -282,14 +275,14 @@ mod tests {
     #[test]
     fn overlapping_quorums_are_linearizable_only_if_readers_write_back() {
         let majorities = Quorums::new(2, 2);
-        let whole = Setting {
+        let whole = Arguments {
             nodes: 3,
             seeds: 20,
             ..SETTING
         };
         assert!(contradictions(&whole, majorities).unwrap() > 0);
         for cut in [0, 1] {
-            let setting = Setting { cut, ..whole };
+            let setting = Arguments { cut, ..whole };
             let left = contradictions(&setting, majorities.with_write_back());
             assert_eq!(left.unwrap(), 0);
         }
@@ -297,7 +290,7 @@ mod tests {
 
     #[test]
     fn a_cut_stops_whoever_needs_the_other_side() {
-        let setting = Setting { cut: 2, ..SETTING };
+        let setting = Arguments { cut: 2, ..SETTING };
         let answered = choices(5).map(|quorums| {
             let tally = measure(&setting, quorums);
             // In tenths: three of five clients are with the majority.

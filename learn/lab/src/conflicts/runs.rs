@@ -4,27 +4,14 @@ use anyhow::{Result, ensure};
 use clocks::Duration;
 use simulator::world::random::{Random, Stream};
 
+use super::Arguments;
 use super::group::{Group, Step};
 use super::replica::{REPLICAS, Replica};
 
 /// The replica of each person.
 const HOMES: [usize; 6] = [0, 0, 1, 1, 2, 2];
 
-/// What the runs have in common.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Setting {
-    pub(super) seeds: u64,
-    /// The first of them.
-    pub(super) seed: u64,
-    /// Edits of a run, one each second.
-    pub(super) edits: u32,
-    /// How far the clocks of the replicas may lie apart.
-    pub(super) skew: Duration,
-    /// The longest time from reading the document to saving what was added to it.
-    pub(super) typing: Duration,
-}
-
-impl Setting {
+impl Arguments {
     /// Between which edits the first replica is cut off.
     pub(super) fn cut(&self) -> (u32, u32) {
         (self.edits / 3, self.edits * 2 / 3)
@@ -69,14 +56,17 @@ pub(super) struct Tally {
     pub(super) false_conflicts: u64,
     /// The most versions that stood side by side.
     pub(super) versions_max: usize,
-    /// After each edit: what no replica has, and the most versions on one.
-    pub(super) course: Vec<(u64, u64)>,
+    /// After each edit: what no replica has.
+    pub(super) lost_after: Vec<u64>,
+    /// After each edit: the most versions on one replica.
+    pub(super) versions_after: Vec<u64>,
 }
 
 /// Runs all histories with the document kept in one way.
-pub(super) fn measure<R: Replica>(setting: &Setting) -> Result<Tally> {
+pub(super) fn measure<R: Replica>(setting: &Arguments) -> Result<Tally> {
     let mut tally = Tally {
-        course: vec![(0, 0); setting.edits as usize],
+        lost_after: vec![0; setting.edits as usize],
+        versions_after: vec![0; setting.edits as usize],
         ..Tally::default()
     };
     for seed in crate::summary::seeds(setting.seed, setting.seeds) {
@@ -115,9 +105,8 @@ fn watch<R: Replica>(
     let most = most.max().unwrap_or(0);
     tally.versions_max = tally.versions_max.max(most);
     if let Step::Edit { line, .. } = step {
-        let (lost, versions) = &mut tally.course[line as usize];
-        *lost += u64::from(group.lost().len());
-        *versions += most as u64;
+        tally.lost_after[line as usize] += u64::from(group.lost().len());
+        tally.versions_after[line as usize] += most as u64;
     }
     Ok(())
 }

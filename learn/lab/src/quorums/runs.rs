@@ -4,6 +4,7 @@ use anyhow::{Result, bail};
 use simulator::linear::{Action, Operation, Verdict, search};
 use simulator::world::random::{Random, Stream};
 
+use super::Arguments;
 use super::world::{Network, Quorums, World};
 use crate::summary::seeds;
 
@@ -23,27 +24,11 @@ const SHORT_READS: u64 = 2;
 pub(super) const BIN: u64 = 4_000;
 const BINS: usize = 15;
 
-/// What the runs have in common.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Setting {
-    pub(super) nodes: usize,
-    pub(super) seeds: u64,
-    /// The first of them.
-    pub(super) seed: u64,
-    /// The highest latency between a client and a node, in microseconds. The lowest is a tenth of
-    /// it.
-    pub(super) latency: u64,
-    /// Message loss, per thousand.
-    pub(super) loss: u64,
-    /// The number of nodes, each with one client, that are partitioned from the rest.
-    pub(super) cut: usize,
-}
-
-impl Setting {
+impl Arguments {
     fn world(&self, quorums: Quorums, seed: u64) -> World {
-        let way = (self.latency / 10, self.latency);
+        let latency = self.latency.as_micros();
         let network = Network {
-            latency: vec![vec![way; self.nodes]; self.nodes],
+            latency: vec![vec![(latency / 10, latency); self.nodes]; self.nodes],
             loss: self.loss,
             cut: self.cut,
         };
@@ -79,7 +64,7 @@ pub(super) struct Tally {
 }
 
 /// Runs the long histories.
-pub(super) fn measure(setting: &Setting, quorums: Quorums) -> Tally {
+pub(super) fn measure(setting: &Arguments, quorums: Quorums) -> Tally {
     let mut tally = Tally::default();
     for seed in seeds(setting.seed, setting.seeds) {
         let history = live(setting, quorums, seed);
@@ -99,7 +84,7 @@ pub(super) fn measure(setting: &Setting, quorums: Quorums) -> Tally {
 /// # Errors
 ///
 /// The checker cannot decide about one.
-pub(super) fn contradictions(setting: &Setting, quorums: Quorums) -> Result<u64> {
+pub(super) fn contradictions(setting: &Arguments, quorums: Quorums) -> Result<u64> {
     let mut count = 0;
     for seed in seeds(setting.seed, setting.seeds * 100) {
         match search::check(&live_shortly(setting, quorums, seed), search::STEPS_MAX) {
@@ -112,7 +97,7 @@ pub(super) fn contradictions(setting: &Setting, quorums: Quorums) -> Result<u64>
 }
 
 /// The last client writes once, and everybody reads.
-fn live_shortly(setting: &Setting, quorums: Quorums, seed: u64) -> Vec<Operation> {
+fn live_shortly(setting: &Arguments, quorums: Quorums, seed: u64) -> Vec<Operation> {
     let mut world = setting.world(quorums, seed);
     let mut random = Random::new(seed, Stream::Workload);
     world.plan(0, setting.nodes - 1, 0, Action::Write(1));
@@ -125,7 +110,7 @@ fn live_shortly(setting: &Setting, quorums: Quorums, seed: u64) -> Vec<Operation
 }
 
 /// Each client writes its own register, and reads all.
-fn live(setting: &Setting, quorums: Quorums, seed: u64) -> Vec<Operation> {
+fn live(setting: &Arguments, quorums: Quorums, seed: u64) -> Vec<Operation> {
     let nodes = setting.nodes;
     let mut world = setting.world(quorums, seed);
     let mut random = Random::new(seed, Stream::Workload);

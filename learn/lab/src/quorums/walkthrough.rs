@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use simulator::linear::{Action, Operation, Verdict, search};
 
-use super::world::{Event, Job, Network, Quorums, World};
+use super::world::{Call, Event, Job, Network, Quorums, World};
 use crate::report::{raw, say};
 use crate::summary::ms;
 
@@ -90,7 +90,10 @@ fn play(quorums: Quorums) -> (Vec<String>, Vec<Operation>) {
         if let Some(words) = describe(event, &world, &before) {
             let values = world.values(KEY).into_iter();
             let values: String = values.map(|value| format!("{value:>8}")).collect();
-            lines.push(format!("  {:>7}{values}    {words}", ms(world.now())));
+            lines.push(format!(
+                "  {:>7}{values}    {words}",
+                ms(world.agenda.now())
+            ));
         }
     }
     (lines, world.history())
@@ -103,15 +106,15 @@ fn describe(
     (values, jobs): &(Vec<u64>, [Option<Job>; 3]),
 ) -> Option<String> {
     match event {
-        Event::Ask { request } => {
+        Event::Ask(request) => {
             let who = PEOPLE[request];
-            let is_first = world.now() == STEPS[request].0;
+            let is_first = world.agenda.now() == STEPS[request].0;
             is_first.then(|| match STEPS[request].1 {
                 Action::Write(value) => format!("{who} sends {value} to all nodes"),
                 _ => format!("{who} asks all nodes"),
             })
         }
-        Event::Reach { request, node, job } => {
+        Event::Reach(Call { request, node, job }) => {
             let (who, node, value) = (PEOPLE[request], node + 1, values[node]);
             match job {
                 Job::Store(new) if new > value => Some(format!("node {node} gets it from {who}")),
@@ -121,7 +124,7 @@ fn describe(
                 Job::Store(_) | Job::Tell => None,
             }
         }
-        Event::Answer { request, .. } => {
+        Event::Answer(Call { request, .. }, _) => {
             let who = PEOPLE[request];
             let now = world.job(request);
             (now != jobs[request]).then(|| match (now, world.history()[request].action) {

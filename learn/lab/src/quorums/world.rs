@@ -4,11 +4,12 @@
 //! Each register has a single writer, which writes increasing values, so the larger value is the
 //! newer one, `[Attiya95]`. Times are microseconds.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use simulator::linear::{Action, Operation};
 use simulator::world::random::{Random, Stream};
+
+use crate::agenda::Agenda;
 
 /// A client without a quorum after this time resends to the nodes that have not responded.
 const RESEND: u64 = 50_000;
@@ -72,24 +73,23 @@ pub(super) enum Job {
     Store(u64),
 }
 
+/// A job that the client of a request has for one node.
+#[derive(Clone, Copy)]
+pub(super) struct Call {
+    pub(super) request: usize,
+    pub(super) node: usize,
+    pub(super) job: Job,
+}
+
 /// Something that happens.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) enum Event {
-    /// A client asks, asks again, or gives up.
-    Ask { request: usize },
+    /// The client of this request asks, asks again, or gives up.
+    Ask(usize),
     /// A message reaches a node, which does the job and answers.
-    Reach {
-        request: usize,
-        node: usize,
-        job: Job,
-    },
+    Reach(Call),
     /// The answer reaches the client: the job is done, and this is what the node has.
-    Answer {
-        request: usize,
-        node: usize,
-        job: Job,
-        value: u64,
-    },
+    Answer(Call, u64),
 }
 
 struct Request {
@@ -106,13 +106,10 @@ pub(super) struct World {
     quorums: Quorums,
     network: Network,
     random: Random,
-    now: u64,
     /// Of each node, the latest value of each register that it knows.
     nodes: Vec<Vec<u64>>,
     requests: Vec<Request>,
-    agenda: BTreeMap<(u64, usize), Event>,
-    /// How many events there ever were: it orders those of one moment.
-    events: usize,
+    pub(super) agenda: Agenda<Event>,
 }
 
 impl World {
@@ -122,15 +119,14 @@ impl World {
             quorums,
             network,
             random: Random::new(seed, Stream::Network),
-            now: 0,
             nodes: vec![vec![0; nodes]; nodes],
             requests: Vec::new(),
-            agenda: BTreeMap::new(),
-            events: 0,
+            agenda: Agenda::new(),
         }
     }
 
-    /// Lets a client begin something at some time. What a read will find is not known yet: it is `Read(0)`.
+    /// Before the first step, lets a client begin something at some time. What a read will find is
+    /// not known yet: it is `Read(0)`.
     pub(super) fn plan(&mut self, call: u64, client: usize, key: u32, action: Action) {
         let job = match action {
             Action::Write(value) => Job::Store(value),
@@ -142,29 +138,22 @@ impl World {
             call,
             end: None,
         };
-        let request = self.requests.len();
+        self.agenda.add(call, Event::Ask(self.requests.len()));
         self.requests.push(Request {
             client,
             operation,
             job: Some(job),
             done: Vec::new(),
         });
-        self.add(call, Event::Ask { request });
     }
 
     /// The next event, if there is one.
     pub(super) fn step(&mut self) -> Option<Event> {
-        let ((now, _), event) = self.agenda.pop_first()?;
-        self.now = now;
+        let event = self.agenda.next()?;
         match event {
-            Event::Ask { request } => self.ask(request),
-            Event::Reach { request, node, job } => self.reach(request, node, job),
-            Event::Answer {
-                request,
-                node,
-                job,
-                value,
-            } => self.answer(request, node, job, value),
+            Event::Ask(request) => self.ask(request),
+            Event::Reach(call) => self.reach(call),
+            Event::Answer(call, value) => self.answer(call, value),
         }
         Some(event)
     }
@@ -173,10 +162,6 @@ impl World {
     pub(super) fn finish(mut self) -> Vec<Operation> {
         while self.step().is_some() {}
         self.history()
-    }
-
-    pub(super) fn now(&self) -> u64 {
-        self.now
     }
 
     /// What the nodes know of a register.
@@ -197,12 +182,12 @@ impl World {
 
     fn ask(&mut self, request: usize) {
         let asked = &mut self.requests[request];
-        if self.now >= asked.operation.call + REQUEST_TIMEOUT {
+        if self.agenda.now() >= asked.operation.call + REQUEST_TIMEOUT {
             asked.job = None;
         }
         if asked.job.is_some() {
             self.send(request);
-            self.add(self.now + RESEND, Event::Ask { request });
+            self.agenda.add(RESEND, Event::Ask(request));
         }
     }
 
@@ -212,27 +197,22 @@ impl World {
         let Some(job) = job else { return };
         let missing = (0..self.nodes.len()).filter(|node| !done.contains(node));
         for node in missing.collect::<Vec<_>>() {
-            self.transmit(request, node, Event::Reach { request, node, job });
+            let call = Call { request, node, job };
+            self.transmit(call, Event::Reach(call));
         }
     }
 
-    fn reach(&mut self, request: usize, node: usize, job: Job) {
-        let key = self.requests[request].operation.key;
-        let known = &mut self.nodes[node][key as usize];
-        if let Job::Store(value) = job {
+    fn reach(&mut self, call: Call) {
+        let key = self.requests[call.request].operation.key;
+        let known = &mut self.nodes[call.node][key as usize];
+        if let Job::Store(value) = call.job {
             *known = value.max(*known);
         }
-        let value = *known;
-        let answer = Event::Answer {
-            request,
-            node,
-            job,
-            value,
-        };
-        self.transmit(request, node, answer);
+        let answer = Event::Answer(call, *known);
+        self.transmit(call, answer);
     }
 
-    fn answer(&mut self, request: usize, node: usize, job: Job, value: u64) {
+    fn answer(&mut self, Call { request, node, job }: Call, value: u64) {
         let asked = &mut self.requests[request];
         // An answer may come twice, or to a question that is settled.
         if asked.job != Some(job) || asked.done.contains(&node) {
@@ -257,26 +237,20 @@ impl World {
             }
             _ => {
                 asked.job = None;
-                asked.operation.end = Some(self.now);
+                asked.operation.end = Some(self.agenda.now());
             }
         }
     }
 
     /// Between the client of this request and a node, in either direction.
-    fn transmit(&mut self, request: usize, node: usize, event: Event) {
+    fn transmit(&mut self, Call { request, node, .. }: Call, event: Event) {
         let client = self.requests[request].client;
         let cut = self.network.cut;
         if (client < cut) != (node < cut) || self.random.chance(self.network.loss) {
             return;
         }
         let (min, max) = self.network.latency[client][node];
-        let at = self.now + self.random.between(min, max);
-        self.add(at, event);
-    }
-
-    fn add(&mut self, at: u64, event: Event) {
-        self.agenda.insert((at, self.events), event);
-        self.events += 1;
+        self.agenda.add(self.random.between(min, max), event);
     }
 }
 
