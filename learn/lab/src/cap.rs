@@ -15,7 +15,7 @@ use clocks::Duration;
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms};
-use workload::{End, Log, Operation, Phase};
+use workload::{End, Log, Phase, Request};
 
 use crate::eventual::{Eventual, GOSSIP};
 use crate::time;
@@ -64,16 +64,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         is_kept == quorum.answered_writes(),
         "an answered write is lost"
     );
-    let of_minority = |log: &Log, is: &dyn Fn(&workload::Ended) -> bool| {
-        let ends = log.ends();
-        let ends = ends.filter(|end| end.phase == Phase::Cut && minority.contains(&end.client));
-        ends.filter(|end| is(end)).count()
-    };
-    let refused = of_minority(&quorum, &|end| !end.end.is_answer());
-    let asked = of_minority(&quorum, &|_| true);
-    let stale = of_minority(&at_once, &|end| at_once.is_stale(end));
-    let read = of_minority(&at_once, &|end| matches!(end.end, End::Read(_)));
-    let wrong = quorum.ends().filter(|end| quorum.is_stale(end)).count();
+    let is_apart = |it: &Request| it.phase == Phase::Cut && minority.contains(&it.client);
+    let refused = quorum.count(|it| is_apart(it) && !it.is_answered());
+    let asked = quorum.count(is_apart);
+    let stale = at_once.count(|it| is_apart(it) && at_once.is_stale(it));
+    let read = at_once.count(|it| is_apart(it) && it.value.is_none());
+    let wrong = quorum.count(|it| quorum.is_stale(it));
     conclude(
         [
             (
@@ -106,12 +102,9 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 /// The trade of latency against consistency, before the partition.
 fn before(quorum: &Log, eventual: &Log) -> String {
     let [(fresh, slow), (stale, fast)] = [quorum, eventual].map(|log| {
-        let ends = || {
-            log.ends()
-                .filter(|it| it.phase == Phase::Before && it.end.is_answer())
-        };
-        let times = Summary::of_times(ends().map(|end| end.ended.saturating_sub(end.began)));
-        (ends().filter(|end| log.is_stale(end)).count(), times.ms(50))
+        let is_before = |it: &Request| it.phase == Phase::Before;
+        let stale = log.count(|it| is_before(it) && log.is_stale(it));
+        (stale, latencies(log, is_before).ms(50))
     });
     format!(
         "Before it, Raft answered in {slow} ms with {fresh} stale reads. The eventual store, which \
@@ -124,6 +117,12 @@ fn before(quorum: &Log, eventual: &Log) -> String {
     )
 }
 
+/// How long those of these requests took that were answered.
+fn latencies(log: &Log, is: impl Fn(&Request) -> bool) -> Summary {
+    let answered = log.ends().filter(|it| is(it) && it.is_answered());
+    Summary::of_times(answered.map(|it| it.ended.saturating_sub(it.began)))
+}
+
 /// The workload on nodes that answer alone, how many answered writes the merge took away, and how long it took.
 fn eventual(hosts: usize, minority: &[usize], seed: u64) -> (Log, usize, Duration) {
     let mut group = Eventual::new(hosts, LATENCY, seed);
@@ -134,18 +133,16 @@ fn eventual(hosts: usize, minority: &[usize], seed: u64) -> (Log, usize, Duratio
             Phase::Cut => group.split(minority),
             Phase::Before | Phase::Healing | Phase::After => group.split(&[]),
         }
-        for (client, operation) in log.ask(phase) {
-            match operation {
-                Operation::Write { key, value } => {
-                    let stamp = group.write(client, key, value);
-                    log.stamps.insert(value, stamp);
-                    log.end(client, now, now, phase, operation, End::Written);
+        for mut request in log.ask(now, phase) {
+            let Request { client, key, .. } = request;
+            let end = match request.value {
+                Some(value) => {
+                    request.stamp = Some(group.write(client, key, value));
+                    End::Written
                 }
-                Operation::Read { key } => {
-                    let value = group.read(client, key);
-                    log.end(client, now, now, phase, operation, End::Read(value));
-                }
-            }
+                None => End::Read(group.read(client, key)),
+            };
+            log.end(request, now, end);
         }
         group.advance(STEP);
         if phase == Phase::Healing && group.is_level() {
@@ -168,23 +165,22 @@ fn table(name: &str, log: &Log, minority: &[usize]) {
         "ms (median)",
     ];
     let mut table = Table::new(head);
-    for phase in [Phase::Before, Phase::Cut, Phase::After] {
-        for is_minority in [false, true] {
-            let ends = log
-                .ends()
-                .filter(|end| end.phase == phase && minority.contains(&end.client) == is_minority);
-            let ends: Vec<_> = ends.collect();
-            let count = |is: fn(&End) -> bool| ends.iter().filter(|end| is(&end.end)).count();
-            let answered = ends.iter().filter(|end| end.end.is_answer());
-            let times = Summary::of_times(answered.map(|end| end.ended.saturating_sub(end.began)));
-            let side = if is_minority { "minority" } else { "majority" };
+    for (phase, when) in [
+        (Phase::Before, "before"),
+        (Phase::Cut, "during"),
+        (Phase::After, "after"),
+    ] {
+        for (is_minority, side) in [(false, "majority"), (true, "minority")] {
+            let is =
+                |it: &Request| it.phase == phase && minority.contains(&it.client) == is_minority;
+            let times = latencies(log, is);
             table.add([
-                &format!("{}, {side}", phase.name()),
-                &ends.len(),
-                &count(End::is_answer),
-                &count(|end| *end == End::Refused),
-                &count(|end| *end == End::NoAnswer),
-                &ends.iter().filter(|end| log.is_stale(end)).count(),
+                &format!("{when} the cut, {side}"),
+                &log.count(is),
+                &times.count(),
+                &log.count(|it| is(it) && it.end == End::Refused),
+                &log.count(|it| is(it) && it.end == End::NoAnswer),
+                &log.count(|it| is(it) && log.is_stale(it)),
                 &ms(times.median()),
             ]);
         }
@@ -195,22 +191,12 @@ fn table(name: &str, log: &Log, minority: &[usize]) {
 /// What is refused or not answered, and what is stale, over time.
 fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
     let bins = workload::END.as_micros() / BIN.as_micros();
-    let line = |name: &str, log: &Log, is: &dyn Fn(&workload::Ended) -> bool| {
-        let mut counts = vec![0_u32; bins as usize];
-        for end in log.ends().filter(|end| is(end)) {
-            if let Some(count) = counts.get_mut((end.began.as_micros() / BIN.as_micros()) as usize)
-            {
-                *count += 1;
-            }
-        }
-        let at = |bin: usize| (bin as f64 + 0.5) * time::in_ms(BIN);
-        Line::new(
-            name,
-            counts
-                .into_iter()
-                .enumerate()
-                .map(|(bin, count)| (at(bin), f64::from(count))),
-        )
+    let line = |name: &str, log: &Log, is: &dyn Fn(&Request) -> bool| {
+        let point = |bin| {
+            let count = log.count(|it| it.began.as_micros() / BIN.as_micros() == bin && is(it));
+            ((bin as f64 + 0.5) * time::in_ms(BIN), count as f64)
+        };
+        Line::new(name, (0..bins).map(point))
     };
     let [cut, healed, resumed, end] = [
         workload::CUT.0,
@@ -229,11 +215,11 @@ fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
         (resumed, end, "clients only read"),
     ];
     let lines = [
-        line("quorum: answered", quorum, &|end| end.end.is_answer()),
+        line("quorum: answered", quorum, &|end| end.is_answered()),
         line("quorum: refused, or no answer", quorum, &|end| {
-            !end.end.is_answer()
+            !end.is_answered()
         }),
-        line("eventual: answered", at_once, &|end| end.end.is_answer()),
+        line("eventual: answered", at_once, &|end| end.is_answered()),
         line("eventual: stale reads", at_once, &|end| {
             at_once.is_stale(end)
         }),
@@ -249,12 +235,7 @@ const BIN: Duration = Duration::from_millis(100);
 mod tests {
     use super::*;
 
-    fn count(
-        log: &Log,
-        phase: Phase,
-        side: &[usize],
-        is: impl Fn(&workload::Ended) -> bool,
-    ) -> usize {
+    fn count(log: &Log, phase: Phase, side: &[usize], is: impl Fn(&Request) -> bool) -> usize {
         let ends = log
             .ends()
             .filter(|end| end.phase == phase && side.contains(&end.client));
@@ -267,8 +248,8 @@ mod tests {
             let (log, kept) = consistent::run(5, &[0, 1], seed).unwrap();
             assert_eq!(log.ends().filter(|end| log.is_stale(end)).count(), 0);
             assert_eq!(kept, log.answered_writes());
-            assert!(count(&log, Phase::Cut, &[0, 1], |end| !end.end.is_answer()) > 100);
-            assert!(count(&log, Phase::Cut, &[2, 3, 4], |end| end.end.is_answer()) > 100);
+            assert!(count(&log, Phase::Cut, &[0, 1], |end| !end.is_answered()) > 100);
+            assert!(count(&log, Phase::Cut, &[2, 3, 4], |end| end.is_answered()) > 100);
         }
     }
 
@@ -281,7 +262,7 @@ mod tests {
                 log.ends()
                     .all(|end| end.phase != Phase::After || !log.is_stale(end))
             );
-            assert!(log.ends().all(|end| end.end.is_answer()));
+            assert!(log.ends().all(|end| end.is_answered()));
             assert!(count(&log, Phase::Cut, &[0, 1, 2, 3, 4], |end| log.is_stale(end)) > 50);
             assert!(gone > 0);
         }

@@ -25,12 +25,6 @@ struct Replica {
 }
 
 impl Replica {
-    fn write(&mut self, node: usize, key: u64, value: u64) -> Stamp {
-        self.clock += 1;
-        self.registers.insert(key, ((self.clock, node), value));
-        (self.clock, node)
-    }
-
     fn merge(&mut self, other: &Replica) {
         self.clock = self.clock.max(other.clock);
         for (key, theirs) in &other.registers {
@@ -48,7 +42,8 @@ pub(crate) struct Eventual {
     in_flight: Vec<(Moment, usize, usize, Replica)>,
     /// When each node next sends its state.
     next: Vec<Moment>,
-    side: Vec<bool>,
+    /// The nodes that are cut off from the others.
+    side: Vec<usize>,
     latency: (Duration, Duration),
     random: Random,
 }
@@ -64,7 +59,7 @@ impl Eventual {
             replicas: vec![Replica::default(); nodes],
             in_flight: Vec::new(),
             next,
-            side: vec![false; nodes],
+            side: Vec::new(),
             latency,
             random,
         }
@@ -72,13 +67,14 @@ impl Eventual {
 
     /// Cuts these nodes off from the others; nobody heals it.
     pub(crate) fn split(&mut self, side: &[usize]) {
-        for (node, is_in) in self.side.iter_mut().enumerate() {
-            *is_in = side.contains(&node);
-        }
+        self.side = side.to_vec();
     }
 
     pub(crate) fn write(&mut self, node: usize, key: u64, value: u64) -> Stamp {
-        self.replicas[node].write(node, key, value)
+        let Replica { clock, registers } = &mut self.replicas[node];
+        *clock += 1;
+        registers.insert(key, ((*clock, node), value));
+        (*clock, node)
     }
 
     pub(crate) fn read(&self, node: usize, key: u64) -> Option<u64> {
@@ -89,6 +85,7 @@ impl Eventual {
     /// Lets time pass.
     pub(crate) fn advance(&mut self, time: Duration) {
         self.now = self.now.plus(time);
+        let are_joined = |one, other| self.side.contains(&one) == self.side.contains(&other);
         for node in 0..self.replicas.len() {
             if self.next[node] > self.now {
                 continue;
@@ -96,7 +93,7 @@ impl Eventual {
             self.next[node] = self.now.plus(GOSSIP);
             let step = 1 + self.random.index(self.replicas.len() - 1);
             let to = (node + step) % self.replicas.len();
-            if self.side[node] == self.side[to] {
+            if are_joined(node, to) {
                 let at = self
                     .now
                     .plus(self.random.duration(self.latency.0, self.latency.1));
@@ -105,13 +102,8 @@ impl Eventual {
             }
         }
         let now = self.now;
-        let (arrived, coming) = std::mem::take(&mut self.in_flight)
-            .into_iter()
-            .partition(|sent| sent.0 <= now);
-        self.in_flight = coming;
-        let arrived: Vec<(Moment, usize, usize, Replica)> = arrived;
-        for (_, from, to, state) in arrived {
-            if self.side[from] == self.side[to] {
+        for (_, from, to, state) in self.in_flight.extract_if(.., |sent| sent.0 <= now) {
+            if are_joined(from, to) {
                 self.replicas[to].merge(&state);
             }
         }
@@ -119,10 +111,8 @@ impl Eventual {
 
     /// Whether all nodes say the same.
     pub(crate) fn is_level(&self) -> bool {
-        let registers = |replica: &Replica| replica.registers.clone();
-        self.replicas
-            .windows(2)
-            .all(|pair| registers(&pair[0]) == registers(&pair[1]))
+        let first = &self.replicas[0].registers;
+        self.replicas.iter().all(|it| it.registers == *first)
     }
 }
 

@@ -8,7 +8,7 @@ use clocks::Duration;
 use raft_core::{EntryId, LogIndex, Term};
 use simulator::stage::Stage;
 
-use super::workload::{self, End, Log, Operation, Phase};
+use super::workload::{self, End, Log, Phase, Request};
 use super::{LATENCY, STEP};
 use crate::raft;
 
@@ -19,10 +19,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// A request in the log of a leader.
 struct Pending {
-    client: usize,
-    began: Duration,
-    phase: Phase,
-    operation: Operation,
+    request: Request,
     leader: usize,
     id: EntryId,
 }
@@ -32,7 +29,7 @@ struct Service {
     stage: Stage,
     pending: Vec<Pending>,
     /// All that was ever proposed, by index and term.
-    proposed: BTreeMap<(LogIndex, Term), Operation>,
+    proposed: BTreeMap<(LogIndex, Term), Request>,
     log: Log,
 }
 
@@ -54,8 +51,8 @@ pub(super) fn run(hosts: usize, minority: &[usize], seed: u64) -> Result<(Log, u
             }
             before = phase;
         }
-        for (client, operation) in service.log.ask(phase) {
-            service.ask(client, operation, now, phase, minority)?;
+        for request in service.log.ask(now, phase) {
+            service.ask(request, minority)?;
         }
         service.stage.advance(STEP)?;
         service.answer(now.saturating_add(STEP));
@@ -76,78 +73,53 @@ pub(super) fn run(hosts: usize, minority: &[usize], seed: u64) -> Result<(Log, u
 
 impl Service {
     /// A client asks its own node, which passes the request on to the leader that it knows, if it reaches it.
-    fn ask(
-        &mut self,
-        client: usize,
-        operation: Operation,
-        now: Duration,
-        phase: Phase,
-        minority: &[usize],
-    ) -> Result<()> {
+    fn ask(&mut self, request: Request, minority: &[usize]) -> Result<()> {
+        let Request { client, phase, .. } = request;
         let known = self.stage.machine(client).and_then(|raft| raft.leader());
         let leader = known.and_then(simulator::world::host::host_of);
-        let is_cut = |leader: &usize| {
-            phase == Phase::Cut && minority.contains(leader) != minority.contains(&client)
-        };
-        let reached = leader.filter(|leader| !is_cut(leader));
-        let accepted = match reached {
-            Some(leader) => self
-                .stage
-                .propose(leader, &payload(operation))?
-                .map(|id| (leader, id)),
-            None => None,
-        };
-        let Some((leader, id)) = accepted else {
-            self.log
-                .end(client, now, now, phase, operation, End::Refused);
-            return Ok(());
-        };
-        self.proposed.insert((id.index, id.term), operation);
-        self.pending.push(Pending {
-            client,
-            began: now,
-            phase,
-            operation,
-            leader,
-            id,
-        });
+        // The experiment itself keeps what a command means.
+        let payload = [request.key, request.value.unwrap_or(0)].map(u64::to_le_bytes);
+        if let Some(leader) = leader
+            && (phase != Phase::Cut || minority.contains(&leader) == minority.contains(&client))
+            && let Some(id) = self.stage.propose(leader, payload.as_flattened())?
+        {
+            self.proposed.insert((id.index, id.term), request);
+            self.pending.push(Pending {
+                request,
+                leader,
+                id,
+            });
+        } else {
+            self.log.end(request, request.began, End::Refused);
+        }
         Ok(())
     }
 
     /// Answers what the leader to which it was given has applied, and gives up on what takes too long.
     fn answer(&mut self, now: Duration) {
-        let pending = std::mem::take(&mut self.pending);
-        for request in pending {
-            let applied = self.stage.applied(request.leader);
-            let place = applied.iter().rposition(|id| *id == request.id);
-            let end = match (request.operation, place) {
-                (Operation::Write { .. }, Some(_)) => End::Written,
-                (Operation::Read { key }, Some(place)) => {
-                    End::Read(self.value(&applied[..place], key))
+        for pending in std::mem::take(&mut self.pending) {
+            let (request, applied) = (pending.request, self.stage.applied(pending.leader));
+            let end = match applied.iter().rposition(|id| *id == pending.id) {
+                Some(_) if request.value.is_some() => End::Written,
+                Some(place) => {
+                    let mut latest = self.requests(&applied[..place]).rev();
+                    End::Read(latest.find_map(|it| it.value.filter(|_| it.key == request.key)))
                 }
-                (_, None) if now.saturating_sub(request.began) > REQUEST_TIMEOUT => End::NoAnswer,
-                (_, None) => {
-                    self.pending.push(request);
+                None if now.saturating_sub(request.began) > REQUEST_TIMEOUT => End::NoAnswer,
+                None => {
+                    self.pending.push(pending);
                     continue;
                 }
             };
-            let (client, began, phase) = (request.client, request.began, request.phase);
-            self.log
-                .end(client, began, now, phase, request.operation, end);
+            self.log.end(request, now, end);
         }
     }
 
-    /// What the last of these wrote to `key`.
-    fn value(&self, applied: &[EntryId], key: u64) -> Option<u64> {
-        let latest = applied.iter().rev();
-        let mut operations = latest.filter_map(|id| self.proposed.get(&(id.index, id.term)));
-        operations.find_map(|operation| match operation {
-            Operation::Write {
-                key: written,
-                value,
-            } if *written == key => Some(*value),
-            Operation::Write { .. } | Operation::Read { .. } => None,
-        })
+    /// The requests in these entries.
+    fn requests(&self, entries: &[EntryId]) -> impl DoubleEndedIterator<Item = &Request> {
+        entries
+            .iter()
+            .filter_map(|id| self.proposed.get(&(id.index, id.term)))
     }
 
     /// Whether every node has applied everything, and has the same state.
@@ -166,24 +138,9 @@ impl Service {
     fn kept(&self, hosts: usize) -> usize {
         let applied = (0..hosts).map(|host| self.stage.applied(host));
         let applied = applied.max_by_key(|applied| applied.len());
-        let applied = applied.unwrap_or_default().iter();
-        let operations = applied.filter_map(|id| self.proposed.get(&(id.index, id.term)));
-        let written: Vec<_> = operations.collect();
-        let answered = self.log.ends().filter(|end| end.end == End::Written);
-        answered
-            .filter(|end| written.contains(&&end.operation))
-            .count()
+        let written = self.requests(applied.unwrap_or_default());
+        let written: Vec<_> = written.map(|it| it.value).collect();
+        self.log
+            .count(|it| it.end == End::Written && written.contains(&it.value))
     }
-}
-
-/// A command is its operation; the experiment itself keeps what it means.
-fn payload(operation: Operation) -> [u8; 16] {
-    let (key, value) = match operation {
-        Operation::Write { key, value } => (key, value),
-        Operation::Read { key } => (key, 0),
-    };
-    let mut bytes = [0; 16];
-    bytes[..8].copy_from_slice(&key.to_le_bytes());
-    bytes[8..].copy_from_slice(&value.to_le_bytes());
-    bytes
 }

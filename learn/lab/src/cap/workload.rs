@@ -1,7 +1,5 @@
 //! The clients' requests and their outcomes.
 
-use std::collections::BTreeMap;
-
 use clocks::Duration;
 use simulator::world::random::{Random, Stream};
 
@@ -28,17 +26,6 @@ pub(crate) enum Phase {
     After,
 }
 
-impl Phase {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Phase::Before => "before the cut",
-            Phase::Cut => "during the cut",
-            Phase::Healing => "while it heals",
-            Phase::After => "after the cut",
-        }
-    }
-}
-
 /// The steps of an experiment.
 pub(crate) fn steps() -> impl Iterator<Item = (Duration, Phase)> {
     let count = END.as_micros() / STEP.as_micros();
@@ -57,14 +44,7 @@ pub(crate) fn steps() -> impl Iterator<Item = (Duration, Phase)> {
     })
 }
 
-/// What a client asks for. Every value is written once.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Operation {
-    Write { key: u64, value: u64 },
-    Read { key: u64 },
-}
-
-/// What it got.
+/// What a client got.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum End {
     Written,
@@ -75,21 +55,25 @@ pub(crate) enum End {
     NoAnswer,
 }
 
-impl End {
-    pub(crate) fn is_answer(&self) -> bool {
-        matches!(self, End::Written | End::Read(_))
-    }
-}
-
 /// A request and its end.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Ended {
+#[derive(Clone, Copy)]
+pub(crate) struct Request {
     pub(crate) client: usize,
+    pub(crate) phase: Phase,
+    pub(crate) key: u64,
+    /// What it writes; `None` for a read. Every value is written once.
+    pub(crate) value: Option<u64>,
+    /// What decides between two writes where no log does.
+    pub(crate) stamp: Option<Stamp>,
     pub(crate) began: Duration,
     pub(crate) ended: Duration,
-    pub(crate) phase: Phase,
-    pub(crate) operation: Operation,
     pub(crate) end: End,
+}
+
+impl Request {
+    pub(crate) fn is_answered(&self) -> bool {
+        matches!(self.end, End::Written | End::Read(_))
+    }
 }
 
 /// All requests of an experiment.
@@ -97,9 +81,7 @@ pub(crate) struct Log {
     clients: usize,
     random: Random,
     values: u64,
-    ends: Vec<Ended>,
-    /// What decides between two writes where no log does, by their values.
-    pub(crate) stamps: BTreeMap<u64, Stamp>,
+    ends: Vec<Request>,
 }
 
 impl Log {
@@ -109,126 +91,94 @@ impl Log {
             random: Random::new(seed, Stream::Workload),
             values: 0,
             ends: Vec::new(),
-            stamps: BTreeMap::new(),
         }
     }
 
     /// What the clients ask for in this step. After the cut they only read, to see what is left.
-    pub(crate) fn ask(&mut self, phase: Phase) -> Vec<(usize, Operation)> {
+    pub(crate) fn ask(&mut self, now: Duration, phase: Phase) -> Vec<Request> {
         let mut asked = Vec::new();
         if phase == Phase::Healing {
             return asked;
         }
         for client in 0..self.clients {
             let key = self.random.below(KEYS);
-            let operation = match self.random.below(8) {
+            let value = match self.random.below(8) {
                 0 if phase != Phase::After => {
                     self.values += 1;
-                    Operation::Write {
-                        key,
-                        value: self.values,
-                    }
+                    Some(self.values)
                 }
-                1 => Operation::Read { key },
+                1 => None,
                 _ => continue,
             };
-            asked.push((client, operation));
+            asked.push(Request {
+                client,
+                phase,
+                key,
+                value,
+                stamp: None,
+                began: now,
+                ended: now,
+                end: End::NoAnswer,
+            });
         }
         asked
     }
 
-    pub(crate) fn end(
-        &mut self,
-        client: usize,
-        began: Duration,
-        ended: Duration,
-        phase: Phase,
-        operation: Operation,
-        end: End,
-    ) {
-        self.ends.push(Ended {
-            client,
-            began,
+    pub(crate) fn end(&mut self, request: Request, ended: Duration, end: End) {
+        self.ends.push(Request {
             ended,
-            phase,
-            operation,
             end,
+            ..request
         });
     }
 
-    pub(crate) fn ends(&self) -> impl Iterator<Item = &Ended> {
+    pub(crate) fn ends(&self) -> impl Iterator<Item = &Request> {
         self.ends.iter()
     }
 
+    pub(crate) fn count(&self, is: impl Fn(&Request) -> bool) -> usize {
+        self.ends().filter(|it| is(it)).count()
+    }
+
     pub(crate) fn answered_writes(&self) -> usize {
-        self.ends
-            .iter()
-            .filter(|end| end.end == End::Written)
-            .count()
+        self.count(|it| it.end == End::Written)
+    }
+
+    fn writes(&self) -> impl Iterator<Item = &Request> {
+        self.ends().filter(|it| it.value.is_some())
     }
 
     /// Whether this is a read whose value had been replaced before it was asked for: a write of the same key that
     /// was answered before the read began had itself begun after the write of the value that was read was answered.
     /// If that one has the larger stamp nothing is stale: the later write is lost.
-    pub(crate) fn is_stale(&self, read: &Ended) -> bool {
-        let (Operation::Read { key }, End::Read(got)) = (read.operation, read.end) else {
+    pub(crate) fn is_stale(&self, read: &Request) -> bool {
+        let End::Read(got) = read.end else {
             return false;
         };
-        let writes = || {
-            self.ends.iter().filter_map(move |end| match end.operation {
-                Operation::Write {
-                    key: written,
-                    value,
-                } if written == key => Some((end, value)),
-                Operation::Write { .. } | Operation::Read { .. } => None,
-            })
-        };
+        let writes = || self.writes().filter(|it| it.key == read.key);
+        let source = writes().find(|it| it.value == got);
         // What was never answered may have happened at any later time: it replaces nothing for certain.
-        let source = writes()
-            .find(|(_, value)| Some(*value) == got)
-            .map(|(end, _)| end);
-        let replaced_at = match source {
-            Some(source) if source.end == End::Written => source.ended,
-            Some(_) => return false,
-            None => Duration::ZERO,
+        let replaces = |later: &Request, source: &Request| {
+            let is_kept = later.stamp.is_none() || later.stamp > source.stamp;
+            source.end == End::Written && later.began > source.ended && is_kept
         };
-        writes().any(|(end, value)| {
-            end.end == End::Written
-                && Some(value) != got
-                && end.ended < read.began
-                && (end.began > replaced_at || source.is_none())
-                && self.is_kept(value, got)
+        writes().any(|it| {
+            it.end == End::Written
+                && it.value != got
+                && it.ended < read.began
+                && source.is_none_or(|source| replaces(it, source))
         })
-    }
-
-    /// Whether this value stays where it meets the other one.
-    fn is_kept(&self, value: u64, other: Option<u64>) -> bool {
-        let stamps = self
-            .stamps
-            .get(&value)
-            .zip(other.and_then(|other| self.stamps.get(&other)));
-        stamps.is_none_or(|(stamp, other)| stamp > other)
     }
 
     /// How many writes of the cut are gone after it although their key was not written again: it was written on both
     /// sides, and keeps what the other side wrote.
     pub(crate) fn gone(&self, minority: &[usize], kept: impl Fn(u64) -> Option<u64>) -> usize {
-        let writes = || {
-            self.ends.iter().filter_map(|end| match end.operation {
-                Operation::Write { key, value } if end.phase == Phase::Cut => {
-                    Some((minority.contains(&end.client), key, value))
-                }
-                Operation::Write { .. } | Operation::Read { .. } => None,
-            })
+        let writes = || self.writes().filter(|it| it.phase == Phase::Cut);
+        let side = |it: &Request| minority.contains(&it.client);
+        let is_gone = |write: &&Request| {
+            let winner = writes().find(|it| it.value == kept(write.key));
+            winner.is_some_and(|winner| side(winner) != side(write))
         };
-        let winner = |key| {
-            let value = kept(key)?;
-            writes()
-                .find(|(_, _, written)| *written == value)
-                .map(|(side, _, _)| side)
-        };
-        let lost =
-            writes().filter(|(side, key, _)| winner(*key).is_some_and(|winner| winner != *side));
-        lost.count()
+        writes().filter(is_gone).count()
     }
 }
