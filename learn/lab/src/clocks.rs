@@ -176,8 +176,7 @@ fn table<const N: usize>(events: &[Event<Happened, N>]) {
                 _ => run[0].to_string(),
             })
             .collect();
-        let counters = event.stamp.counters();
-        let vector: Vec<_> = counters.iter().map(ToString::to_string).collect();
+        let vector = event.stamp.counters().map(|count| count.to_string());
         let Happened {
             physical,
             lamport,

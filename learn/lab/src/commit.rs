@@ -88,18 +88,14 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 split == 0 || protocol == Protocol::ThreePhase,
                 "{name} has split a payment"
             );
-            rows.push((payments, times, split));
+            rows.push(payments);
         }
     }
     table.print();
-    let [_, faultless, _, two_phase, three_phase, paxos, _, cut, _] = &rows[..] else {
-        return Ok(());
-    };
-    let slow = |row: &(Vec<Outcome>, Summary, usize)| {
-        let half = arguments.away.saturating_div(2);
-        row.0.iter().filter(|payment| payment.time >= half).count()
-    };
-    let failed = faultless.0.iter().filter(|it| !it.is_committed()).count();
+    let [faultless, two_phase, three_phase, paxos, cut] = [1, 3, 4, 5, 7].map(|row| &rows[row][..]);
+    let half = arguments.away.saturating_div(2);
+    let slow = |row: &[Outcome]| row.iter().filter(|it| it.time >= half).count();
+    let failed = faultless.iter().filter(|it| !it.is_committed()).count();
     conclude(
         [
             (
@@ -123,7 +119,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                     "When a member was cut off, {} payments were committed at one bank and aborted \
                      at the other. The other protocols split none. Without a fault, it failed to \
                      commit {failed} payments.{}",
-                    cut.2,
+                    cut.iter().filter(|it| it.is_split()).count(),
                     only_if(failed > 0, " It takes a slow member for a crashed one.")
                 ),
             ),
@@ -133,10 +129,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--latency 80ms: members wait 50 ms for an answer. What do late answers cause?",
         ],
     );
-    draw(
-        arguments,
-        [two_phase, three_phase, paxos].map(|row| &row.0[..]),
-    )
+    draw(arguments, [two_phase, three_phase, paxos])
 }
 
 /// How many payments are in doubt, after so much time.

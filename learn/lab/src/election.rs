@@ -76,9 +76,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "terms without a leader",
     ]);
     let mut course = Vec::new();
-    let mut lines =
-        [("new leader, median", 50), ("new leader, 95 %", 95)].map(|(name, _)| Line::new(name, []));
-    let mut commits = Line::new("first commit, median", []);
+    let mut lines = [
+        "new leader, median",
+        "new leader, 95 %",
+        "first commit, median",
+    ]
+    .map(|name| Line::new(name, []));
     for latency in arguments.latencies.iter().map(|it| it.as_micros()) {
         let elections: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
             .map(|seed| elect(arguments, latency, seed))
@@ -101,17 +104,21 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             &hundredths(&candidates),
             &hundredths(&split),
         ]);
-        let at = |micros: u64| (latency as f64 / 1000.0, micros as f64 / 1000.0);
-        lines[0].points.push(at(leader.median()));
-        lines[1].points.push(at(leader.percentile(95)));
-        commits.points.push(at(commit.median()));
+        for (line, micros) in
+            lines
+                .iter_mut()
+                .zip([leader.median(), leader.percentile(95), commit.median()])
+        {
+            line.points
+                .push((latency as f64 / 1000.0, micros as f64 / 1000.0));
+        }
         course.push((latency, leader, split));
     }
     table.print();
     say!("The last two are means.");
     course.sort_by_key(|row| row.0);
     answer(arguments, &course);
-    let [median, high] = lines;
+
     let title = format!(
         "Time from the crash of a leader, {} nodes, timeouts {timeouts}",
         arguments.hosts
@@ -119,7 +126,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     Chart::new(
         title,
         ["one-way latency (ms)", "time since the crash, ms"],
-        [median, high, commits],
+        lines,
     )
     .write()
 }
@@ -198,12 +205,11 @@ fn elect(arguments: &Arguments, latency: u64, seed: u64) -> Result<Election> {
             let role = stage.machine(host).map(|raft| raft.role());
             *stood |= matches!(role, Some(Role::PreCandidate | Role::Candidate));
         }
-        let Some(new) = stage.leader() else { continue };
-        let Some(raft) = stage.machine(new) else {
+        let Some(raft) = stage.leader().and_then(|new| stage.machine(new)) else {
             continue;
         };
         let elapsed = stage.now().since(began);
-        let (elected, _) = *leader.get_or_insert((elapsed, new));
+        let elected = *leader.get_or_insert(elapsed);
         if raft.is_established() {
             return Ok(Election {
                 leader: elected,

@@ -186,11 +186,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 fn total(arguments: &Arguments, guard: Guard, paused: u64) -> Result<Figures> {
     let mut all = Figures::default();
     for seed in seeds(arguments.seed, arguments.seeds) {
-        let one = File::new(arguments, guard, paused, seed).run()?;
-        all.written += one.written;
-        all.lost += one.lost;
-        all.refused += one.refused;
-        all.reboots += one.reboots;
+        all = File::new(arguments, guard, paused, seed, all).run()?;
     }
     Ok(all)
 }
@@ -228,7 +224,14 @@ struct File<'a> {
 }
 
 impl<'a> File<'a> {
-    fn new(arguments: &'a Arguments, guard: Guard, paused: u64, seed: u64) -> Self {
+    /// Its counts are added to `figures`.
+    fn new(
+        arguments: &'a Arguments,
+        guard: Guard,
+        paused: u64,
+        seed: u64,
+        figures: Figures,
+    ) -> Self {
         let client = |_| Client {
             at: Instant::ZERO,
             step: Step::Ask,
@@ -244,7 +247,7 @@ impl<'a> File<'a> {
             locks: Locks::new(),
             fence: Fence::restore(Mark::BLANK),
             version: 0,
-            figures: Figures::default(),
+            figures,
         }
     }
 
@@ -274,7 +277,8 @@ impl<'a> File<'a> {
 
     /// Does one step, and says when the next one comes.
     fn perform(&mut self, me: usize) -> (Duration, Step) {
-        let way = self.millis(1, 3);
+        let millis = Duration::from_millis;
+        let way = self.chance.duration(millis(1), millis(3));
         let client = &mut self.clients[me];
         let now = client.at;
         self.locks.handle_time(Stamp { term: 1, at: now });
@@ -300,16 +304,14 @@ impl<'a> File<'a> {
                 let may_read = match self.guard {
                     Guard::Nothing => true,
                     Guard::Lock | Guard::Stonith => token.is_some(),
-                    Guard::LockAndFence => token.is_some_and(|token| self.admits(token)),
+                    Guard::LockAndFence => self.admits(token),
                 };
                 if !may_read {
                     return (way, Step::Ask);
                 }
                 let step = Step::Write(self.version, token);
                 let pause = match self.chance.chance(self.paused) {
-                    true => self
-                        .chance
-                        .duration(Duration::from_millis(1), self.arguments.pause),
+                    true => self.chance.duration(millis(1), self.arguments.pause),
                     false => Duration::ZERO,
                 };
                 (way.saturating_add(pause), step)
@@ -336,7 +338,7 @@ impl<'a> File<'a> {
     }
 
     fn write(&mut self, me: usize, read: u64, token: Option<Token>) {
-        if self.guard == Guard::LockAndFence && !token.is_some_and(|token| self.admits(token)) {
+        if self.guard == Guard::LockAndFence && !self.admits(token) {
             self.figures.refused += 1;
             return;
         }
@@ -346,16 +348,12 @@ impl<'a> File<'a> {
         self.version += 1;
     }
 
-    fn admits(&mut self, token: Token) -> bool {
+    fn admits(&mut self, token: Option<Token>) -> bool {
+        let Some(token) = token else { return false };
         if let Err(Refused::Unstored(mark)) = self.fence.admit(token) {
             self.fence.handle_persisted(mark);
         }
         self.fence.admit(token).is_ok()
-    }
-
-    fn millis(&mut self, least: u64, most: u64) -> Duration {
-        let [least, most] = [least, most].map(Duration::from_millis);
-        self.chance.duration(least, most)
     }
 }
 

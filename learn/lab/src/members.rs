@@ -8,8 +8,7 @@ mod watch;
 
 use anyhow::Result;
 use clap::Args;
-use membership_core::phi::Phi;
-use membership_core::{Duration, heartbeat};
+use membership_core::Duration;
 
 use crate::chart::{Chart, Line, Scale};
 use crate::report::{Table, conclude, say};
@@ -35,25 +34,18 @@ type Kind = (&'static str, fn(u32) -> Detector);
 
 const KINDS: [Kind; 3] = [
     ("timeout", |tenths| {
-        Detector::timeout(INTERVAL.saturating_mul(tenths.into()).saturating_div(10))
+        Detector::timeout(interval_tenths(tenths))
     }),
     ("heartbeat", |tenths| {
-        let allowance = INTERVAL
-            .saturating_mul(u64::from(tenths).saturating_sub(10))
-            .saturating_div(10);
-        Detector::heartbeat(heartbeat::Schedule {
-            interval: INTERVAL,
-            allowance,
-        })
+        Detector::heartbeat(interval_tenths(tenths - 10))
     }),
     // What it has learned comes on top.
-    ("phi", |tenths| {
-        let pause = INTERVAL
-            .saturating_mul(u64::from(tenths).saturating_sub(15))
-            .saturating_div(10);
-        Detector::phi(Phi::new(8), pause)
-    }),
+    ("phi", |tenths| Detector::phi(interval_tenths(tenths - 15))),
 ];
+
+fn interval_tenths(count: u32) -> Duration {
+    INTERVAL.saturating_mul(count.into()).saturating_div(10)
+}
 /// The timeout for the table and the timeouts for the chart, in tenths of a heartbeat interval.
 const SETTING: u32 = 40;
 const SETTINGS: [u32; 7] = [20, 25, 30, 35, 40, 50, 60];
@@ -72,25 +64,24 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
          third of them, which the picture shows.\n",
         INTERVAL.as_millis()
     );
-    let [calm, lossy, bad, own] = Conditions::ALL.map(Conditions::name);
+
     let mut table = Table::new([
         "detector",
         "detection, ms",
-        calm,
-        lossy,
-        bad,
-        own,
+        "good network",
+        "10 % lost",
+        "loss, sender pauses",
+        "watcher pauses",
         "detection in the third, ms",
     ]);
-    let mut all = Vec::new();
-    for (name, detector) in KINDS {
+    let all = KINDS.map(|(name, detector)| {
         let figures = Conditions::ALL
             .map(|conditions| Figures::of(detector(SETTING), conditions, hours, seed));
         let [calm, lossy, bad, own] = figures.map(|it| format!("{:.1}", it.mistakes));
         let [noticed, _, late, _] = figures.map(|it| format!("{:.0}", it.noticed));
         table.add([&name, &noticed, &calm, &lossy, &bad, &own, &late]);
-        all.push(figures);
-    }
+        figures
+    });
     table.print();
     say!("");
     group::tell(members, seed)?;
@@ -99,10 +90,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 }
 
 /// What the lines of the table say.
-fn answer(arguments: &Arguments, all: &[[Figures; 4]]) {
-    let [timeout, heartbeat, phi] = all else {
-        return;
-    };
+fn answer(arguments: &Arguments, [timeout, heartbeat, phi]: &[[Figures; 4]; 3]) {
     let [_, _, bad, own] = timeout;
     // The plain timeout that detects a crash as soon as phi does.
     let equal = in_ms(INTERVAL) * f64::from(SETTING) / 10.0 + phi[2].noticed - bad.noticed;

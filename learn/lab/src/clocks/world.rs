@@ -74,10 +74,9 @@ pub(super) fn live<const N: usize>(setting: Setting) -> Result<Vec<Event<Happene
     let mut agenda: BTreeSet<(u64, usize, Option<usize>)> = (0..N).map(begin).collect();
     let mut events: Vec<Event<Happened, N>> = Vec::new();
     let mut messages = 0;
-    while events.len() < setting.events {
-        let Some((now, process, cause)) = agenda.pop_first() else {
-            break;
-        };
+    while events.len() < setting.events
+        && let Some((now, process, cause)) = agenda.pop_first()
+    {
         let own = &mut processes[process];
         let physical = now.saturating_add_signed(now as i64 * own.drift / 1_000_000);
         let physical = WallTime::from_micros(physical);

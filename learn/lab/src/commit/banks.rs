@@ -79,7 +79,7 @@ pub(super) fn pay(
 ) -> Outcome {
     let mut chance = Random::new(seed, Stream::Network);
     let chairs = if protocol == Protocol::Paxos { 3 } else { 1 };
-    let mut group = Group::new(protocol, chairs, seed);
+    let mut machines = machines(protocol, chairs, seed);
     let begin = Instant::ZERO.saturating_add(chance.duration(Duration::ZERO, BEGIN));
     let end = match (trouble, protocol) {
         (Trouble::Crash, Protocol::ThreePhase) => Instant::MAX,
@@ -90,55 +90,44 @@ pub(super) fn pay(
         Trouble::Crash => Some(0),
         Trouble::Cut => Some(chance.index(chairs + BANKS)),
     };
-    let is_gone = |now: Instant| {
-        if now >= begin && now < end {
-            victim
-        } else {
-            None
-        }
-    };
+    let is_gone = |me: usize, now: Instant| victim == Some(me) && (begin..end).contains(&now);
+    let is_awake = |me, now| trouble != Trouble::Crash || !is_gone(me, now);
     let mut packets: Vec<(Instant, usize, usize, Packet)> = Vec::new();
     let mut now = Instant::ZERO;
     loop {
-        let gone = is_gone(now);
-        let sleeps = |me: usize| trouble == Trouble::Crash && gone == Some(me);
-        let is_linked =
-            |from: usize, to: usize| gone.is_none_or(|gone| (gone == from) == (gone == to));
-        for me in (0..group.machines.len()).filter(|me| !sleeps(*me)) {
-            for (to, packet) in group.machines[me].work(now) {
+        let mut timeouts = Vec::new();
+        for (me, machine) in machines.iter_mut().enumerate() {
+            if !is_awake(me, now) {
+                continue;
+            }
+            for (to, packet) in machine.work(now) {
                 let way = chance.duration(Duration::from_micros(500), latency);
-                if is_linked(me, to.index()) {
+                if is_gone(me, now) == is_gone(to.index(), now) {
                     packets.push((now.saturating_add(way), me, to.index(), packet));
                 }
             }
+            timeouts.extend(machine.poll_timeout());
         }
-        let decisions = group.decisions();
+        let decisions = [chairs, chairs + 1].map(|bank| machines[bank].decision());
         let time = now.saturating_since(Instant::ZERO);
         if decisions.iter().all(Option::is_some) || time >= END {
             return Outcome { decisions, time };
         }
-        let timeouts = group
-            .machines
-            .iter()
-            .enumerate()
-            .filter(|(me, _)| !sleeps(*me));
-        let timeouts = timeouts.filter_map(|(_, machine)| machine.poll_timeout());
         let arrivals = packets.iter().map(|(at, ..)| *at);
         let changes = [begin, end, Instant::ZERO.saturating_add(END)]
             .into_iter()
             .filter(|at| *at > now);
-        let next = timeouts.chain(arrivals).chain(changes).min();
+        let next = arrivals.chain(timeouts).chain(changes).min();
         now = now.max(next.unwrap_or(Instant::MAX));
-        let gone = is_gone(now);
-        let sleeps = |me: usize| trouble == Trouble::Crash && gone == Some(me);
+
         while let Some(place) = packets.iter().position(|(at, ..)| *at <= now) {
             let (_, from, to, packet) = packets.swap_remove(place);
-            if !sleeps(to) {
-                group.machines[to].receive(now, member(from), packet);
+            if is_awake(to, now) {
+                machines[to].receive(now, member(from), packet);
             }
         }
-        for (me, machine) in group.machines.iter_mut().enumerate() {
-            if !sleeps(me) {
+        for (me, machine) in machines.iter_mut().enumerate() {
+            if is_awake(me, now) {
                 machine.handle_timeout(now);
             }
         }
@@ -146,54 +135,37 @@ pub(super) fn pay(
 }
 
 /// The coordinators, then the banks.
-struct Group {
-    machines: Vec<Machine>,
-}
-
-impl Group {
-    fn new(protocol: Protocol, chairs: usize, seed: u64) -> Self {
-        let (now, members) = (Instant::ZERO, chairs + BANKS);
-        let until = now.saturating_add(Duration::from_secs(1));
-        if protocol == Protocol::ThreePhase {
-            let all = MemberSet::first(members);
-            let site =
-                |me| Machine::Site(Site::new(now, member(me), all, Vote::Yes, RETRY_TIMEOUT));
-            let machines = (0..members).map(site).collect();
-            return Self { machines };
-        }
-        let banks: MemberSet = (chairs..members).map(member).collect();
-        let machine = |me: usize| {
-            if me < chairs {
-                let seed = seed.wrapping_mul(8).wrapping_add(me as u64);
-                let chair =
-                    Coordinator::new(member(me), MemberSet::first(chairs), RETRY_TIMEOUT, seed);
-                let mut chair = chair.expect("it is one of them");
-                if me == 0 {
-                    let begun = chair.begin(now, PAYMENT, banks, until);
-                    begun.expect("there is room for one");
-                }
-                return Machine::Chair(Box::new(chair));
+fn machines(protocol: Protocol, chairs: usize, seed: u64) -> Vec<Machine> {
+    let (now, members) = (Instant::ZERO, chairs + BANKS);
+    let until = now.saturating_add(Duration::from_secs(1));
+    if protocol == Protocol::ThreePhase {
+        let all = MemberSet::first(members);
+        let site = |me| Machine::Site(Site::new(now, member(me), all, Vote::Yes, RETRY_TIMEOUT));
+        return (0..members).map(site).collect();
+    }
+    let banks: MemberSet = (chairs..members).map(member).collect();
+    let machine = |me: usize| {
+        if me < chairs {
+            let seed = seed.wrapping_mul(8).wrapping_add(me as u64);
+            let chair = Coordinator::new(member(me), MemberSet::first(chairs), RETRY_TIMEOUT, seed);
+            let mut chair = chair.expect("it is one of them");
+            if me == 0 {
+                let begun = chair.begin(now, PAYMENT, banks, until);
+                begun.expect("there is room for one");
             }
-            let mut bank = Participant::new(RETRY_TIMEOUT);
-            let parties = Parties {
-                coordinators: MemberSet::first(chairs),
-                participants: banks.difference(MemberSet::single(member(me))),
-            };
-            bank.join(PAYMENT, parties, until)
-                .expect("there is room for one");
-            bank.vote(PAYMENT, Vote::Yes).expect("it is the first vote");
-            Machine::Bank(bank)
+            return Machine::Chair(Box::new(chair));
+        }
+        let mut bank = Participant::new(RETRY_TIMEOUT);
+        let parties = Parties {
+            coordinators: MemberSet::first(chairs),
+            participants: banks.difference(MemberSet::single(member(me))),
         };
-        let machines = (0..members).map(machine).collect();
-        Self { machines }
-    }
-
-    fn decisions(&self) -> [Option<Decision>; BANKS] {
-        let [.., one, other] = &self.machines[..] else {
-            return [None; BANKS];
-        };
-        [one, other].map(Machine::decision)
-    }
+        bank.join(PAYMENT, parties, until)
+            .expect("there is room for one");
+        bank.vote(PAYMENT, Vote::Yes).expect("it is the first vote");
+        Machine::Bank(bank)
+    };
+    (0..members).map(machine).collect()
 }
 
 impl Machine {

@@ -26,11 +26,7 @@ impl Document {
 
     /// Whether the author of this version had read the other one, or a later one made from it.
     pub(super) fn replaces(self, other: Document) -> bool {
-        self != other && other.without(self).is_empty()
-    }
-
-    pub(super) fn is_empty(self) -> bool {
-        self.0 == 0
+        self != other && other.without(self).0 == 0
     }
 
     pub(super) fn len(self) -> u32 {

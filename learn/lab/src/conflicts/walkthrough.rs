@@ -8,6 +8,7 @@ use super::document::Document;
 use super::group::{Group, Step, is_replaced};
 use super::replica::{Dotted, LastWriter, OneVector};
 use crate::report::{broken, raw, say};
+use crate::summary::ms;
 
 const PEOPLE: [&str; 3] = ["Ada", "Bob", "Cleo"];
 const LINES: [&str; 8] = ["tea", "jam", "egg", "fig", "rye", "ham", "oil", "pie"];
@@ -121,7 +122,7 @@ pub(super) fn tell() -> Result<()> {
         say!("\n{number}. {}\n", scene.title);
         for step in scene.steps {
             lists.step(now, *step)?;
-            say!("  {} s  {}", seconds(now), describe(*step));
+            say!("  {:>4} s  {}", ms(now.as_millis()), describe(*step));
             now = now.saturating_add(PAUSE);
         }
         say!("");
@@ -129,14 +130,6 @@ pub(super) fn tell() -> Result<()> {
         say!("{}", scene.remark);
     }
     Ok(())
-}
-
-fn seconds(time: Duration) -> String {
-    format!(
-        "{:>2}.{}",
-        time.as_millis() / 1000,
-        time.as_millis() / 100 % 10
-    )
 }
 
 fn describe(step: Step) -> String {

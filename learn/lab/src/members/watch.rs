@@ -26,15 +26,6 @@ pub(super) enum Conditions {
 
 impl Conditions {
     pub(super) const ALL: [Self; 4] = [Self::Calm, Self::Lossy, Self::Bad, Self::OwnPauses];
-
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Calm => "good network",
-            Self::Lossy => "10 % lost",
-            Self::Bad => "loss, sender pauses",
-            Self::OwnPauses => "watcher pauses",
-        }
-    }
 }
 
 /// A failure detector.
@@ -46,7 +37,7 @@ pub(super) enum Detector {
         patience: Duration,
     },
     Heartbeat(heartbeat::Monitor, Awake),
-    Phi(phi::Monitor, Phi, Awake),
+    Phi(phi::Monitor, Awake),
 }
 
 impl Detector {
@@ -55,18 +46,22 @@ impl Detector {
         Self::Timeout { heard, patience }
     }
 
-    pub(super) const fn heartbeat(schedule: Schedule) -> Self {
+    pub(super) const fn heartbeat(allowance: Duration) -> Self {
+        let schedule = Schedule {
+            interval: INTERVAL,
+            allowance,
+        };
         let monitor = heartbeat::Monitor::new(Instant::ZERO, schedule);
         Self::Heartbeat(monitor, Awake::new(Instant::ZERO, TOLERANCE))
     }
 
-    pub(super) const fn phi(threshold: Phi, pause: Duration) -> Self {
+    pub(super) const fn phi(pause: Duration) -> Self {
         let config = phi::Config {
             pause,
             ..phi::Config::new(INTERVAL)
         };
         let monitor = phi::Monitor::new(Instant::ZERO, config);
-        Self::Phi(monitor, threshold, Awake::new(Instant::ZERO, TOLERANCE))
+        Self::Phi(monitor, Awake::new(Instant::ZERO, TOLERANCE))
     }
 
     /// When it wants to look, in its own time and on the clock.
@@ -77,7 +72,7 @@ impl Detector {
                 return (due, due);
             }
             Self::Heartbeat(monitor, awake) => (monitor.deadline(), awake),
-            Self::Phi(monitor, threshold, awake) => (monitor.deadline(*threshold), awake),
+            Self::Phi(monitor, awake) => (monitor.deadline(Phi::new(8)), awake),
         };
         (due, awake.alarm(due))
     }
@@ -87,7 +82,7 @@ impl Detector {
         let (due, _) = self.due();
         match self {
             Self::Timeout { .. } => now,
-            Self::Heartbeat(_, awake) | Self::Phi(_, _, awake) => awake.pass(now, due),
+            Self::Heartbeat(_, awake) | Self::Phi(_, awake) => awake.pass(now, due),
         }
     }
 
