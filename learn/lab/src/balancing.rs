@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use clap::{Args, value_parser};
+use clap::Args;
 use hashring::balance::{
     Balancer, Caution, InFlight, Least, Outcome, PeakLatency, Policy, Request, RoundRobin,
     SmoothRoundRobin, TwoChoices,
@@ -23,16 +23,16 @@ use crate::summary::{Summary, percent};
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// The load, as a percentage of what all servers together can do.
-    #[arg(long, default_value_t = 70, value_parser = value_parser!(u64).range(1..=150))]
+    #[arg(long, default_value_t = 70, value_parser = crate::within(1..=150))]
     load: u64,
     /// How many times as long the first server takes.
-    #[arg(long, default_value_t = 4, value_parser = value_parser!(u64).range(1..=100))]
+    #[arg(long, default_value_t = 4, value_parser = crate::within(1..=100))]
     slowdown: u64,
     /// Load balancers, each of which knows only its own requests.
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u64).range(1..=100))]
+    #[arg(long, default_value_t = 1, value_parser = crate::within(1..=100))]
     balancers: u64,
     /// Requests in each run.
-    #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u64).range(100..=10_000_000))]
+    #[arg(long, default_value_t = 10_000, value_parser = crate::within(100..=10_000_000))]
     requests: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]

@@ -6,7 +6,7 @@
 mod cluster;
 
 use anyhow::Result;
-use clap::{Args, value_parser};
+use clap::Args;
 use clocks::Duration;
 use coordination_core::election::{Bully, Ring};
 
@@ -20,7 +20,7 @@ use cluster::{Cluster, Elector, LIMIT, Split};
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Nodes of the largest cluster.
-    #[arg(long, default_value_t = 16, value_parser = value_parser!(u64).range(4..=64))]
+    #[arg(long, default_value_t = 16, value_parser = crate::within(4..=64))]
     nodes: u64,
     /// One-way latency, which varies by half. A bare number is milliseconds.
     #[arg(long, default_value = "1ms", value_parser = time::millis(0..=1_000))]
@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "100ms", value_parser = time::millis(10..=60_000))]
     timeout: Duration,
     /// Runs for each row.
-    #[arg(long, default_value_t = 20, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(1..))]
     seeds: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]

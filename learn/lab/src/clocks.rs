@@ -26,16 +26,16 @@ use world::{Happened, Setting};
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Processes of the history that is shown: 3 to 7.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=7))]
+    #[arg(long, default_value_t = 3, value_parser = crate::within(3..=7))]
     processes: u64,
     /// Its events: 2 to 200.
-    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(2..=200))]
+    #[arg(long, default_value_t = 16, value_parser = crate::within(2..=200))]
     events: u64,
     /// The percentage of a process's own events that send a message.
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 50, value_parser = crate::within(0..=100))]
     messages: u64,
     /// The maximum drift of the physical clocks, in ppm. They were synchronised an hour ago.
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=5_000))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(0..=5_000))]
     drift: u64,
     /// Another seed gives another history.
     #[arg(long, default_value_t = 8)]
@@ -44,7 +44,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     event: Option<usize>,
     /// Histories for each row of the tables.
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 50, value_parser = crate::within(1..))]
     stories: u64,
     /// Where a log for ShiViz goes.
     // The help lists it after `--output`, which is added last.

@@ -21,7 +21,7 @@ use crate::time;
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Payments for each row.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 500, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]

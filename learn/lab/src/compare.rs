@@ -23,7 +23,7 @@ use crate::time;
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Clusters of each protocol for each fault.
-    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]

@@ -29,7 +29,7 @@ use runs::{Tally, measure};
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Random histories.
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]

@@ -6,7 +6,7 @@
 mod database;
 
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use clocks::Duration;
 
 use crate::chart::{Chart, Line};
@@ -19,10 +19,10 @@ use database::{CLIENTS_MAX, END, LOCKS_EACH, Policy, Tally};
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Clients, each of which runs one transaction after another.
-    #[arg(long, default_value_t = 8, value_parser = value_parser!(u64).range(1..=CLIENTS_MAX as u64))]
+    #[arg(long, default_value_t = 8, value_parser = crate::within(1..=CLIENTS_MAX as u64))]
     clients: u64,
     /// Locks that the transactions choose from.
-    #[arg(long, default_value_t = 24, value_parser = value_parser!(u64).range(3..=1_000_000))]
+    #[arg(long, default_value_t = 24, value_parser = crate::within(3..=1_000_000))]
     locks: u64,
     /// The wait before a probe is sent, or a lock times out. A bare number is milliseconds.
     #[arg(long, default_value = "20ms", value_parser = time::millis(1..=5_000))]

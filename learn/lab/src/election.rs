@@ -25,13 +25,13 @@ pub(crate) struct Arguments {
         value_parser = time::micros(1..=20_000_000))]
     latencies: Vec<Duration>,
     /// Elections for each latency.
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Nodes of the group: 3 to 7.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=7))]
+    #[arg(long, default_value_t = 5, value_parser = crate::within(3..=7))]
     hosts: u64,
     /// The shortest election timeout; the longest is twice that. A bare number is milliseconds.
     #[arg(long, default_value = "150ms", value_parser = time::millis(10..=60_000))]

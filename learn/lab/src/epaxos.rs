@@ -10,7 +10,7 @@ mod world;
 use std::iter::once;
 
 use anyhow::Result;
-use clap::{Args, ValueEnum as _, value_parser};
+use clap::{Args, ValueEnum as _};
 
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
@@ -23,10 +23,10 @@ use world::{Latencies, WRITE, Workload};
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Commands of each site, in each run.
-    #[arg(long, default_value_t = 400, value_parser = value_parser!(u64).range(1..=100_000))]
+    #[arg(long, default_value_t = 400, value_parser = crate::within(1..=100_000))]
     commands: u64,
     /// Commands per second at each site.
-    #[arg(long, default_value_t = 10, value_parser = value_parser!(u64).range(1..=100))]
+    #[arg(long, default_value_t = 10, value_parser = crate::within(1..=100))]
     rate: u64,
     /// Where the leader of Multi-Paxos and Raft is. The default gives them their lowest mean.
     #[arg(long, value_enum, default_value = "canada")]

@@ -6,7 +6,7 @@
 mod service;
 
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
@@ -16,16 +16,16 @@ use service::{CLIENTS, Design, TIMEOUT, Tally};
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
     /// Payments of each client.
-    #[arg(long, default_value_t = 125, value_parser = value_parser!(u64).range(1..=100_000))]
+    #[arg(long, default_value_t = 125, value_parser = crate::within(1..=100_000))]
     payments: u64,
     /// Lost requests and replies per thousand.
-    #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(0..=500))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(0..=500))]
     loss: u64,
     /// The most retries of a payment.
-    #[arg(long, default_value_t = 12, value_parser = value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 12, value_parser = crate::within(0..=100))]
     retries: u64,
     /// How often the leader is cut off.
-    #[arg(long, default_value_t = 5, value_parser = value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 5, value_parser = crate::within(0..=100))]
     failovers: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]

@@ -6,7 +6,7 @@
 mod edge;
 
 use anyhow::Result;
-use clap::{Args, ValueEnum as _, value_parser};
+use clap::{Args, ValueEnum as _};
 use clocks::Duration;
 use hashring::replicas::Candidates;
 use hashring::{Key, Rendezvous};
@@ -23,22 +23,22 @@ use edge::Edge;
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// The percentage of requests that come from their key's home region.
-    #[arg(long, default_value_t = 80, value_parser = value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 80, value_parser = crate::within(0..=100))]
     local: u64,
     /// The percentage of requests that write.
-    #[arg(long, default_value_t = 2, value_parser = value_parser!(u64).range(0..=90))]
+    #[arg(long, default_value_t = 2, value_parser = crate::within(0..=90))]
     writes: u64,
     /// For how long the CDN serves a copy. A bare number is milliseconds.
     #[arg(long, default_value = "10s", value_parser = time::millis(0..=86_400_000))]
     ttl: Duration,
     /// The keys that each of the CDN's LRU caches holds.
-    #[arg(long, default_value_t = 200, value_parser = value_parser!(u64).range(0..=1_000_000))]
+    #[arg(long, default_value_t = 200, value_parser = crate::within(0..=1_000_000))]
     cache: u64,
     /// The region of the single data centre, which is also the CDN's origin.
     #[arg(long, value_enum, default_value = "canada")]
     origin: Site,
     /// Requests in each run.
-    #[arg(long, default_value_t = 20_000, value_parser = value_parser!(u64).range(1_000..=10_000_000))]
+    #[arg(long, default_value_t = 20_000, value_parser = crate::within(1_000..=10_000_000))]
     requests: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]

@@ -22,13 +22,13 @@ use crate::time;
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Histories for each row.
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Clients that want the lock: 2 to 8.
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(2..=8))]
+    #[arg(long, default_value_t = 4, value_parser = crate::within(2..=8))]
     clients: u64,
     /// The lock's lease. A bare number is milliseconds.
     #[arg(long, default_value = "100ms", value_parser = time::millis(1..=60_000))]

@@ -37,9 +37,11 @@ mod traitors;
 mod truetime;
 mod zab;
 
+use std::ops::RangeBounds;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use clap::builder::RangedU64ValueParser;
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 /// Experiments on distributed systems, run and measured in deterministic simulation.
@@ -149,6 +151,11 @@ enum Word {
     /// Events arrive late, and the job that counts them crashes. Which windows are right?
     #[command(visible_aliases = ["stream-processing", "watermarks"])]
     Streams(streams::Arguments),
+}
+
+/// Parses an option that is a whole number in this range.
+fn within(range: impl RangeBounds<u64>) -> RangedU64ValueParser {
+    range.into()
 }
 
 /// Gives an experiment the option that all of them have.

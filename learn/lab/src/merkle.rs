@@ -4,7 +4,7 @@ mod hash_tree;
 mod methods;
 
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use proof_kit::random::{Random, Stream};
 use replication_core::reconcile::digest;
 
@@ -16,7 +16,7 @@ use methods::{Cost, FRAME_BYTES, LEAVES, METHODS, Replica, bucket_of, hash_bucke
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Keys on each replica: 1,000 to 1,000,000.
-    #[arg(long, default_value_t = 20_000, value_parser = value_parser!(u64).range(1_000..=1_000_000))]
+    #[arg(long, default_value_t = 20_000, value_parser = crate::within(1_000..=1_000_000))]
     keys: u64,
     /// The keys that differ are neighbours, as the latest entries of a log are.
     #[arg(long)]

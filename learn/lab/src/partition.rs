@@ -21,13 +21,13 @@ use crate::time;
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// How many groups are cut in two.
-    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Nodes of the group: 3 to 7. The leader's side has half of them, rounded down.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=7))]
+    #[arg(long, default_value_t = 5, value_parser = crate::within(3..=7))]
     hosts: u64,
     /// How long the partition lasts. A bare number is milliseconds.
     #[arg(long, default_value = "1s", value_parser = time::millis(1..=60_000))]

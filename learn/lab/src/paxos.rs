@@ -30,14 +30,14 @@ use timeout::Electorate;
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Duels, and crashes, for each line.
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// How many propose at the same time: up to 20.
     #[arg(long, num_args = 1.., value_delimiter = ',', default_values_t = [1, 2, 3, 4, 5, 6, 8, 10],
-        value_parser = clap::value_parser!(u64).range(1..=20))]
+        value_parser = crate::within(1..=20))]
     proposers: Vec<u64>,
     /// One-way latencies for the other rows. A bare number is microseconds.
     #[arg(long, num_args = 1.., value_delimiter = ',', default_value = "1ms,5ms,10ms,20ms,40ms",

@@ -25,7 +25,7 @@ use world::{Quorums, REQUEST_TIMEOUT};
 #[derive(Args)]
 pub(crate) struct Arguments {
     /// Random histories of each choice.
-    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "20ms", value_parser = time::millis(1..=25))]
     latency: Duration,
     /// Lost messages per thousand.
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=500))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(0..=500))]
     loss: u64,
     /// The number of nodes, each with one client, that are partitioned from the rest.
     #[arg(skip)]

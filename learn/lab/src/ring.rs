@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(2..=500))]
     nodes: u16,
     /// Keys that are looked up.
-    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1_000..))]
+    #[arg(long, default_value_t = 1_000_000, value_parser = crate::within(1_000..))]
     keys: u64,
     /// The first key; another number gives other keys.
     #[arg(long, default_value_t = 0)]

@@ -6,7 +6,7 @@
 mod booking;
 
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use clocks::Duration;
 
 use crate::chart::{Chart, Line};
@@ -19,16 +19,16 @@ use booking::{Booking, Design, End, TIMEOUT};
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
     /// Bookings for each row.
-    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 1_000, value_parser = crate::within(1..))]
     seeds: u64,
     /// The percentage of payments that are declined.
-    #[arg(long, default_value_t = 20, value_parser = value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(0..=100))]
     declined: u64,
     /// Lost messages per thousand.
-    #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(0..=500))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(0..=500))]
     loss: u64,
     /// Messages per thousand at which the orchestrator, or a choreographed service, restarts.
-    #[arg(long, default_value_t = 20, value_parser = value_parser!(u64).range(0..=500))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(0..=500))]
     crashes: u64,
     /// One-way latency, which varies by half. A bare number is milliseconds.
     #[arg(long, default_value = "10ms", value_parser = time::millis(0..=1_000))]

@@ -4,7 +4,7 @@
 //! carries a timestamp between them. External consistency demands that its timestamp is greater.
 
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use clocks::bounded::{Clock, Drift};
 use clocks::{Duration, Estimate, Instant, Offset};
 use simulator::world::random::{Random, Stream};
@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "2ms", value_parser = time::millis(0..=1_000))]
     replication: Duration,
     /// Clusters for each row.
-    #[arg(long, default_value_t = 50, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 50, value_parser = crate::within(1..))]
     seeds: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]

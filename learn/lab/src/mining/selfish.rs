@@ -12,7 +12,7 @@ use crate::report::{Table, conclude, say};
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// The honest hash rate that builds on the pool's block in a tie, in per cent: one or two values.
-    #[arg(long, num_args = 1..=2, default_values_t = [0, 50], value_parser = value_parser!(u64).range(..=100))]
+    #[arg(long, num_args = 1..=2, default_values_t = [0, 50], value_parser = crate::within(..=100))]
     gamma: Vec<u64>,
     /// Races for each row. A race ends when all miners are on one branch.
     #[arg(long, default_value_t = 50_000, value_parser = value_parser!(u32).range(1_000..=10_000_000))]
