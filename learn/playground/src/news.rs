@@ -7,7 +7,7 @@ use crate::scenario::Kind;
 
 impl Play {
     /// Something happened, well or not.
-    pub(crate) fn note(&mut self, result: Result<(), Broken>) {
+    pub(crate) fn note<T>(&mut self, result: Result<T, Broken>) {
         self.look();
         if let Err(broken) = result {
             let words = match broken.rule.as_str() {
@@ -19,7 +19,7 @@ impl Play {
         }
     }
 
-    fn say(&mut self, words: String) {
+    pub(crate) fn say(&mut self, words: String) {
         self.news.push((self.now, words));
     }
 

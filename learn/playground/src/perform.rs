@@ -2,7 +2,7 @@
 
 use crate::Play;
 use crate::action::{BROKEN, Deed};
-use crate::group::Role;
+use crate::group::{Broken, Role};
 use crate::play::{Fate, Wish};
 
 /// Half a second.
@@ -12,13 +12,13 @@ const HOUR: i64 = 3_600_000_000;
 
 impl Play {
     pub(crate) fn perform(&mut self, deed: Deed) {
-        let is_up = |play: &Play, node: usize| play.group.view(node).is_some();
+        let is_up = |node| self.group.view(node).is_some();
         let words = match deed {
-            Deed::Crash(node) if is_up(self, node) => {
+            Deed::Crash(node) if is_up(node) => {
                 self.group.crash(node);
                 format!("Node {} loses power. What was on its disk stays.", node + 1)
             }
-            Deed::Start(node) if !is_up(self, node) => {
+            Deed::Start(node) if !is_up(node) => {
                 self.group.start(node);
                 format!("Node {} starts with what its disk has.", node + 1)
             }
@@ -72,41 +72,35 @@ impl Play {
             },
             Deed::Snapshot(node) => {
                 let made = self.group.compact(node);
-                let words = match made {
-                    Ok(false) => format!("Node {} has nothing new for a snapshot.", node + 1),
-                    _ => format!(
+                match self.has_begun(made) {
+                    true => format!(
                         "Node {} makes a snapshot and drops the log before it.",
                         node + 1
                     ),
-                };
-                self.note(made.map(|_| ()));
-                words
+                    false => format!("Node {} has nothing new for a snapshot.", node + 1),
+                }
             }
             Deed::Remove(node) | Deed::Admit(node) => {
                 let is_member = matches!(deed, Deed::Admit(_));
                 let begun = self.group.change(node, is_member);
-                let words = match (&begun, is_member) {
-                    (Ok(false), _) => {
+                match (self.has_begun(begun), is_member) {
+                    (false, _) => {
                         "The membership cannot change now: that needs a leader, and one change at a time."
                             .into()
                     }
                     (_, true) => format!("The leader is told to add node {}.", node + 1),
                     (_, false) => format!("The leader is told to remove node {}.", node + 1),
-                };
-                self.note(begun.map(|_| ()));
-                words
+                }
             }
             Deed::Lead(node) => {
                 let begun = self.group.hand_over(node);
-                let words = match &begun {
-                    Ok(false) => format!("Node {} cannot take over now.", node + 1),
-                    _ => format!(
+                match self.has_begun(begun) {
+                    true => format!(
                         "The leader is told to transfer leadership to node {}.",
                         node + 1
                     ),
-                };
-                self.note(begun.map(|_| ()));
-                words
+                    false => format!("Node {} cannot take over now.", node + 1),
+                }
             }
             Deed::Break(number) => {
                 self.group.sabotage(number);
@@ -115,15 +109,21 @@ impl Play {
             }
             Deed::Steady(is_on) => {
                 self.steady = is_on.then_some(self.now);
-                let words = match is_on {
-                    true => "Clients write all the time.",
-                    false => "The clients stop writing.",
-                };
-                words.into()
+                match is_on {
+                    true => "Clients write all the time.".into(),
+                    false => "The clients stop writing.".into(),
+                }
             }
         };
-        self.news.push((self.now, words));
+        self.say(words);
         self.look();
+    }
+
+    /// Notes the result of an operation. Returns false if the group has declined it.
+    fn has_begun(&mut self, result: Result<bool, Broken>) -> bool {
+        let has_begun = !matches!(result, Ok(false));
+        self.note(result);
+        has_begun
     }
 
     fn pause(&mut self, node: usize) -> String {
@@ -190,10 +190,10 @@ impl Play {
                     self.excuse(node)
                 ),
             };
-            self.news.push((self.now, words));
+            self.say(words);
         }
         self.wish(label, Some(node), place.map_or(Fate::Refused, Fate::Waits));
-        self.note(proposed.map(|_| ()));
+        self.note(proposed);
     }
 
     /// Why a node does not serve a client.
@@ -215,9 +215,9 @@ impl Play {
             Some(_) => format!("A client reads at node {}.", node + 1),
             None => format!("Node {} does not answer: {}.", node + 1, self.excuse(node)),
         };
-        self.news.push((self.now, words));
+        self.say(words);
         let fate = number.map_or(Fate::Refused, Fate::Asked);
         self.wish(String::new(), Some(node), fate);
-        self.note(asked.map(|_| ()));
+        self.note(asked);
     }
 }

@@ -83,10 +83,9 @@ impl Default for Play {
 impl Play {
     /// The initial state of a scenario: a group with an established leader.
     pub fn new(story: Story) -> Play {
-        let (nodes, seed) = (story.nodes, story.seed);
         let group: Box<dyn Group> = match story.kind {
             Kind::Raft | Kind::Narrow => Box::new(RaftGroup::new(&story)),
-            Kind::Paxos => Box::new(PaxosGroup::new(nodes, seed)),
+            Kind::Paxos => Box::new(PaxosGroup::new(story.nodes, story.seed)),
             Kind::Told => Box::new(Film::new(&story.text)),
         };
         Play::with(story, group)
@@ -123,8 +122,7 @@ impl Play {
         }
         play.news.clear();
         let leader = play.group.leader().map_or(0, |leader| leader + 1);
-        let words = format!("Node {leader} leads, the others follow.");
-        play.news.push((0, words));
+        play.say(format!("Node {leader} leads, the others follow."));
         play
     }
 

@@ -33,30 +33,36 @@ pub(crate) struct RaftGroup {
 impl RaftGroup {
     /// A group that follows a leader.
     pub(crate) fn new(story: &Story) -> Self {
-        let frame = frame_bytes(story);
-        let mut group = RaftGroup::begin(
-            story,
-            Stage::settled_with_frames(setting(story), frame, story.seed),
-        );
+        let mut group = RaftGroup::begin(story, Stage::settled_with_frames);
         group.stage.watch();
         group
     }
 
     /// The same group, recording its run for [`story`](Group::story). Its messages are not shown.
     pub(crate) fn recorded(story: &Story) -> Self {
-        RaftGroup::begin(
-            story,
-            Stage::recorded(setting(story), frame_bytes(story), story.seed),
-        )
+        RaftGroup::begin(story, Stage::recorded)
     }
 
-    fn begin(story: &Story, stage: Result<Stage, Violation>) -> Self {
-        let stage = stage.expect("a sound group settles");
+    fn begin(story: &Story, settle: fn(Setting, usize, u64) -> Result<Stage, Violation>) -> Self {
+        let (millis, is_narrow) = (Duration::from_millis, story.kind == Kind::Narrow);
+        let setting = Setting {
+            hosts: story.nodes,
+            latency: (millis(8), millis(16)),
+            election_timeout: (millis(150), millis(300)),
+            heartbeat: millis(50),
+            write: (millis(1), millis(4)),
+        };
+        let frame = if is_narrow {
+            NARROW_FRAME
+        } else {
+            FRAME_BYTES_MAX
+        };
+        let stage = settle(setting, frame, story.seed).expect("a sound group settles");
         RaftGroup {
             begins: stage.now(),
             stage,
             nodes: story.nodes,
-            is_narrow: story.kind == Kind::Narrow,
+            is_narrow,
             seed: story.seed,
             left: vec![Vec::new(); story.nodes],
             found: None,
@@ -65,10 +71,7 @@ impl RaftGroup {
 
     /// Keeps what an oracle found, and says it.
     fn heed<T>(&mut self, result: Result<T, Violation>) -> Result<T, Broken> {
-        result.map_err(|violation| {
-            self.found = Some(violation.clone());
-            broken(violation)
-        })
+        result.map_err(|violation| broken(self.found.insert(violation)))
     }
 
     fn ticks(&self, at: Moment) -> u64 {
@@ -80,26 +83,8 @@ impl RaftGroup {
     }
 }
 
-fn setting(story: &Story) -> Setting {
-    let millis = Duration::from_millis;
-    Setting {
-        hosts: story.nodes,
-        latency: (millis(8), millis(16)),
-        election_timeout: (millis(150), millis(300)),
-        heartbeat: millis(50),
-        write: (millis(1), millis(4)),
-    }
-}
-
-fn frame_bytes(story: &Story) -> usize {
-    match story.kind {
-        Kind::Narrow => NARROW_FRAME,
-        _ => FRAME_BYTES_MAX,
-    }
-}
-
 /// What an oracle says, in the words of the page.
-fn broken(violation: Violation) -> Broken {
+fn broken(violation: &Violation) -> Broken {
     let words = violation.what.replace("EntryId { index: LogIndex(", "");
     let words = words
         .replace("), term: Term(", " of term ")

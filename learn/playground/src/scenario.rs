@@ -66,14 +66,12 @@ impl Default for Story {
 impl Story {
     /// Parses a scenario, skipping any invalid parts.
     pub fn parse(text: &str) -> Story {
-        let mut story = Story::default();
-        let mut rest = text;
-        for (letter, kind) in Kind::ALL {
-            if let Some(after) = text.strip_prefix(letter) {
-                (story.kind, rest) = (kind, after);
-                break;
-            }
-        }
+        let strip = |(letter, kind)| Some((kind, text.strip_prefix(letter)?));
+        let (kind, rest) = Kind::ALL.into_iter().find_map(strip).unwrap_or_default();
+        let mut story = Story {
+            kind,
+            ..Story::default()
+        };
         if story.kind == Kind::Told {
             story.text = decoded(rest);
             let read = Scenario::parse(&story.text);

@@ -23,6 +23,7 @@ pub(crate) struct Situation {
     pub(crate) about: &'static str,
     /// How the link begins: what the nodes run, and how many there are.
     group: &'static str,
+    /// What happens after 50 quiet milliseconds.
     plan: fn(&mut Play) -> Option<()>,
 }
 
@@ -100,6 +101,7 @@ impl Situation {
     pub(crate) fn story(&self) -> Option<Story> {
         (1..=SEEDS).find_map(|seed| {
             let mut play = Play::new(Story::parse(&format!("{}.{seed}", self.group)));
+            wait(&mut play, 500);
             (self.plan)(&mut play).map(|()| play.story)
         })
     }
@@ -123,6 +125,10 @@ fn wait(play: &mut Play, ticks: u64) {
 
 fn leads(play: &Play, node: usize) -> bool {
     play.group.look(node).role == Role::Leads
+}
+
+fn asks(play: &Play, node: usize) -> bool {
+    play.group.look(node).role == Role::Asks
 }
 
 /// Another leader than this one comes.
@@ -152,7 +158,6 @@ fn write(play: &mut Play) -> Option<()> {
 }
 
 fn leader_dies(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     write(play)?;
     wait(play, 300);
     let old = play.group.leader()?;
@@ -167,7 +172,6 @@ fn leader_dies(play: &mut Play) -> Option<()> {
 }
 
 fn two_leaders(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     write(play)?;
     let old = play.group.leader()?;
     let friend = (old + 1) % play.story.nodes;
@@ -193,13 +197,10 @@ fn two_leaders(play: &mut Play) -> Option<()> {
 }
 
 fn link_is_cut(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     let leader = play.group.leader()?;
     let deaf = (leader + 2) % play.story.nodes;
     play.act(Deed::Cut(leader, deaf));
-    until(play, SECOND, |play| {
-        play.group.look(deaf).role == Role::Asks
-    })?;
+    until(play, SECOND, |play| asks(play, deaf))?;
     wait(play, 2_000);
     write(play)?;
     wait(play, 2_000);
@@ -210,14 +211,11 @@ fn link_is_cut(play: &mut Play) -> Option<()> {
 }
 
 fn clock_runs_away(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     write(play)?;
     let leader = play.group.leader()?;
     let other = (leader + 1) % play.story.nodes;
     play.act(Deed::Clock(other));
-    until(play, SECOND, |play| {
-        play.group.look(other).role == Role::Asks
-    })?;
+    until(play, SECOND, |play| asks(play, other))?;
     wait(play, 3_000);
     if !leads(play, leader) {
         return None;
@@ -229,14 +227,13 @@ fn clock_runs_away(play: &mut Play) -> Option<()> {
 }
 
 fn removed_node(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     let leader = play.group.leader()?;
     let out = (leader + 2) % play.story.nodes;
     play.act(Deed::Isolate(out));
     wait(play, 300);
     play.act(Deed::Remove(out));
     until(play, SECOND, |play| play.members >> out & 1 == 0)?;
-    until(play, SECOND, |play| play.group.look(out).role == Role::Asks)?;
+    until(play, SECOND, |play| asks(play, out))?;
     wait(play, 500);
     play.act(Deed::Rejoin(out));
     wait(play, SECOND);
@@ -245,7 +242,6 @@ fn removed_node(play: &mut Play) -> Option<()> {
 }
 
 fn frozen_leader(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     write(play)?;
     let old = play.group.leader()?;
     play.act(Deed::Pause(old));
@@ -261,7 +257,6 @@ fn frozen_leader(play: &mut Play) -> Option<()> {
 }
 
 fn planned_handover(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     write(play)?;
     let old = play.group.leader()?;
     let heir = (old + 1) % play.story.nodes;
@@ -274,7 +269,6 @@ fn planned_handover(play: &mut Play) -> Option<()> {
 }
 
 fn snapshot(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     let leader = play.group.leader()?;
     let late = (leader + 1) % play.story.nodes;
     play.act(Deed::Crash(late));
@@ -291,7 +285,6 @@ fn snapshot(play: &mut Play) -> Option<()> {
 }
 
 fn disk_forgets(play: &mut Play) -> Option<()> {
-    wait(play, 500);
     let leader = play.group.leader()?;
     let forgets = (leader + 1) % play.story.nodes;
     play.act(Deed::Break(2));

@@ -13,7 +13,6 @@ use super::{SECOND, leads, place, until, wait};
 
 pub(super) fn figure_8(play: &mut Play) -> Option<()> {
     let nodes = play.story.nodes;
-    wait(play, 500);
 
     // (a) The first leader brings A to one other node only, and dies.
     let first = play.group.leader()?;
@@ -53,10 +52,8 @@ pub(super) fn figure_8(play: &mut Play) -> Option<()> {
     play.act(Deed::Crash(second));
 
     // (c) The first one comes back and brings A to a third disk. That node dies before it gets anything of the new term.
-    let third = *others.iter().find(|node| **node != second)?;
-    let fourth = *others
-        .iter()
-        .find(|node| **node != second && **node != third)?;
+    let mut rest = others.iter().filter(|node| **node != second);
+    let (third, fourth) = (*rest.next()?, *rest.next()?);
     play.act(Deed::Heal);
     play.act(Deed::Isolate(fourth));
     play.act(Deed::Start(first));
