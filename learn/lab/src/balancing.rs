@@ -20,7 +20,7 @@ use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, percent};
 
 /// Options of `load-balancing`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The load, as a percentage of what all servers together can do.
     #[arg(long, default_value_t = 70, value_parser = crate::within(1..=150))]

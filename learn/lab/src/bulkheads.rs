@@ -17,7 +17,7 @@ use crate::summary::percent;
 use crate::time;
 
 /// Options of `bulkheads`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The shop's worker threads: 1 to 1,000.
     #[arg(long, default_value_t = 24, value_parser = value_parser!(u16).range(1..=1_000))]

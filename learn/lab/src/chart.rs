@@ -51,7 +51,7 @@ impl Line {
 }
 
 /// Which axes are logarithmic. Such an axis leaves out points at zero.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Scale {
     Linear,
     LogY,

@@ -20,7 +20,7 @@ use crate::summary::{Summary, ms, seeds};
 use crate::time;
 
 /// Options of `compare`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Clusters of each protocol for each fault.
     #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]
@@ -43,7 +43,7 @@ const ASK: u64 = 10_000;
 const SPAN: u64 = 20;
 
 /// What befalls a group. All five nodes are up before it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Debug)]
 enum Trouble {
     Nothing,
     Crash,

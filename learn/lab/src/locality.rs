@@ -20,7 +20,7 @@ use crate::time;
 use edge::Edge;
 
 /// Options of `locality`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The percentage of requests that come from their key's home region.
     #[arg(long, default_value_t = 80, value_parser = crate::within(0..=100))]
@@ -53,7 +53,7 @@ const NODES_PER_REGION: u32 = 3;
 const LAST_MILE: u64 = 5_000;
 const GAP: u64 = 2_000;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq)]
 enum Design {
     Central,
     Hashed,

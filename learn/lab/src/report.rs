@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use clap::ValueEnum;
 
 /// How tables are written.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Default, ValueEnum)]
 pub(crate) enum Format {
     /// For people, in 80 columns.
     #[default]

@@ -18,7 +18,7 @@ use crate::summary::seeds;
 use ways::{Event, Placed, WAYS, Way};
 
 /// Options of `ring`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Nodes in the beginning.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(2..=500))]

@@ -3,7 +3,7 @@
 use clocks::Duration;
 
 /// A sample, sorted.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Summary(Vec<u64>);
 
 impl Summary {

@@ -15,7 +15,7 @@ use crate::summary::{Summary, percent, seeds};
 use crate::time;
 
 /// Options of `truetime`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The error that the time service declares, either way. A bare number is milliseconds.
     #[arg(long, default_value = "4ms", value_parser = time::millis(0..=1_000))]
@@ -41,7 +41,7 @@ const DRIFT_PPM: u64 = 200;
 /// A second, which is also the interval between synchronisations, in microseconds.
 const SECOND: u64 = 1_000_000;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq)]
 enum Commit {
     AtOnce,
     AfterWait,

@@ -13,7 +13,6 @@ use crate::group::{Flight, Role};
 const AHEAD_MAX: u64 = 1 << 32;
 
 /// The latest event of a node up to some moment.
-#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Event {
     pub(crate) at: u64,
     pub(crate) words: String,

@@ -1,7 +1,7 @@
 //! The protocol-independent interface through which the page observes and controls a group.
 
 /// What a node is.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub(crate) enum Role {
     /// It has no power.
     #[default]
@@ -15,7 +15,7 @@ pub(crate) enum Role {
 }
 
 /// What is shown of a node in the history.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Default)]
 pub(crate) struct Look {
     pub(crate) role: Role,
     /// Its term, or the round of its ballot.
@@ -23,7 +23,6 @@ pub(crate) struct Look {
 }
 
 /// What else is shown of a node that is up.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct View {
     pub(crate) commit: u64,
     /// What its snapshot covers.
@@ -34,14 +33,14 @@ pub(crate) struct View {
 }
 
 /// An entry as it is shown.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct Cell {
     pub(crate) term: u32,
     pub(crate) label: String,
 }
 
 /// A message. Times are ticks.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy)]
 pub(crate) struct Flight {
     pub(crate) from: usize,
     pub(crate) to: usize,
@@ -55,14 +54,13 @@ pub(crate) struct Flight {
 }
 
 /// The index and term of an entry.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) struct Place {
     pub(crate) index: u64,
     pub(crate) term: u32,
 }
 
 /// What became of a read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Answer {
     Waits,
     /// The read has failed.
@@ -72,7 +70,7 @@ pub(crate) enum Answer {
 }
 
 /// Which rule was broken, and what was found.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Broken {
     pub(crate) rule: String,
     pub(crate) what: String,

@@ -19,7 +19,7 @@ const STEADY: u64 = 2_000;
 const QUIET_MAX: u64 = 5_000;
 
 /// The outcome of a client request.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(PartialEq, Debug)]
 pub(crate) enum Fate {
     /// No node accepted it.
     Refused,
@@ -36,7 +36,6 @@ pub(crate) enum Fate {
 }
 
 /// A client request.
-#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Wish {
     /// What is written; of a read, nothing.
     pub(crate) label: String,

@@ -144,7 +144,6 @@ fn decoded(text: &str) -> String {
 }
 
 /// A scenario, the playback position, and the version of the code that made the link.
-#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Link<'a> {
     pub(crate) story: Story,
     pub(crate) at: u64,

@@ -17,7 +17,7 @@ pub(crate) const END: Duration = Duration::from_millis(5000);
 const KEYS: u64 = 8;
 
 /// Where an experiment is.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Phase {
     Before,
     Cut,
@@ -45,7 +45,7 @@ pub(crate) fn steps() -> impl Iterator<Item = (Duration, Phase)> {
 }
 
 /// What a client got.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum End {
     Written,
     Read(Option<u64>),

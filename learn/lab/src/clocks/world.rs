@@ -21,7 +21,6 @@ const LIMITS: hybrid::Limits = hybrid::Limits {
 };
 
 /// The parameters of a run.
-#[derive(Clone, Copy, Debug)]
 pub(super) struct Setting {
     pub(super) events: usize,
     /// The percentage of a process's own actions that are sends.
@@ -32,7 +31,7 @@ pub(super) struct Setting {
 }
 
 /// What is known of an event beside its vector stamp.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Happened {
     words: String,
     /// The event in which the message left that arrives here.

@@ -18,14 +18,14 @@ const BEGIN: Duration = Duration::from_millis(15);
 /// Nobody waits for longer.
 const END: Duration = Duration::from_secs(120);
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) enum Protocol {
     TwoPhase,
     ThreePhase,
     Paxos,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum Trouble {
     None,
     /// The first coordinator is gone for a while. With three-phase commit it takes no further part.
@@ -35,7 +35,6 @@ pub(super) enum Trouble {
 }
 
 /// What became of a payment.
-#[derive(Clone, Copy, Debug)]
 pub(super) struct Outcome {
     decisions: [Option<Decision>; BANKS],
     /// Until both banks knew.

@@ -7,7 +7,7 @@ use super::document::Document;
 use super::replica::{Replica, Stamp};
 
 /// Something that happens, whichever way the document is kept.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) enum Step {
     /// A user reads the document again.
     Read { person: usize },

@@ -16,7 +16,7 @@ pub(super) const LOCKS_EACH: usize = 3;
 pub(super) const END: u64 = 10_000_000;
 const PROBE_LATENCY: u64 = 1_000;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum Policy {
     Wait,
     Timeout,

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 pub(crate) const SITES: usize = 5;
 
 /// Where a member and its clients are.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Site {
     /// ca-central-1
     Canada,

@@ -29,7 +29,7 @@ const BACKOFF: Rules = Rules {
     ..Rules::DEFAULT
 };
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum Design {
     NoRetry,
     Retry,

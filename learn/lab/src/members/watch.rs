@@ -12,7 +12,7 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(100);
 const TOLERANCE: Duration = Duration::from_millis(20);
 
 /// What happens to heartbeats.
-#[derive(Clone, Copy, PartialEq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum Conditions {
     /// They take 1 to 20 ms.
     Calm,
@@ -29,7 +29,6 @@ impl Conditions {
 }
 
 /// A failure detector.
-#[derive(Clone, Debug)]
 pub(super) enum Detector {
     /// A timer that starts with each heartbeat.
     Timeout {
@@ -97,7 +96,7 @@ impl Detector {
 }
 
 /// A detector's measured results.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) struct Figures {
     /// Milliseconds from a crash until it is noticed, on average.
     pub(super) noticed: f64,

@@ -23,7 +23,7 @@ const CONFIG: Config = Config {
 };
 
 /// Which miner made a block, and on which branch.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mined {
     Honest,
     Attacker,
@@ -83,7 +83,7 @@ impl Referee {
 }
 
 /// A measured value with its 99 % confidence interval.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Estimate {
     pub(super) value: f64,
     pub(super) low: f64,

@@ -15,7 +15,7 @@ use crate::nodes::member;
 const DOUBLINGS_MAX: u32 = 6;
 
 /// The backoff of a preempted proposer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy)]
 pub(super) enum Wait {
     /// A constant time.
     Fixed,
@@ -24,7 +24,7 @@ pub(super) enum Wait {
 }
 
 /// What duels have in common. Times are microseconds.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) struct Setting {
     pub(super) acceptors: usize,
     /// One way between a proposer and an acceptor.
@@ -39,7 +39,7 @@ pub(super) struct Setting {
 }
 
 /// An event, recorded for the printed trace.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum News {
     Asks(Ballot),
     Promises(Ballot),
@@ -52,7 +52,7 @@ pub(super) enum News {
 }
 
 /// What came of a duel.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) struct End {
     /// When a proposer knew the value, and which it was.
     pub(super) time: u64,

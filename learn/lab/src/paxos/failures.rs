@@ -12,7 +12,7 @@ const LIMIT: u64 = 60_000_000;
 const SETTLING: u64 = 12;
 
 /// What the crash of a leader costs. Times are microseconds.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Recovery {
     /// From the crash to the next decision.
     pub(super) decision: u64,

@@ -6,7 +6,7 @@ use simulator::world::random::{Random, Stream};
 use crate::agenda::Agenda;
 
 /// Which links there are.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy)]
 pub(crate) enum Links {
     All,
     /// These two do not reach each other.

@@ -8,7 +8,6 @@ use super::keys::{Key, PublicKeys};
 
 pub(super) const VALIDATORS: usize = 9;
 
-#[derive(Clone)]
 enum Message {
     Proposal(Proposal),
     Vote(SignedVote),

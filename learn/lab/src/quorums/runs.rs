@@ -37,7 +37,7 @@ impl Arguments {
 }
 
 /// Operations of one kind.
-#[derive(Clone, Default, Debug)]
+#[derive(Default)]
 pub(super) struct Answers {
     pub(super) asked: u64,
     /// How long those took that were answered in time.
@@ -53,7 +53,7 @@ impl Answers {
 }
 
 /// What came of all long histories.
-#[derive(Clone, Default, Debug)]
+#[derive(Default)]
 pub(super) struct Tally {
     pub(super) reads: Answers,
     pub(super) writes: Answers,

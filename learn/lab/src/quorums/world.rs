@@ -18,7 +18,7 @@ const RESEND: u64 = 50_000;
 pub(super) const REQUEST_TIMEOUT: u64 = 4 * RESEND;
 
 /// How many answers a client waits for.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) struct Quorums {
     pub(super) write: usize,
     pub(super) read: usize,
@@ -56,7 +56,6 @@ impl fmt::Display for Quorums {
 }
 
 /// What is between clients and nodes.
-#[derive(Clone, Debug)]
 pub(super) struct Network {
     /// The shortest and the longest way from each client to each node, and back.
     pub(super) latency: Vec<Vec<(u64, u64)>>,
@@ -67,7 +66,7 @@ pub(super) struct Network {
 }
 
 /// What a client wants from a node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum Job {
     Tell,
     Store(u64),

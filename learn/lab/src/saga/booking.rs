@@ -14,7 +14,7 @@ const STEPS: usize = 3;
 const FLIGHT: usize = 0;
 const PAYMENT: usize = 2;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) enum Design {
     /// The orchestrator gives up where it should compensate.
     Uncompensated,
@@ -24,7 +24,7 @@ pub(super) enum Design {
     Choreographed,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum End {
     Booked,
     Undone,

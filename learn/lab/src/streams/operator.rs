@@ -12,7 +12,6 @@ pub(super) struct Event {
 }
 
 /// The result of a window.
-#[derive(Clone, Copy)]
 pub(super) struct Count {
     pub(super) window: u64,
     pub(super) events: u64,
