@@ -135,17 +135,15 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 /// How many payments are in doubt, after so much time.
 fn draw(arguments: &Arguments, payments: [&[Outcome]; 3]) -> Result<()> {
     let end = arguments.away.as_micros() * 6 / 5;
-    let line = |((_, name), payments): (&(Protocol, &str), &[Outcome])| {
-        Line::new(
-            (*name),
-            (0..=100).map(|step| {
-                let at = Duration::from_micros(end * step / 100);
-                let open = payments.iter().filter(|payment| payment.time > at).count();
-                (time::in_ms(at), open as f64 * 100.0 / payments.len() as f64)
-            }),
-        )
+    let line = |((_, name), payments): ((Protocol, &str), &[Outcome])| {
+        let point = |step| {
+            let at = Duration::from_micros(end * step / 100);
+            let open = payments.iter().filter(|payment| payment.time > at).count();
+            (time::in_ms(at), open as f64 * 100.0 / payments.len() as f64)
+        };
+        Line::new(name, (0..=100).map(point))
     };
-    let lines = PROTOCOLS.iter().zip(payments).map(line);
+    let lines = PROTOCOLS.into_iter().zip(payments).map(line);
     Chart::new(
         "A payment, and its coordinator is gone",
         ["time since the payment began, ms", "undecided payments, %"],

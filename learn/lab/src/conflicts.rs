@@ -61,7 +61,6 @@ const IGNORED: &str = "lost to a version that their author had read";
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     walkthrough::tell()?;
-
     let last_writer = measure::<LastWriter>(arguments)?;
     let one_vector = measure::<OneVector>(arguments)?;
     let dotted = measure::<Dotted>(arguments)?;

@@ -104,11 +104,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             &hundredths(&candidates),
             &hundredths(&split),
         ]);
-        for (line, micros) in
-            lines
-                .iter_mut()
-                .zip([leader.median(), leader.percentile(95), commit.median()])
-        {
+        let times = [leader.median(), leader.percentile(95), commit.median()];
+        for (line, micros) in lines.iter_mut().zip(times) {
             line.points
                 .push((latency as f64 / 1000.0, micros as f64 / 1000.0));
         }
@@ -118,7 +115,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     say!("The last two are means.");
     course.sort_by_key(|row| row.0);
     answer(arguments, &course);
-
     let title = format!(
         "Time from the crash of a leader, {} nodes, timeouts {timeouts}",
         arguments.hosts

@@ -139,6 +139,7 @@ fn by_conflicts(rows: &[Comparison]) -> Table {
 }
 
 fn answer(rows: &[Comparison], leader: usize) {
+    let at_leader = |latencies: &Latencies| latencies.at(leader).mean();
     let crossing = |figure: fn(&Summary) -> u64| {
         let mut rows = rows.iter();
         match rows.find(|row| row.with_leader(figure) < row.leaderless(figure)) {
@@ -155,12 +156,8 @@ fn answer(rows: &[Comparison], leader: usize) {
                      leader's own site it is {} ms and {} ms.",
                     ms(rows[0].leaderless(Summary::mean)),
                     ms(rows[0].with_leader(Summary::mean)),
-                    ms(rows[0].epaxos.at(leader).mean()),
-                    ms(rows[0]
-                        .multi
-                        .at(leader)
-                        .mean()
-                        .min(rows[0].raft.at(leader).mean())),
+                    ms(at_leader(&rows[0].epaxos)),
+                    ms(at_leader(&rows[0].multi).min(at_leader(&rows[0].raft))),
                 ),
             ),
             (

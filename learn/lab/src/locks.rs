@@ -107,7 +107,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     for (paused, row) in PAUSED.iter().zip(&rows) {
         let [nothing, lock, fence, stonith] =
             row.map(|figures| format!("{:.1}", figures.lost_permille()));
-
         table.add([
             &(paused / 10),
             &nothing,
@@ -358,16 +357,13 @@ impl<'a> File<'a> {
 }
 
 fn draw(arguments: &Arguments, rows: &[[Figures; 4]; PAUSED.len()]) -> Result<()> {
-    let line = |(index, (_, name)): (usize, &(Guard, &str))| {
+    let lines = GUARDS.into_iter().enumerate().map(|(index, (_, name))| {
+        let lost = rows.map(|row| row[index].lost_permille());
         Line::new(
-            (*name),
-            PAUSED
-                .iter()
-                .zip(rows)
-                .map(|(paused, row)| (*paused as f64 / 10.0, row[index].lost_permille())),
+            name,
+            PAUSED.map(|it| it as f64 / 10.0).into_iter().zip(lost),
         )
-    };
-    let lines = GUARDS.iter().enumerate().map(line);
+    });
     let title = format!("{} clients change one file", arguments.clients);
     Chart::new(
         title,

@@ -64,7 +64,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
          third of them, which the picture shows.\n",
         INTERVAL.as_millis()
     );
-
     let mut table = Table::new([
         "detector",
         "detection, ms",

@@ -209,7 +209,6 @@ fn times(times: &[u64]) -> String {
 fn draw(setting: &Arguments) -> Result<()> {
     // Those that overlap miss nothing; one of them is shown beside the others.
     let [_, _, majorities, one, writes, reads] = choices(setting.nodes);
-
     let line = |quorums: Quorums| {
         let bins = (0..).zip(measure(setting, quorums).course);
         let points = bins

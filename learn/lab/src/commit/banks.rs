@@ -118,7 +118,6 @@ pub(super) fn pay(
             .filter(|at| *at > now);
         let next = arrivals.chain(timeouts).chain(changes).min();
         now = now.max(next.unwrap_or(Instant::MAX));
-
         while let Some(place) = packets.iter().position(|(at, ..)| *at <= now) {
             let (_, from, to, packet) = packets.swap_remove(place);
             if is_awake(to, now) {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use clocks::Instant;
 use coordination_core::deadlock::{Detector, Probe, WaitDie, WoundWait, wait_die, wound_wait};
-
 use simulator::world::random::{Random, Stream};
 
 use super::Arguments;

@@ -109,7 +109,6 @@ impl Group {
 
     fn handle(&mut self, at: usize, event: Event<Vec<u8>>) {
         let now = self.network.agenda.instant();
-
         let node = &mut self.nodes[at];
         let Some(machine) = &mut node.machine else {
             return;
