@@ -5,7 +5,7 @@
 
 mod read;
 
-use crate::group::{Answer, Broken, Cell, Flight, Group, Look, Place, Role, View};
+use crate::group::{Broken, Cell, Flight, Group, Look, Role, View};
 use crate::scenario::Kind;
 use crate::{Play, Story};
 
@@ -86,8 +86,6 @@ impl Group for Film {
         Ok(())
     }
 
-    fn pass(&mut self, _to: u64) {}
-
     fn take_flights(&mut self, flights: &mut Vec<Flight>) {
         flights.append(&mut self.flights);
     }
@@ -147,42 +145,6 @@ impl Group for Film {
 
     fn reaches(&self, from: usize, to: usize) -> bool {
         self.links[from] >> to & 1 == 1
-    }
-
-    fn fate(&self, _place: Place) -> Option<bool> {
-        None
-    }
-
-    fn propose(&mut self, _node: usize, _label: &str) -> Result<Option<Place>, Broken> {
-        Ok(None)
-    }
-
-    fn read(&mut self, _node: usize) -> Result<Option<u64>, Broken> {
-        Ok(None)
-    }
-
-    fn answer(&self, _number: u64) -> Answer {
-        Answer::Failed
-    }
-
-    fn crash(&mut self, _node: usize) {}
-
-    fn start(&mut self, _node: usize) {}
-
-    fn join(&mut self, _from: usize, _to: usize, _is_joined: bool) {}
-
-    fn pause(&mut self, _node: usize, _until: u64) {}
-
-    fn is_paused(&self, _node: usize) -> bool {
-        false
-    }
-
-    fn hand_over(&mut self, _to: usize) -> Result<bool, Broken> {
-        Ok(false)
-    }
-
-    fn judged(&self) -> u64 {
-        0
     }
 }
 

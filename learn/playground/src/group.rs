@@ -85,7 +85,7 @@ pub(crate) trait Group {
     /// Lets it happen.
     fn step(&mut self) -> Result<(), Broken>;
     /// Lets time pass in which nothing happens.
-    fn pass(&mut self, to: u64);
+    fn pass(&mut self, _to: u64) {}
     /// Messages that were sent since the last call.
     fn take_flights(&mut self, flights: &mut Vec<Flight>);
 
@@ -115,26 +115,38 @@ pub(crate) trait Group {
         true
     }
     /// Whether the proposal is committed or lost; `None` while it is undecided.
-    fn fate(&self, place: Place) -> Option<bool>;
+    fn fate(&self, _place: Place) -> Option<bool> {
+        None
+    }
     /// How many disks have this entry.
     fn copies(&self, _place: Place) -> usize {
         0
     }
 
-    fn propose(&mut self, node: usize, label: &str) -> Result<Option<Place>, Broken>;
+    fn propose(&mut self, _node: usize, _label: &str) -> Result<Option<Place>, Broken> {
+        Ok(None)
+    }
     /// A number for [`answer`](Group::answer), if the node can be asked.
-    fn read(&mut self, node: usize) -> Result<Option<u64>, Broken>;
-    fn answer(&self, number: u64) -> Answer;
-    fn crash(&mut self, node: usize);
-    fn start(&mut self, node: usize);
+    fn read(&mut self, _node: usize) -> Result<Option<u64>, Broken> {
+        Ok(None)
+    }
+    fn answer(&self, _number: u64) -> Answer {
+        Answer::Failed
+    }
+    fn crash(&mut self, _node: usize) {}
+    fn start(&mut self, _node: usize) {}
     /// What `from` sends reaches `to`, or does not.
-    fn join(&mut self, from: usize, to: usize, is_joined: bool);
+    fn join(&mut self, _from: usize, _to: usize, _is_joined: bool) {}
     fn reaches(&self, from: usize, to: usize) -> bool;
     /// Pauses a node until this time.
-    fn pause(&mut self, node: usize, until: u64);
-    fn is_paused(&self, node: usize) -> bool;
+    fn pause(&mut self, _node: usize, _until: u64) {}
+    fn is_paused(&self, _node: usize) -> bool {
+        false
+    }
     /// Transfers leadership to this node.
-    fn hand_over(&mut self, to: usize) -> Result<bool, Broken>;
+    fn hand_over(&mut self, _to: usize) -> Result<bool, Broken> {
+        Ok(false)
+    }
     fn step_clock(&mut self, _node: usize, _micros: i64) {}
     fn compact(&mut self, _node: usize) -> Result<bool, Broken> {
         Ok(false)
@@ -146,5 +158,7 @@ pub(crate) trait Group {
     /// Injects the fault with this number in [`BROKEN`](crate::action::BROKEN).
     fn sabotage(&mut self, _number: usize) {}
     /// How often rules were checked.
-    fn judged(&self) -> u64;
+    fn judged(&self) -> u64 {
+        0
+    }
 }

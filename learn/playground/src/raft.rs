@@ -95,6 +95,15 @@ fn broken(violation: &Violation) -> Broken {
     }
 }
 
+pub(crate) fn role_of(role: RaftRole) -> Role {
+    match role {
+        RaftRole::Follower => Role::Follows,
+        RaftRole::PreCandidate => Role::Asks,
+        RaftRole::Candidate => Role::Stands,
+        RaftRole::Leader => Role::Leads,
+    }
+}
+
 fn kind_of(flight: &simulator::stage::Flight) -> &'static str {
     match flight.name.kind {
         FrameKind::Append if !flight.has_entries() => "beat",
@@ -150,13 +159,7 @@ impl Group for RaftGroup {
         let Some(raft) = self.stage.machine(node) else {
             return Look::default();
         };
-        let role = match raft.role() {
-            RaftRole::Follower => Role::Follows,
-            RaftRole::PreCandidate => Role::Asks,
-            RaftRole::Candidate => Role::Stands,
-            RaftRole::Leader => Role::Leads,
-        };
-        let term = raft.term().value();
+        let (role, term) = (role_of(raft.role()), raft.term().value());
         Look { role, term }
     }
 

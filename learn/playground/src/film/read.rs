@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use raft_core::Role as RaftRole;
 use simulator::scenario::{Played, Scenario};
 use simulator::world::decision::{Decision, FrameKind, FrameName};
 use simulator::world::happening::{Facts, What};
 
 use super::{Change, Shown};
 use crate::group::{Broken, Flight, Look, Role};
+use crate::raft::role_of;
 
 /// The playback time of an instantaneous event, in ticks.
 const AT_ONCE: u64 = 80;
@@ -162,16 +162,9 @@ fn is_seen(decision: &Decision) -> bool {
 }
 
 fn shown(facts: &Facts) -> Shown {
-    let role = match facts.role {
-        None => Role::Off,
-        Some(RaftRole::Follower) => Role::Follows,
-        Some(RaftRole::PreCandidate) => Role::Asks,
-        Some(RaftRole::Candidate) => Role::Stands,
-        Some(RaftRole::Leader) => Role::Leads,
-    };
     Shown {
         look: Look {
-            role,
+            role: facts.role.map_or(Role::Off, role_of),
             term: facts.term.value(),
         },
         base: facts.base.index.value(),
