@@ -28,11 +28,12 @@ type Machine = Multi<u32, Majority, Majority, NODES_MAX, WINDOW>;
 type State = BTreeMap<u64, Cell>;
 
 enum Due {
-    Wake(usize),
-    Arrive(usize, usize, Vec<u8>),
-    Stored(usize, Ticket, Vec<u8>),
+    Wake,
+    /// A frame of this node.
+    Arrive(usize, Vec<u8>),
+    Stored(Ticket, Vec<u8>),
     /// Another node's state, which contains everything before the slot.
-    Copy(usize, Slot, State),
+    Copy(Slot, State),
 }
 
 #[derive(Default)]
@@ -57,7 +58,8 @@ pub(crate) struct PaxosGroup {
     random: Random,
     now: u64,
     begins: u64,
-    due: BTreeMap<(u64, u64), Due>,
+    /// Each with the node at which it happens.
+    due: BTreeMap<(u64, u64), (usize, Due)>,
     scheduled: u64,
     cut: [[bool; NODES_MAX]; NODES_MAX],
     flights: Vec<Flight>,
@@ -101,18 +103,22 @@ impl PaxosGroup {
 
     fn is_well(&self) -> bool {
         let leader = self.leader().map(member);
-        let mut machines = self.nodes.iter().map(|node| node.machine.as_ref());
-        let follows = |machine: &Machine| machine.leader() == leader;
-        leader.is_some() && machines.all(|machine| machine.is_some_and(|m| follows(m)))
+        let follows = |node: &Node| {
+            node.machine
+                .as_ref()
+                .is_some_and(|it| it.leader() == leader)
+        };
+        leader.is_some() && self.nodes.iter().all(follows)
     }
 
     fn ticks(&self, micros: u64) -> u64 {
         micros.saturating_sub(self.begins).div_ceil(100)
     }
 
-    fn add(&mut self, at: u64, due: Due) {
+    fn add(&mut self, at: u64, node: usize, due: Due) {
         self.scheduled += 1;
-        self.due.insert((at.max(self.now), self.scheduled), due);
+        self.due
+            .insert((at.max(self.now), self.scheduled), (node, due));
     }
 
     /// A message leaves; says when it arrives, unless it meets a cut.
@@ -141,13 +147,13 @@ impl PaxosGroup {
             let record = write.record(&mut buffer).expect("room for a record");
             let record = record.to_vec();
             let done = self.now + self.random.between(WRITE.0, WRITE.1);
-            self.add(done, Due::Stored(at, write.into_ticket(), record));
+            self.add(done, at, Due::Stored(write.into_ticket(), record));
         }
         let term = machine.ballot().map_or(0, |ballot| ballot.round() as u32);
         while let Some(frame) = machine.poll_frame(&mut buffer).expect("room for a frame") {
             let (to, kind) = (frame.to.index(), kind_of(frame.bytes));
             if let Some(arrives) = self.fly((at, to), kind, term) {
-                self.add(arrives, Due::Arrive(at, to, frame.bytes.to_vec()));
+                self.add(arrives, to, Due::Arrive(at, frame.bytes.to_vec()));
             }
         }
         let judged = self.apply(at, &mut machine, term);
@@ -167,7 +173,7 @@ impl PaxosGroup {
         let alarm = machine.poll_timeout().as_micros();
         if alarm != self.nodes[at].alarm {
             self.nodes[at].alarm = alarm;
-            self.add(alarm, Due::Wake(at));
+            self.add(alarm, at, Due::Wake);
         }
         self.nodes[at].machine = Some(machine);
         judged
@@ -203,13 +209,12 @@ impl PaxosGroup {
         if let Some(arrives) = self.fly((from, to), "chunk", term) {
             self.nodes[to].is_helped = true;
             let state = self.nodes[from].state.clone();
-            self.add(arrives, Due::Copy(to, slot, state));
+            self.add(arrives, to, Due::Copy(slot, state));
         }
     }
 
-    fn handle(&mut self, due: Due) -> Result<(), Broken> {
+    fn handle(&mut self, at: usize, due: Due) -> Result<(), Broken> {
         let now = Instant::from_micros(self.now);
-        let at = due.node();
         let node = &mut self.nodes[at];
         if let Due::Copy(..) = due {
             node.is_helped = false;
@@ -218,21 +223,21 @@ impl PaxosGroup {
             return Ok(());
         };
         match due {
-            Due::Wake(_) => machine.handle_timeout(now),
-            Due::Arrive(from, _, frame) => {
+            Due::Wake => machine.handle_timeout(now),
+            Due::Arrive(from, frame) => {
                 let heard = machine.handle_frame(now, member(from), &frame);
                 heard.map_err(|error| Broken {
                     rule: "trust".into(),
                     what: format!("{error:?}"),
                 })?;
             }
-            Due::Stored(_, ticket, record) => {
+            Due::Stored(ticket, record) => {
                 // A ticket from before a restart is rejected.
                 if machine.handle_persisted(now, &ticket).is_ok() {
                     node.journal.push(record);
                 }
             }
-            Due::Copy(_, slot, state) => {
+            Due::Copy(slot, state) => {
                 if slot > machine.applied() {
                     machine.install(slot);
                     (node.state, node.kept) = (state, node.kept.max(slot));
@@ -269,14 +274,6 @@ impl PaxosGroup {
         node.machine = Some(Box::new(machine.expect("a sound configuration")));
         // What comes of it is judged with the next event.
         let _ = self.serve(at);
-    }
-}
-
-impl Due {
-    fn node(&self) -> usize {
-        match self {
-            Due::Wake(at) | Due::Arrive(_, at, _) | Due::Stored(at, ..) | Due::Copy(at, ..) => *at,
-        }
     }
 }
 

@@ -4,7 +4,7 @@
 //! most changes affect no run, and some between two releases do. So the version is a fingerprint of
 //! one reference run that exercises a bit of everything, and changes only when that run does.
 
-use std::cell::OnceCell;
+use std::sync::LazyLock;
 
 use crate::{Kind, Play, Story};
 
@@ -14,24 +14,21 @@ const PAXOS: &str = "p5.7~500w~3000x1~6500w~9000a1~12000s1~13000d12~16000h~17000
 const END: u64 = 30_000;
 
 /// Six digits for what `raft-core` does in the simulator, or `paxos-core`.
-pub(crate) fn of(kind: Kind) -> String {
-    thread_local! {
-        static PRINTS: [OnceCell<u32>; 2] = const { [OnceCell::new(), OnceCell::new()] };
+pub(crate) fn of(kind: Kind) -> &'static str {
+    static OF_RAFT: LazyLock<String> = LazyLock::new(|| print(RAFT));
+    static OF_PAXOS: LazyLock<String> = LazyLock::new(|| print(PAXOS));
+    match kind {
+        Kind::Raft | Kind::Narrow | Kind::Told => &OF_RAFT,
+        Kind::Paxos => &OF_PAXOS,
     }
-    let (place, story) = match kind {
-        Kind::Raft | Kind::Narrow | Kind::Told => (0, RAFT),
-        Kind::Paxos => (1, PAXOS),
-    };
-    let print = PRINTS.with(|prints| *prints[place].get_or_init(|| print(story)));
-    format!("{:06x}", print & 0xff_ffff)
 }
 
 /// FNV-1a of all that the page would draw of it.
-fn print(story: &str) -> u32 {
+fn print(story: &str) -> String {
     let mut play = Play::new(Story::parse(story));
     play.go_to(END);
     let mut history = String::new();
     crate::json::past(&play, 0, END, &mut history);
     let mix = |print: u32, byte| (print ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    history.bytes().fold(0x811c_9dc5, mix)
+    format!("{:06x}", history.bytes().fold(0x811c_9dc5, mix) & 0xff_ffff)
 }

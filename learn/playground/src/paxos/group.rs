@@ -13,16 +13,16 @@ impl Group for PaxosGroup {
     }
 
     fn step(&mut self) -> Result<(), Broken> {
-        let Some(((time, _), due)) = self.due.pop_first() else {
+        let Some(((time, _), (node, due))) = self.due.pop_first() else {
             return Ok(());
         };
         self.now = time;
-        let later = self.nodes[due.node()].paused_until;
+        let later = self.nodes[node].paused_until;
         if later > time {
-            self.add(later, due);
+            self.add(later, node, due);
             return Ok(());
         }
-        self.handle(due)
+        self.handle(node, due)
     }
 
     fn pass(&mut self, to: u64) {
