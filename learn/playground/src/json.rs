@@ -1,5 +1,7 @@
 //! The JSON sent to the page. It is simple enough to be serialized by hand.
 
+use std::fmt::Display;
+
 use crate::Play;
 use crate::group::Flight;
 use crate::play::Fate;
@@ -16,71 +18,49 @@ const DIES: u64 = 60;
 /// No message is in flight for longer than a node can be paused.
 const FLIGHT_MAX: u64 = 6_000;
 
-/// Writes into a string, which does not fail.
-macro_rules! put {
-    ($out:expr, $($words:tt)*) => {{
-        use std::fmt::Write as _;
-        let _ = write!($out, $($words)*);
-    }};
-}
-pub(crate) use put;
+/// An object's fields, in the order in which they were added.
+#[derive(Default)]
+pub(crate) struct Object(Vec<String>);
 
-pub(crate) fn text(out: &mut String, words: &str) {
-    out.push('"');
-    for char in words.chars() {
-        match char {
-            '"' | '\\' => out.extend(['\\', char]),
-            '\n' => out.push_str("\\n"),
-            char if char < ' ' => out.push(' '),
-            char => out.push(char),
-        }
+impl Object {
+    /// Adds a field whose value is JSON already.
+    pub(crate) fn with(mut self, name: &str, value: impl Display) -> Self {
+        self.0.push(format!("\"{name}\":{value}"));
+        self
     }
-    out.push('"');
+
+    pub(crate) fn end(self) -> String {
+        format!("{{{}}}", self.0.join(","))
+    }
 }
 
-pub(crate) fn list<T>(
-    out: &mut String,
-    items: impl IntoIterator<Item = T>,
-    mut one: impl FnMut(&mut String, T),
-) {
-    out.push('[');
-    for (place, item) in items.into_iter().enumerate() {
-        if place > 0 {
-            out.push(',');
-        }
-        one(out, item);
-    }
-    out.push(']');
+pub(crate) fn text(words: &str) -> String {
+    let words = words.replace('\\', "\\\\").replace('"', "\\\"");
+    let words = words.replace('\n', "\\n").replace(|char| char < ' ', " ");
+    format!("\"{words}\"")
+}
+
+pub(crate) fn list<T>(items: impl IntoIterator<Item = T>, one: impl Fn(T) -> String) -> String {
+    format!("[{}]", Vec::from_iter(items.into_iter().map(one)).join(","))
+}
+
+fn or_null(value: Option<impl Display>) -> String {
+    value.map_or("null".into(), |value| value.to_string())
+}
+
+fn last<T>(items: &[T], count: usize) -> &[T] {
+    &items[items.len().saturating_sub(count)..]
 }
 
 /// The situation now.
-pub(crate) fn state(play: &Play, out: &mut String) {
-    let (group, now) = (&play.group, play.now);
-    put!(out, "{{\"now\":{now},\"story\":");
-    text(out, &play.story.to_string());
-    let version = version::of(play.story.kind);
-    let is_paxos = play.story.kind == Kind::Paxos;
-    put!(
-        out,
-        ",\"version\":\"{version}\",\"foreign\":{}",
-        play.is_foreign
-    );
-    put!(out, ",\"paxos\":{is_paxos},\"nodes\":");
-    list(out, 0..play.story.nodes, |out, at| node(play, at, out));
-    out.push_str(",\"cuts\":");
-    let nodes = play.story.nodes;
+pub(crate) fn state(play: &Play) -> String {
+    let (group, now, nodes) = (&play.group, play.now, play.story.nodes);
     let pairs = (0..nodes).flat_map(|a| (a + 1..nodes).map(move |b| (a, b)));
     let cuts = pairs.filter(|(a, b)| !group.reaches(*a, *b));
-    list(out, cuts, |out, (a, b)| put!(out, "[{a},{b}]"));
-    out.push_str(",\"flights\":");
     let flights = &play.flights;
     let recent = flights.partition_point(|flight| flight.sent + FLIGHT_MAX < now);
-    let is_seen = |flight: &&Flight| flight.arrives.unwrap_or(flight.sent + DIES) > now;
-    let under_way = flights[recent..].iter().filter(is_seen);
-    list(out, under_way, |out, flight| self::flight(flight, out));
-    out.push_str(",\"wishes\":");
-    let skipped = play.wishes.len().saturating_sub(WISHES);
-    list(out, &play.wishes[skipped..], |out, wish| {
+    let under_way = flights[recent..].iter().filter(|it| end_of(it) > now);
+    let wishes = list(last(&play.wishes, WISHES), |wish| {
         let (fate, after, seen) = match &wish.fate {
             Fate::Refused => ("refused", 0, ""),
             Fate::Waits(_) | Fate::Asked(_) => ("waits", now - wish.at, ""),
@@ -88,123 +68,129 @@ pub(crate) fn state(play: &Play, out: &mut String) {
             Fate::Lost => ("lost", 0, ""),
             Fate::Saw(seen, after) => ("saw", *after, seen.as_str()),
         };
-        put!(out, "[\"{}\",\"{fate}\",{after},\"{seen}\"]", wish.label);
+        format!("[\"{}\",\"{fate}\",{after},\"{seen}\"]", wish.label)
     });
-    let end = group.end().unwrap_or(0);
-    put!(out, ",\"film\":{},\"end\":{end}", group.end().is_some());
-    put!(out, ",\"steady\":{}", play.steady.is_some());
-    put!(out, ",\"sabotage\":{}", play.broken);
-    put!(out, ",\"told\":{},\"news\":", play.news.len());
-    let skipped = play.news.len().saturating_sub(NEWS);
-    list(out, &play.news[skipped..], |out, (at, words)| {
-        put!(out, "[{at},");
-        text(out, words);
-        out.push(']');
+    let news = list(last(&play.news, NEWS), |(at, words)| {
+        format!("[{at},{}]", text(words))
     });
-    put!(out, ",\"judged\":{},\"broken\":", group.judged());
-    match &play.ended {
-        Some(broken) => text(out, &broken.what),
-        None => out.push_str("null"),
-    }
-    out.push('}');
+    let broken = play.ended.as_ref().map(|broken| text(&broken.what));
+    Object::default()
+        .with("now", now)
+        .with("story", text(&play.story.to_string()))
+        .with("version", text(version::of(play.story.kind)))
+        .with("foreign", play.is_foreign)
+        .with("paxos", play.story.kind == Kind::Paxos)
+        .with("nodes", list(0..nodes, |at| node(play, at)))
+        .with("cuts", list(cuts, |(a, b)| format!("[{a},{b}]")))
+        .with("flights", list(under_way, flight))
+        .with("wishes", wishes)
+        .with("film", group.end().is_some())
+        .with("end", group.end().unwrap_or(0))
+        .with("steady", play.steady.is_some())
+        .with("sabotage", play.broken)
+        .with("told", play.news.len())
+        .with("news", news)
+        .with("judged", group.judged())
+        .with("broken", or_null(broken))
+        .end()
 }
 
-fn node(play: &Play, node: usize, out: &mut String) {
+fn node(play: &Play, node: usize) -> String {
     let group = &play.group;
     let (_, look) = play.lanes[node].last().copied().unwrap_or_default();
-    put!(out, "{{\"role\":{},\"term\":{}", look.role as u8, look.term);
-    let is_member = play.members >> node & 1 == 1;
-    put!(
-        out,
-        ",\"member\":{is_member},\"paused\":{}",
-        group.is_paused(node)
-    );
     let stored = group.stored(node);
-    put!(out, ",\"stored\":{stored}");
+    let mut object = Object::default()
+        .with("role", look.role as u8)
+        .with("term", look.term)
+        .with("member", play.members >> node & 1 == 1)
+        .with("paused", group.is_paused(node))
+        .with("stored", stored);
     if let Some(view) = group.view(node) {
-        let patience = view.deadline.map_or(0, |at| at.saturating_sub(play.now));
-        put!(out, ",\"commit\":{},\"base\":{}", view.commit, view.base);
-        put!(out, ",\"votes\":{},\"patience\":{patience}", view.votes);
+        object = object
+            .with("commit", view.commit)
+            .with("base", view.base)
+            .with("votes", view.votes)
+            .with(
+                "patience",
+                view.deadline.map_or(0, |at| at.saturating_sub(play.now)),
+            );
     }
     let log = group.cells(node);
-    let skipped = log.len().saturating_sub(ENTRIES);
-    let first = log.get(skipped).map_or(stored + 1, |(index, _)| *index);
-    put!(out, ",\"first\":{first},\"log\":");
-    list(out, &log[skipped..], |out, (_, cell)| {
-        put!(out, "[{},\"{}\"]", cell.term, cell.label);
+    let log = last(&log, ENTRIES);
+    let cells = list(log, |(_, cell)| {
+        format!("[{},\"{}\"]", cell.term, cell.label)
     });
-    out.push('}');
+    object
+        .with("first", log.first().map_or(stored + 1, |(index, _)| *index))
+        .with("log", cells)
+        .end()
 }
 
-fn flight(flight: &Flight, out: &mut String) {
+/// Until when a message is visible.
+fn end_of(flight: &Flight) -> u64 {
+    flight.arrives.unwrap_or(flight.sent + DIES)
+}
+
+fn flight(flight: &Flight) -> String {
+    let Flight {
+        from,
+        to,
+        sent,
+        kind,
+        term,
+        ..
+    } = flight;
     let arrives = flight.arrives.map_or(-1, |at| at as i64);
-    let (from, to, sent, kind) = (flight.from, flight.to, flight.sent, flight.kind);
     let is_refusal = u8::from(flight.is_refusal);
-    put!(
-        out,
-        "[{from},{to},{sent},{arrives},\"{kind}\",{},{is_refusal}]",
-        flight.term
-    );
+    format!("[{from},{to},{sent},{arrives},\"{kind}\",{term},{is_refusal}]")
 }
 
 /// What happened between two moments: lanes, arrows, writes.
-pub(crate) fn past(play: &Play, from: u64, to: u64, out: &mut String) {
-    out.push_str("{\"lanes\":");
-    list(out, &play.lanes, |out, lane| {
+pub(crate) fn past(play: &Play, from: u64, to: u64) -> String {
+    let lanes = list(&play.lanes, |lane| {
         let begin = lane.partition_point(|(at, _)| *at <= from);
         let seen = lane[begin.saturating_sub(1)..].iter();
-        list(
-            out,
-            seen.take_while(|(at, _)| *at <= to),
-            |out, (at, look)| {
-                put!(out, "[{at},{},{}]", look.role as u8, look.term);
-            },
-        );
+        list(seen.take_while(|(at, _)| *at <= to), |(at, look)| {
+            format!("[{at},{},{}]", look.role as u8, look.term)
+        })
     });
-    out.push_str(",\"arrows\":");
-    let is_seen =
-        |arrow: &&Flight| arrow.sent <= to && arrow.arrives.unwrap_or(arrow.sent + DIES) >= from;
-    let arrows = play.arrows.iter().filter(is_seen);
-    list(out, arrows, |out, arrow| flight(arrow, out));
-    out.push_str(",\"writes\":");
+    let arrows = play
+        .arrows
+        .iter()
+        .filter(|it| it.sent <= to && end_of(it) >= from);
     let seen = play.wishes.iter();
     let seen = seen.filter(|wish| (from..=to).contains(&wish.at) && !wish.label.is_empty());
-    list(out, seen, |out, wish| {
+    let writes = list(seen, |wish| {
         let node = wish.node.map_or(-1, |node| node as i64);
-        put!(out, "[{},{node},\"{}\"]", wish.at, wish.label);
+        format!("[{},{node},\"{}\"]", wish.at, wish.label)
     });
-    out.push('}');
+    Object::default()
+        .with("lanes", lanes)
+        .with("arrows", list(arrows, flight))
+        .with("writes", writes)
+        .end()
 }
 
 /// A node at one moment: its causal past and future, and its latest event with its timestamps.
-pub(crate) fn point(play: &Play, node: usize, time: u64, out: &mut String) {
-    out.push_str("{\"cone\":");
-    list(out, play.cone(node, time), |out, times| {
-        list(out, times, |out, time| match time {
-            Some(time) => put!(out, "{time}"),
-            None => out.push_str("null"),
-        });
+pub(crate) fn point(play: &Play, node: usize, time: u64) -> String {
+    let event = play.latest_event(node, time).map(|event| {
+        Object::default()
+            .with("at", event.at)
+            .with("lamport", event.lamport)
+            .with("vector", format!("{:?}", event.vector))
+            .with("words", text(&event.words))
+            .end()
     });
-    out.push_str(",\"event\":");
-    match play.latest_event(node, time) {
-        Some(event) => {
-            put!(out, "{{\"at\":{},\"lamport\":{}", event.at, event.lamport);
-            put!(out, ",\"vector\":{:?},\"words\":", event.vector);
-            text(out, &event.words);
-            out.push('}');
-        }
-        None => out.push_str("null"),
-    }
-    out.push('}');
+    Object::default()
+        .with(
+            "cone",
+            list(play.cone(node, time), |times| list(times, or_null)),
+        )
+        .with("event", or_null(event))
+        .end()
 }
 
 /// What the page offers to watch.
-pub(crate) fn situations(out: &mut String) {
-    list(out, &SITUATIONS, |out, situation| {
-        out.push('[');
-        text(out, situation.name);
-        out.push(',');
-        text(out, situation.about);
-        out.push(']');
-    });
+pub(crate) fn situations() -> String {
+    list(&SITUATIONS, |it| list([it.name, it.about], text))
 }

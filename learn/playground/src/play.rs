@@ -127,6 +127,10 @@ impl Play {
 
     /// Executes a line from the page, and writes the answer.
     pub fn tell(&mut self, line: &str, answer: &mut String) {
+        *answer += &self.execute(line);
+    }
+
+    fn execute(&mut self, line: &str) -> String {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let numbers = || rest.split(' ').filter_map(|word| word.parse::<u64>().ok());
         let number = |place: usize| numbers().nth(place);
@@ -145,20 +149,20 @@ impl Play {
                     *self = Play::new(story);
                 }
             }
-            "situations" => return json::situations(answer),
+            "situations" => return json::situations(),
             "past" => {
                 let (from, to) = (number(0).unwrap_or(0), number(1).unwrap_or(self.now));
-                return json::past(self, from, to, answer);
+                return json::past(self, from, to);
             }
             "point" => {
                 let node = number(0).unwrap_or(0).min(self.story.nodes as u64 - 1) as usize;
-                return json::point(self, node, number(1).unwrap_or(0), answer);
+                return json::point(self, node, number(1).unwrap_or(0));
             }
-            "told" => return json::text(answer, &self.told()),
-            "rings" => return rings::tell(rest, answer),
+            "told" => return json::text(&self.told()),
+            "rings" => return rings::tell(rest),
             _ => {}
         }
-        json::state(self, answer);
+        json::state(self)
     }
 
     fn open(&mut self, link: &Link<'_>) {

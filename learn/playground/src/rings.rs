@@ -8,7 +8,7 @@ use core::num::NonZeroU16;
 use hashring::ring::{Point, Ring, slots};
 use hashring::{Key, Placement};
 
-use crate::json::{list, put};
+use crate::json::{Object, list};
 
 /// Keys that are shown, and keys that are counted.
 const SHOWN: u64 = 48;
@@ -33,27 +33,24 @@ fn angle(position: u32) -> u64 {
 }
 
 /// Answers with points, keys, shares and what has moved; `null` if there is no such ring.
-pub(crate) fn tell(line: &str, out: &mut String) {
+pub(crate) fn tell(line: &str) -> String {
     let mut words = line.split(' ');
     let points = words.next().and_then(|word| word.parse::<u16>().ok());
     let points = points.and_then(|points| NonZeroU16::new(points.min(POINTS_MAX)));
     let mut next = || ring(points?, words.next()?);
     let (Some(old), Some(new)) = (next(), next()) else {
-        return out.push_str("null");
+        return "null".into();
     };
-    out.push_str("{\"points\":");
-    list(out, new.points(), |out, point| {
-        put!(out, "[{},{}]", angle(point.position), point.node);
+    let points = list(new.points(), |point| {
+        format!("[{},{}]", angle(point.position), point.node)
     });
-    out.push_str(",\"keys\":");
-    list(out, (0..SHOWN).map(Key::number), |out, key| {
-        put!(
-            out,
+    let keys = list((0..SHOWN).map(Key::number), |key| {
+        format!(
             "[{},{},{}]",
             angle(key.position()),
             old.owner(key),
             new.owner(key)
-        );
+        )
     });
     let mut nodes: Vec<u8> = new.nodes().collect();
     nodes.sort_unstable();
@@ -70,11 +67,15 @@ pub(crate) fn tell(line: &str, out: &mut String) {
             counts[place] += 1;
         }
     }
-    out.push_str(",\"shares\":");
-    list(out, nodes.iter().zip(counts), |out, (node, count)| {
-        put!(out, "[{node},{}]", count * 1000 / COUNTED);
-    });
     let permille = |keys: u64| keys * 1000 / COUNTED;
-    put!(out, ",\"moved\":{}", permille(moved));
-    put!(out, ",\"remainder\":{}}}", permille(moved_by_remainder));
+    let shares = list(nodes.iter().zip(counts), |(node, count)| {
+        format!("[{node},{}]", permille(count))
+    });
+    Object::default()
+        .with("points", points)
+        .with("keys", keys)
+        .with("shares", shares)
+        .with("moved", permille(moved))
+        .with("remainder", permille(moved_by_remainder))
+        .end()
 }

@@ -27,8 +27,7 @@ pub(crate) fn of(kind: Kind) -> &'static str {
 fn print(story: &str) -> String {
     let mut play = Play::new(Story::parse(story));
     play.go_to(END);
-    let mut history = String::new();
-    crate::json::past(&play, 0, END, &mut history);
+    let history = crate::json::past(&play, 0, END);
     let mix = |print: u32, byte| (print ^ u32::from(byte)).wrapping_mul(0x0100_0193);
     format!("{:06x}", history.bytes().fold(0x811c_9dc5, mix) & 0xff_ffff)
 }
