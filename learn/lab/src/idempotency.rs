@@ -13,7 +13,7 @@ use crate::report::{Table, conclude, only_if, say};
 use service::{CLIENTS, Design, TIMEOUT, Tally};
 
 /// Options of `idempotency`.
-#[derive(Args, Clone)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Payments of each client.
     #[arg(long, default_value_t = 125, value_parser = crate::within(1..=100_000))]
@@ -63,13 +63,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (mut rows, mut lines) = (Vec::new(), Vec::new());
     for (design, name) in DESIGNS {
         let run = |loss| {
-            let tally = service::run(
-                &Arguments {
-                    loss,
-                    ..arguments.clone()
-                },
-                design,
-            )?;
+            let tally = service::run(&Arguments { loss, ..*arguments }, design)?;
             ensure!(
                 design != Design::Sessions || tally.repeated == 0,
                 "a session charged twice"

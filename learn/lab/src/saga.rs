@@ -16,7 +16,7 @@ use crate::time;
 use booking::{Booking, Design, End, TIMEOUT};
 
 /// Options of `saga`.
-#[derive(Args, Clone)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Bookings for each row.
     #[arg(long, default_value_t = 1_000, value_parser = crate::within(1..))]
@@ -115,14 +115,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         ]);
         rows.push(row);
         let point = |loss| {
-            let wrong = Row::of(
-                &Arguments {
-                    loss,
-                    ..arguments.clone()
-                },
-                design,
-            )?
-            .count(End::Wrong);
+            let wrong = Row::of(&Arguments { loss, ..*arguments }, design)?.count(End::Wrong);
             Ok((
                 loss as f64 / 10.0,
                 100.0 * wrong as f64 / arguments.seeds as f64,

@@ -6,7 +6,7 @@ use clocks::Duration;
 use super::WAYS;
 use super::document::Document;
 use super::group::{Group, Step, is_replaced};
-use super::replica::{Dotted, LastWriter, OneVector};
+use super::replica::{Dotted, LastWriter, OneVector, Replica};
 use crate::report::{broken, raw, say};
 use crate::summary::ms;
 
@@ -69,44 +69,32 @@ const SCENES: [Scene; 4] = [
     },
 ];
 
-/// The list, kept in three ways.
-struct Lists {
-    last_writer: Group<LastWriter>,
-    one_vector: Group<OneVector>,
-    dotted: Group<Dotted>,
+/// What one way to keep the list has after a scene.
+struct End {
+    /// On each replica.
+    versions: [Vec<Document>; 2],
+    lost: Document,
 }
 
-impl Lists {
-    fn new() -> Self {
-        Lists {
-            last_writer: Group::new(&AHEAD, &HOMES),
-            one_vector: Group::new(&AHEAD, &HOMES),
-            dotted: Group::new(&AHEAD, &HOMES),
-        }
+/// Plays the first `count` scenes.
+fn play<R: Replica>(count: usize) -> Result<End> {
+    let mut group = Group::<R>::new(&AHEAD, &HOMES);
+    for (number, step) in (0..).zip(SCENES[..count].iter().flat_map(|scene| scene.steps)) {
+        group.step(PAUSE.saturating_mul(number), *step)?;
     }
+    Ok(End {
+        versions: [0, 1].map(|replica| group.versions(replica)),
+        lost: group.lost(),
+    })
+}
 
-    fn step(&mut self, now: Duration, step: Step) -> Result<()> {
-        self.last_writer.step(now, step)?;
-        self.one_vector.step(now, step)?;
-        self.dotted.step(now, step)?;
-        Ok(())
-    }
-
-    fn versions(&self, replica: usize) -> [Vec<Document>; 3] {
-        [
-            self.last_writer.versions(replica),
-            self.one_vector.versions(replica),
-            self.dotted.versions(replica),
-        ]
-    }
-
-    fn lost(&self) -> [Document; 3] {
-        [
-            self.last_writer.lost(),
-            self.one_vector.lost(),
-            self.dotted.lost(),
-        ]
-    }
+/// The same in all three ways.
+fn ends(count: usize) -> Result<[End; 3]> {
+    Ok([
+        play::<LastWriter>(count)?,
+        play::<OneVector>(count)?,
+        play::<Dotted>(count)?,
+    ])
 }
 
 /// Tells it.
@@ -116,17 +104,15 @@ pub(super) fn tell() -> Result<()> {
          Cleo use replica 2. Each user adds to what they saw last, and then sees what is there \
          now."
     );
-    let mut lists = Lists::new();
     let mut now = Duration::ZERO;
     for (number, scene) in (1..).zip(&SCENES) {
         say!("\n{number}. {}\n", scene.title);
         for step in scene.steps {
-            lists.step(now, *step)?;
             say!("  {:>4} s  {}", ms(now.as_millis()), describe(*step));
             now = now.saturating_add(PAUSE);
         }
         say!("");
-        show(&lists);
+        show(ends(number)?.each_ref());
         say!("{}", scene.remark);
     }
     Ok(())
@@ -141,16 +127,16 @@ fn describe(step: Step) -> String {
 }
 
 /// What each replica holds, and what none does.
-fn show(lists: &Lists) {
+fn show(ends: [&End; 3]) {
     row("", WAYS.map(|way| vec![way.into()]));
-    let [first, second] = [0, 1].map(|replica| lists.versions(replica));
+    let [first, second] = [0, 1].map(|replica| ends.map(|end| cell(&end.versions[replica])));
     if first == second {
-        row("both", first.map(|versions| cell(&versions)));
+        row("both", first);
     } else {
-        row("replica 1", first.map(|versions| cell(&versions)));
-        row("replica 2", second.map(|versions| cell(&versions)));
+        row("replica 1", first);
+        row("replica 2", second);
     }
-    row("lost", lists.lost().map(|lost| vec![text(lost)]));
+    row("lost", ends.map(|end| vec![text(end.lost)]));
 }
 
 /// One line for each version.
@@ -199,15 +185,10 @@ mod tests {
     /// What the remarks say.
     #[test]
     fn the_walkthrough_describes_what_happens() {
-        let mut lists = Lists::new();
-        let mut now = Duration::ZERO;
-        let ends = SCENES.map(|scene| {
-            for step in scene.steps {
-                lists.step(now, *step).unwrap();
-                now = now.saturating_add(PAUSE);
-            }
-            let count = lists.versions(1).map(|versions| versions.len());
-            (lists.lost().map(text), count)
+        let ends = [1, 2, 3, 4].map(|scenes| {
+            let ends = ends(scenes).unwrap();
+            let count = ends.each_ref().map(|end| end.versions[1].len());
+            (ends.map(|end| text(end.lost)), count)
         });
         let lost = |by_last_writer: &str| [by_last_writer, "nothing", "nothing"].map(String::from);
         let expected = [
