@@ -5,7 +5,6 @@
 
 use anyhow::Result;
 use clap::{Args, value_parser};
-use proof_kit::random::{Random, Stream};
 
 use super::race::{Estimate, Mined, Referee, SHARE_MAX, Z};
 use crate::chart::{Chart, Line, Scale};
@@ -67,7 +66,6 @@ fn measure(
     percent: u64,
     confirmations: u32,
     attacks: u32,
-    random: &mut Random,
     referee: &mut Referee,
 ) -> Result<Estimate> {
     let deficit_max = HOPELESS.log(percent as f64 / (100 - percent) as f64).ceil() as u32;
@@ -75,7 +73,7 @@ fn measure(
     for _ in 0..attacks {
         let (mut public, mut secret) = (0, 1);
         while public < secret + deficit_max {
-            if random.below(100) < percent {
+            if referee.finds(percent) {
                 secret += 1
             } else {
                 public += 1
@@ -115,10 +113,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
          probability that the merchant's node undoes the payment, from {} attacks for each row.\n",
         arguments.attacks
     );
-    let (mut random, mut referee) = (
-        Random::new(arguments.seed, Stream::Workload),
-        Referee::default(),
-    );
+    let mut referee = Referee::new(arguments.seed);
     let mut table = Table::new([
         "attacker",
         "blocks waited",
@@ -133,13 +128,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             .map(|name| Line::new(format!("{percent} %: {name}"), []));
         let mut enough = None;
         for waited in CONFIRMATIONS {
-            let risk = measure(
-                percent,
-                waited,
-                arguments.attacks,
-                &mut random,
-                &mut referee,
-            )?;
+            let risk = measure(percent, waited, arguments.attacks, &mut referee)?;
             let [exact, nakamoto] = [exact, nakamoto].map(|it| it(percent as f64 / 100.0, waited));
             inside[0] += usize::from(risk.contains(exact));
             inside[1] += usize::from(risk.contains(nakamoto));
@@ -198,7 +187,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 
 #[test]
 fn formulas_and_simulation_give_the_published_values() {
-    let (mut random, mut referee) = (Random::new(1, Stream::Workload), Referee::default());
+    let mut referee = Referee::new(1);
     for (percent, waited, approximate, right) in [
         (10, 1, 0.204_587_3, 0.2),
         (10, 5, 0.000_913_7, 0.001_781_8),
@@ -209,7 +198,7 @@ fn formulas_and_simulation_give_the_published_values() {
         let share = percent as f64 / 100.0;
         assert!((nakamoto(share, waited) - approximate).abs() < 1e-7);
         assert!((exact(share, waited) - right).abs() < 1e-7);
-        let risk = measure(percent, waited, 100_000, &mut random, &mut referee).unwrap();
+        let risk = measure(percent, waited, 100_000, &mut referee).unwrap();
         assert!(risk.contains(right), "{percent} {waited}: {risk:?}");
         assert!(waited == 1 || !risk.contains(approximate), "{risk:?}");
     }

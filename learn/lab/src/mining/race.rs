@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result};
 use chains::Event;
 use chains::work::{Config, Header, Node};
+use proof_kit::random::{Random, Stream};
 
 /// The standard errors on each side of a 99 % confidence interval.
 pub(super) const Z: f64 = 2.576;
@@ -38,16 +39,30 @@ pub(super) struct Outcome {
     pub(super) undone: u32,
 }
 
-/// Gives each distinct race to a new node, and remembers the outcome.
-#[derive(Default)]
-pub(super) struct Referee(BTreeMap<Race, Outcome>);
+/// Makes the draws, gives each distinct race to a new node, and remembers the outcome.
+pub(super) struct Referee {
+    random: Random,
+    outcomes: BTreeMap<Race, Outcome>,
+}
 
 /// Runs of blocks, in the order in which the node hears of them.
 type Race = [(Mined, u32); 3];
 
 impl Referee {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            random: Random::new(seed, Stream::Workload),
+            outcomes: BTreeMap::new(),
+        }
+    }
+
+    /// Whether miners with this percentage of the hash rate find the next block.
+    pub(super) fn finds(&mut self, percent: u64) -> bool {
+        self.random.below(100) < percent
+    }
+
     pub(super) fn decide(&mut self, race: Race) -> Result<Outcome> {
-        if let Some(outcome) = self.0.get(&race) {
+        if let Some(outcome) = self.outcomes.get(&race) {
             return Ok(*outcome);
         }
         let mut node = Node::<1_201>::new(CONFIG)?;
@@ -77,7 +92,7 @@ impl Referee {
             }
         }
         outcome.length = node.head().height as u32;
-        self.0.insert(race, outcome);
+        self.outcomes.insert(race, outcome);
         Ok(outcome)
     }
 }

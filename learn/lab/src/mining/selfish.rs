@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use clap::{Args, value_parser};
-use proof_kit::random::{Random, Stream};
 
 use super::race::{Estimate, Mined, Outcome, Referee, SHARE_MAX, Z};
 use crate::chart::{Chart, Line};
@@ -40,19 +39,19 @@ impl Pool {
         100.0 * won / (1.0 - share * (1.0 + (2.0 - share) * share))
     }
 
-    fn race(self, random: &mut Random, referee: &mut Referee) -> Result<Outcome> {
+    fn race(self, referee: &mut Referee) -> Result<Outcome> {
         let (mut public, mut secret) = (0, 0);
         // The pool publishes when an honest block leaves it a lead of one at most.
         while public == 0 || secret > public + 1 {
-            if random.below(100) < self.share {
+            if referee.finds(self.share) {
                 secret += 1
             } else {
                 public += 1
             }
         }
-        let tie_breaker = if random.below(100) < self.share {
+        let tie_breaker = if referee.finds(self.share) {
             Mined::Attacker
-        } else if random.below(100) < self.gamma {
+        } else if referee.finds(self.gamma) {
             Mined::HonestOnAttacker
         } else {
             Mined::Honest
@@ -65,9 +64,9 @@ impl Pool {
     }
 
     /// Blocks depend on each other and races do not, so the error is that of a ratio over races.
-    fn measure(self, races: u32, random: &mut Random, referee: &mut Referee) -> Result<Estimate> {
+    fn measure(self, races: u32, referee: &mut Referee) -> Result<Estimate> {
         let outcomes: Vec<_> = (0..races)
-            .map(|_| self.race(random, referee))
+            .map(|_| self.race(referee))
             .collect::<Result<_>>()?;
         let blocks = outcomes
             .iter()
@@ -91,10 +90,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
          pool's block. An honest pool's share of the chain would equal its share of the hash rate. Each row has {} races.\n",
         arguments.races
     );
-    let (mut random, mut referee) = (
-        Random::new(arguments.seed, Stream::Workload),
-        Referee::default(),
-    );
+    let mut referee = Referee::new(arguments.seed);
     let mut table = Table::new([
         "gamma, %",
         "hash rate, %",
@@ -109,7 +105,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let mut pays = None;
         for share in SHARES {
             let pool = Pool { share, gamma };
-            let earned = pool.measure(arguments.races, &mut random, &mut referee)?;
+            let earned = pool.measure(arguments.races, &mut referee)?;
             inside += usize::from(earned.contains(pool.exact()));
             pays = pays.or((earned.low > share as f64).then_some(share));
             table.add([
@@ -167,11 +163,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
 
 #[test]
 fn formula_and_simulation_give_the_published_values() {
-    let (mut random, mut referee) = (Random::new(1, Stream::Workload), Referee::default());
+    let mut referee = Referee::new(1);
     for (share, gamma, right) in [(40, 0, 48.4), (40, 50, 52.6), (25, 50, 25.0)] {
         let pool = Pool { share, gamma };
         assert!((pool.exact() - right).abs() < 0.05);
-        let earned = pool.measure(50_000, &mut random, &mut referee).unwrap();
+        let earned = pool.measure(50_000, &mut referee).unwrap();
         assert!(
             earned.contains(right) && earned.high - earned.low < 3.0,
             "{earned:?}"
