@@ -34,6 +34,12 @@ fn fates(play: &Play) -> Vec<&Fate> {
     play.wishes.iter().map(|wish| &wish.fate).collect()
 }
 
+fn are_all_committed(play: &Play) -> bool {
+    fates(play)
+        .iter()
+        .all(|fate| matches!(fate, Fate::Committed(..)))
+}
+
 /// The same entries everywhere, as far as logs go back.
 fn is_one_log(play: &Play) -> bool {
     let logs = (0..play.story.nodes).map(|node| play.group.cells(node));
@@ -107,11 +113,7 @@ fn where_a_link_is_cut_one_leader_stays() {
 fn a_clock_that_runs_away_costs_no_entry() {
     let play = watch("a clock jump", |_| {});
     assert!(told(&play, "jumps an hour ahead"));
-    assert!(
-        fates(&play)
-            .iter()
-            .all(|fate| matches!(fate, Fate::Committed(..)))
-    );
+    assert!(are_all_committed(&play));
     assert!(is_one_log(&play) && play.ended.is_none());
 }
 
@@ -132,11 +134,7 @@ fn a_removed_node_disturbs_nobody() {
 fn a_frozen_leader_stops_leading() {
     let play = watch("a frozen leader", |_| {});
     assert!(told(&play, "is paused") && told(&play, "steps down"));
-    assert!(
-        fates(&play)
-            .iter()
-            .all(|fate| matches!(fate, Fate::Committed(..)))
-    );
+    assert!(are_all_committed(&play));
 }
 
 #[test]
@@ -146,11 +144,7 @@ fn a_planned_handover_takes_no_time() {
         without += u64::from(play.group.leader().is_none()) * 5;
     });
     assert!(without < 500, "{without}");
-    assert!(
-        fates(&play)
-            .iter()
-            .all(|fate| matches!(fate, Fate::Committed(..)))
-    );
+    assert!(are_all_committed(&play));
 }
 
 #[test]
