@@ -3,11 +3,10 @@
 //! Each server works off its queue in order. Requests arrive whether or not earlier ones have been
 //! answered, so the queue of an overloaded server grows until the run ends.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use clap::{Args, value_parser};
+use clap::Args;
 use hashring::balance::{
     Balancer, Caution, InFlight, Least, Outcome, PeakLatency, Policy, Request, RoundRobin,
     SmoothRoundRobin, TwoChoices,
@@ -15,32 +14,29 @@ use hashring::balance::{
 use hashring::{Key, Weighted};
 use simulator::world::random::{Random, Stream};
 
+use crate::agenda::Agenda;
 use crate::chart::{Chart, Line, Scale};
-use crate::paxos::agenda::Agenda;
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, percent};
 
 /// Options of `load-balancing`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The load, as a percentage of what all servers together can do.
-    #[arg(long, default_value_t = 70, value_parser = value_parser!(u64).range(1..=150))]
+    #[arg(long, default_value_t = 70, value_parser = crate::within(1..=150))]
     load: u64,
     /// How many times as long the first server takes.
-    #[arg(long, default_value_t = 4, value_parser = value_parser!(u64).range(1..=100))]
+    #[arg(long, default_value_t = 4, value_parser = crate::within(1..=100))]
     slowdown: u64,
     /// Load balancers, each of which knows only its own requests.
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u64).range(1..=100))]
+    #[arg(long, default_value_t = 1, value_parser = crate::within(1..=100))]
     balancers: u64,
     /// Requests in each run.
-    #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u64).range(100..=10_000_000))]
+    #[arg(long, default_value_t = 10_000, value_parser = crate::within(100..=10_000_000))]
     requests: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-load-balancing.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const SERVERS: usize = 10;
@@ -101,13 +97,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         requests,
         ..
     } = *arguments;
-    say(format_args!(
+    say!(
         "{requests} requests load {SERVERS} servers to {load} % of their capacity (load balancers: \
          {balancers}). A request takes a mean of {} ms, and {} ms on server 1. Only weighted round \
          robin is told so. In the last two columns, server 1 fails every request at once.\n",
         SERVICE / 1_000,
         slowdown * SERVICE / 1_000
-    ));
+    );
     let setting = Setting {
         arguments,
         load,
@@ -136,36 +132,26 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             broken(Caution::NONE)?.first,
             broken(Caution::default())?.first,
         ];
-        let [first, unchecked, checked] =
-            [slow.first, errors[0], errors[1]].map(|it| percent(it, requests));
-        table.add([
-            name.into(),
-            slow.latencies.ms(50),
-            slow.latencies.ms(99),
-            first,
-            unchecked,
-            checked,
-        ]);
+        let times = [50, 99].map(|it| slow.latencies.ms(it));
+        let shares = [slow.first, errors[0], errors[1]].map(|it| percent(it, requests));
+        table.add_row(name, times.iter().chain(&shares));
         rows.push(Row { name, slow, errors });
         let point = |load| {
             let tail = run(Setting { load, ..setting })?.latencies.percentile(99);
             Ok((load as f64, tail as f64 / 1_000.0))
         };
-        let points = [20, 30, 50, 70, 90]
-            .into_iter()
-            .map(point)
-            .collect::<Result<_>>()?;
-        lines.push(Line::new(name, points));
+        lines.push(Line::measured(name, [20, 30, 50, 70, 90], point)?);
     }
     table.print();
     answer(&rows, requests)?;
     let title = format!("Tail latency, with a slowdown of {slowdown} on one of {SERVERS} servers");
-    Chart::new(title, lines)
-        .with_labels("load, % of capacity", "99th percentile of latency, ms")
-        .with_scale(Scale::LogLog)
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    Chart::new(
+        title,
+        ["load, % of capacity", "99th percentile of latency, ms"],
+        lines,
+    )
+    .with_scale(Scale::LogLog)
+    .write()
 }
 
 fn answer(rows: &[Row], requests: u64) -> Result<()> {

@@ -2,7 +2,6 @@
 //! and graceful degradation.
 
 use std::ops::Range;
-use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, value_parser};
@@ -18,7 +17,7 @@ use crate::summary::percent;
 use crate::time;
 
 /// Options of `bulkheads`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The shop's worker threads: 1 to 1,000.
     #[arg(long, default_value_t = 24, value_parser = value_parser!(u16).range(1..=1_000))]
@@ -29,9 +28,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other arrivals.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-bulkheads.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const RUN_MS: u64 = 8_000;
@@ -188,13 +184,13 @@ fn line(name: &str, requests: &[Request]) -> Line {
         let middle = sample[0].at_ms / SAMPLE_MS * SAMPLE_MS + SAMPLE_MS / 2;
         (middle as f64, 100.0 * served as f64 / sample.len() as f64)
     });
-    Line::new(name, points.collect())
+    Line::new(name, points)
 }
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let Range { start, end } = OUTAGE_MS;
-    say(format_args!(
+    say!(
         "A shop gets {REQUESTS_PER_SECOND} requests a second, of {SERVICE_MS} ms each, and refuses those that find its pool of {} busy. \
          Half are checkouts. Half are product pages, whose worker waits up to {} for a recommendation service. That service hangs from \
          {start} ms to {end} ms, and the table counts the requests of that time.\n\n\
@@ -202,7 +198,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
          {PROBE_MS} ms, and stops the calls while it is down. The fallback is a page without recommendations.\n",
         arguments.workers,
         time::text(arguments.timeout)
-    ));
+    );
     let mut table = Table::new([
         "defence",
         "checkouts failed",
@@ -222,21 +218,20 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             let (requests, bad) = run(arguments, defence);
             let tally = Tally::of(&requests);
             table.add([
-                name.into(),
-                percent(tally.checkouts_failed, tally.checkouts),
-                percent(tally.pages_failed, tally.pages),
-                percent(tally.degraded, tally.pages),
-                tally.timeouts.to_string(),
+                &name,
+                &percent(tally.checkouts_failed, tally.checkouts),
+                &percent(tally.pages_failed, tally.pages),
+                &percent(tally.degraded, tally.pages),
+                &tally.timeouts,
             ]);
             lines.push(line(name, &requests));
             (tally, bad)
         });
     table.print();
     let title = "Checkouts and product pages while one dependency hangs";
-    Chart::new(title, lines)
-        .with_labels("time of arrival, ms", "requests served, %")
-        .with_spans(vec![(start as f64, end as f64, "recommendations hang")])
-        .write(&arguments.output)?;
+    Chart::new(title, ["time of arrival, ms", "requests served, %"], lines)
+        .with_spans([(start as f64, end as f64, "recommendations hang")])
+        .write()?;
     let cascade = match (plain.checkouts_failed, bulkhead.checkouts_failed) {
         (0, 0) => "No: a worker was free for every checkout, even without the bulkhead.".into(),
         (without, 0) => format!(
@@ -277,6 +272,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--timeout 30ms: is a short timeout enough for the checkouts?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

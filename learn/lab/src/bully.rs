@@ -5,10 +5,8 @@
 
 mod cluster;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
-use clap::{Args, value_parser};
+use clap::Args;
 use clocks::Duration;
 use coordination_core::election::{Bully, Ring};
 
@@ -19,10 +17,10 @@ use crate::time;
 use cluster::{Cluster, Elector, LIMIT, Split};
 
 /// Options of `bully`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Nodes of the largest cluster.
-    #[arg(long, default_value_t = 16, value_parser = value_parser!(u64).range(4..=64))]
+    #[arg(long, default_value_t = 16, value_parser = crate::within(4..=64))]
     nodes: u64,
     /// One-way latency, which varies by half. A bare number is milliseconds.
     #[arg(long, default_value = "1ms", value_parser = time::millis(0..=1_000))]
@@ -31,14 +29,11 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "100ms", value_parser = time::millis(10..=60_000))]
     timeout: Duration,
     /// Runs for each row.
-    #[arg(long, default_value_t = 20, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(1..))]
     seeds: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-bully.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const NAMES: [&str; 2] = ["bully", "ring"];
@@ -82,7 +77,7 @@ impl Failovers {
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let Arguments { nodes, seed, .. } = *arguments;
-    say(format_args!(
+    say!(
         "In the bully election a node asks all higher nodes, and leads if none answers. In the \
          ring election bids travel from neighbour to neighbour, and the one that returns wins. \
          Messages take {}, and the timeout is {}. Nodes miss their leader after three timeouts; \
@@ -90,7 +85,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         time::text(arguments.latency),
         time::text(arguments.timeout),
         arguments.seeds
-    ));
+    );
     let mut sizes = Vec::from([1, 2, 3, 4].map(|quarters| (nodes * quarters / 4).max(3)));
     sizes.dedup();
     let both = |size| [Failovers::of::<Bully>, Failovers::of::<Ring>].map(|of| of(arguments, size));
@@ -108,13 +103,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         for (size, row) in &rows {
             let (times, messages) = (&row[index].times, row[index].messages());
             let count = messages.map_or("-".into(), |count| count.to_string());
-            table.add([
-                name.into(),
-                size.to_string(),
-                times.count().to_string(),
-                times.ms(50),
-                count,
-            ]);
+            table.add([&name, &size, &times.count(), &times.ms(50), &count]);
             points.extend(messages.map(|count| (*size as f64, count as f64)));
         }
         lines.push(Line::new(name, points));
@@ -124,9 +113,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         Cluster::<Bully>::new(arguments, nodes, seed).partition(),
         Cluster::<Ring>::new(arguments, nodes, seed).partition(),
     ];
-    say(format_args!(
-        "\nOne run in which a partition halves the {nodes} nodes"
-    ));
+    say!("\nOne run in which a partition halves the {nodes} nodes");
     let mut table = Table::new([
         "election",
         "leaders",
@@ -134,18 +121,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "leaders after healing",
     ]);
     for (name, split) in NAMES.into_iter().zip(&splits) {
-        let [leaders, admitted, after] =
-            [split.leaders, split.admitted, split.after].map(|it| it.to_string());
-        table.add([name.into(), leaders, admitted, after]);
+        table.add_row(name, [split.leaders, split.admitted, split.after]);
     }
     table.print();
     answer(nodes, &rows[rows.len() - 1].1, &splits);
     let title = "Messages from a leader's crash until all nodes know its successor";
-    Chart::new(title, lines)
-        .with_labels("nodes", "messages, median")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    Chart::new(title, ["nodes", "messages, median"], lines).write()
 }
 
 fn answer(nodes: u64, failovers: &[Failovers; 2], [bully, ring]: &[Split; 2]) {

@@ -8,8 +8,6 @@
 mod consistent;
 mod workload;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -17,23 +15,20 @@ use clocks::Duration;
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms};
-use workload::{End, Log, Operation, Phase};
+use workload::{End, Log, Phase, Request};
 
 use crate::eventual::{Eventual, GOSSIP};
 use crate::time;
 
 /// Options of `cap`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Chooses the history.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Nodes: 3 to 7, of which the largest minority is cut off.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=7))]
+    #[arg(long, default_value_t = 5, value_parser = crate::within(3..=7))]
     hosts: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-cap.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// One step of the experiment, in which each client may ask once.
@@ -44,43 +39,37 @@ const LATENCY: (Duration, Duration) = (Duration::from_micros(500), Duration::fro
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let hosts = arguments.hosts as usize;
     let minority: Vec<_> = (0..(hosts - 1) / 2).collect();
-    say(format_args!(
+    say!(
         "{hosts} nodes have a client each. After 1 s a partition cuts off {} of them for 2 s. Then \
          the clients pause for 500 ms while the replicas converge. After that they only read, to \
          see which writes survived, so they send half as many requests.\n",
         minority.len()
-    ));
+    );
     let (quorum, is_kept) = consistent::run(hosts, &minority, arguments.seed)?;
     let (at_once, gone, level) = eventual(hosts, &minority, arguments.seed);
     table("Through a quorum (Raft)", &quorum, &minority);
     let lost = quorum.answered_writes() - is_kept;
-    say(format_args!(
-        "writes that were answered and are not in the log of every node: {lost}\n"
-    ));
+    say!("writes that were answered and are not in the log of every node: {lost}\n");
     table(
         "Eventually consistent (local answers, anti-entropy, last writer wins)",
         &at_once,
         &minority,
     );
-    say(format_args!(
+    say!(
         "all nodes say the same {} ms after the cut has healed\n\
          writes that were answered during the cut and gone after it: {gone}",
         level.as_millis()
-    ));
+    );
     ensure!(
         is_kept == quorum.answered_writes(),
         "an answered write is lost"
     );
-    let of_minority = |log: &Log, is: &dyn Fn(&workload::Ended) -> bool| {
-        let ends = log.ends();
-        let ends = ends.filter(|end| end.phase == Phase::Cut && minority.contains(&end.client));
-        ends.filter(|end| is(end)).count()
-    };
-    let refused = of_minority(&quorum, &|end| !end.end.is_answer());
-    let asked = of_minority(&quorum, &|_| true);
-    let stale = of_minority(&at_once, &|end| at_once.is_stale(end));
-    let read = of_minority(&at_once, &|end| matches!(end.end, End::Read(_)));
-    let wrong = quorum.ends().filter(|end| quorum.is_stale(end)).count();
+    let is_apart = |it: &Request| it.phase == Phase::Cut && minority.contains(&it.client);
+    let refused = quorum.count(|it| is_apart(it) && !it.is_answered());
+    let asked = quorum.count(is_apart);
+    let stale = at_once.count(|it| is_apart(it) && at_once.is_stale(it));
+    let read = at_once.count(|it| is_apart(it) && it.value.is_none());
+    let wrong = quorum.count(|it| quorum.is_stale(it));
     conclude(
         [
             (
@@ -105,22 +94,17 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--seed 2: which of these numbers change, and which cannot?",
         ],
     );
-    say("\nThe same with real processes, and with conflicts kept instead of lost:");
-    say("  cargo run --release --bin mesh -- demo");
-    draw(arguments, &quorum, &at_once)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    say!("\nThe same with real processes, and with conflicts kept instead of lost:");
+    say!("  cargo run --release --bin mesh -- demo");
+    draw(arguments, &quorum, &at_once)
 }
 
 /// The trade of latency against consistency, before the partition.
 fn before(quorum: &Log, eventual: &Log) -> String {
     let [(fresh, slow), (stale, fast)] = [quorum, eventual].map(|log| {
-        let ends = || {
-            log.ends()
-                .filter(|it| it.phase == Phase::Before && it.end.is_answer())
-        };
-        let times = Summary::of_times(ends().map(|end| end.ended.saturating_sub(end.began)));
-        (ends().filter(|end| log.is_stale(end)).count(), times.ms(50))
+        let is_before = |it: &Request| it.phase == Phase::Before;
+        let stale = log.count(|it| is_before(it) && log.is_stale(it));
+        (stale, latencies(log, is_before).ms(50))
     });
     format!(
         "Before it, Raft answered in {slow} ms with {fresh} stale reads. The eventual store, which \
@@ -133,6 +117,12 @@ fn before(quorum: &Log, eventual: &Log) -> String {
     )
 }
 
+/// How long those of these requests took that were answered.
+fn latencies(log: &Log, is: impl Fn(&Request) -> bool) -> Summary {
+    let answered = log.ends().filter(|it| is(it) && it.is_answered());
+    Summary::of_times(answered.map(|it| it.ended.saturating_sub(it.began)))
+}
+
 /// The workload on nodes that answer alone, how many answered writes the merge took away, and how long it took.
 fn eventual(hosts: usize, minority: &[usize], seed: u64) -> (Log, usize, Duration) {
     let mut group = Eventual::new(hosts, LATENCY, seed);
@@ -143,18 +133,16 @@ fn eventual(hosts: usize, minority: &[usize], seed: u64) -> (Log, usize, Duratio
             Phase::Cut => group.split(minority),
             Phase::Before | Phase::Healing | Phase::After => group.split(&[]),
         }
-        for (client, operation) in log.ask(phase) {
-            match operation {
-                Operation::Write { key, value } => {
-                    let stamp = group.write(client, key, value);
-                    log.stamps.insert(value, stamp);
-                    log.end(client, now, now, phase, operation, End::Written);
+        for mut request in log.ask(now, phase) {
+            let Request { client, key, .. } = request;
+            let end = match request.value {
+                Some(value) => {
+                    request.stamp = Some(group.write(client, key, value));
+                    End::Written
                 }
-                Operation::Read { key } => {
-                    let value = group.read(client, key);
-                    log.end(client, now, now, phase, operation, End::Read(value));
-                }
-            }
+                None => End::Read(group.read(client, key)),
+            };
+            log.end(request, now, end);
         }
         group.advance(STEP);
         if phase == Phase::Healing && group.is_level() {
@@ -166,7 +154,7 @@ fn eventual(hosts: usize, minority: &[usize], seed: u64) -> (Log, usize, Duratio
 }
 
 fn table(name: &str, log: &Log, minority: &[usize]) {
-    say(name);
+    say!("{name}");
     let head = [
         "when, where",
         "asked",
@@ -177,27 +165,23 @@ fn table(name: &str, log: &Log, minority: &[usize]) {
         "ms (median)",
     ];
     let mut table = Table::new(head);
-    for phase in [Phase::Before, Phase::Cut, Phase::After] {
-        for is_minority in [false, true] {
-            let ends = log
-                .ends()
-                .filter(|end| end.phase == phase && minority.contains(&end.client) == is_minority);
-            let ends: Vec<_> = ends.collect();
-            let count = |is: fn(&End) -> bool| ends.iter().filter(|end| is(&end.end)).count();
-            let answered = ends.iter().filter(|end| end.end.is_answer());
-            let times = Summary::of_times(answered.map(|end| end.ended.saturating_sub(end.began)));
-            let side = if is_minority { "minority" } else { "majority" };
+    for (phase, when) in [
+        (Phase::Before, "before"),
+        (Phase::Cut, "during"),
+        (Phase::After, "after"),
+    ] {
+        for (is_minority, side) in [(false, "majority"), (true, "minority")] {
+            let is =
+                |it: &Request| it.phase == phase && minority.contains(&it.client) == is_minority;
+            let times = latencies(log, is);
             table.add([
-                format!("{}, {side}", phase.name()),
-                ends.len().to_string(),
-                count(End::is_answer).to_string(),
-                count(|end| *end == End::Refused).to_string(),
-                count(|end| *end == End::NoAnswer).to_string(),
-                ends.iter()
-                    .filter(|end| log.is_stale(end))
-                    .count()
-                    .to_string(),
-                ms(times.median()),
+                &format!("{when} the cut, {side}"),
+                &log.count(is),
+                &times.count(),
+                &log.count(|it| is(it) && it.end == End::Refused),
+                &log.count(|it| is(it) && it.end == End::NoAnswer),
+                &log.count(|it| is(it) && log.is_stale(it)),
+                &ms(times.median()),
             ]);
         }
     }
@@ -207,23 +191,12 @@ fn table(name: &str, log: &Log, minority: &[usize]) {
 /// What is refused or not answered, and what is stale, over time.
 fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
     let bins = workload::END.as_micros() / BIN.as_micros();
-    let line = |name: &str, log: &Log, is: &dyn Fn(&workload::Ended) -> bool| {
-        let mut counts = vec![0_u32; bins as usize];
-        for end in log.ends().filter(|end| is(end)) {
-            if let Some(count) = counts.get_mut((end.began.as_micros() / BIN.as_micros()) as usize)
-            {
-                *count += 1;
-            }
-        }
-        let at = |bin: usize| (bin as f64 + 0.5) * time::in_ms(BIN);
-        Line {
-            name: name.into(),
-            points: counts
-                .into_iter()
-                .enumerate()
-                .map(|(bin, count)| (at(bin), f64::from(count)))
-                .collect(),
-        }
+    let line = |name: &str, log: &Log, is: &dyn Fn(&Request) -> bool| {
+        let point = |bin| {
+            let count = log.count(|it| it.began.as_micros() / BIN.as_micros() == bin && is(it));
+            ((bin as f64 + 0.5) * time::in_ms(BIN), count as f64)
+        };
+        Line::new(name, (0..bins).map(point))
     };
     let [cut, healed, resumed, end] = [
         workload::CUT.0,
@@ -236,25 +209,24 @@ fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
         "{} nodes under a partition: refuse, or answer with what may be old",
         arguments.hosts
     );
-    let spans = vec![
+    let spans = [
         (cut, healed, "partition"),
         (healed, resumed, "clients pause"),
         (resumed, end, "clients only read"),
     ];
-    let lines = vec![
-        line("quorum: answered", quorum, &|end| end.end.is_answer()),
+    let lines = [
+        line("quorum: answered", quorum, &|end| end.is_answered()),
         line("quorum: refused, or no answer", quorum, &|end| {
-            !end.end.is_answer()
+            !end.is_answered()
         }),
-        line("eventual: answered", at_once, &|end| end.end.is_answer()),
+        line("eventual: answered", at_once, &|end| end.is_answered()),
         line("eventual: stale reads", at_once, &|end| {
             at_once.is_stale(end)
         }),
     ];
-    Chart::new(title, lines)
-        .with_labels("time, ms", "requests in 100 ms")
+    Chart::new(title, ["time, ms", "requests in 100 ms"], lines)
         .with_spans(spans)
-        .write(&arguments.output)
+        .write()
 }
 
 const BIN: Duration = Duration::from_millis(100);
@@ -263,12 +235,7 @@ const BIN: Duration = Duration::from_millis(100);
 mod tests {
     use super::*;
 
-    fn count(
-        log: &Log,
-        phase: Phase,
-        side: &[usize],
-        is: impl Fn(&workload::Ended) -> bool,
-    ) -> usize {
+    fn count(log: &Log, phase: Phase, side: &[usize], is: impl Fn(&Request) -> bool) -> usize {
         let ends = log
             .ends()
             .filter(|end| end.phase == phase && side.contains(&end.client));
@@ -281,8 +248,8 @@ mod tests {
             let (log, kept) = consistent::run(5, &[0, 1], seed).unwrap();
             assert_eq!(log.ends().filter(|end| log.is_stale(end)).count(), 0);
             assert_eq!(kept, log.answered_writes());
-            assert!(count(&log, Phase::Cut, &[0, 1], |end| !end.end.is_answer()) > 100);
-            assert!(count(&log, Phase::Cut, &[2, 3, 4], |end| end.end.is_answer()) > 100);
+            assert!(count(&log, Phase::Cut, &[0, 1], |end| !end.is_answered()) > 100);
+            assert!(count(&log, Phase::Cut, &[2, 3, 4], |end| end.is_answered()) > 100);
         }
     }
 
@@ -295,7 +262,7 @@ mod tests {
                 log.ends()
                     .all(|end| end.phase != Phase::After || !log.is_stale(end))
             );
-            assert!(log.ends().all(|end| end.end.is_answer()));
+            assert!(log.ends().all(|end| end.is_answered()));
             assert!(count(&log, Phase::Cut, &[0, 1, 2, 3, 4], |end| log.is_stale(end)) > 50);
             assert!(gone > 0);
         }

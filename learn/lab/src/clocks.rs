@@ -9,7 +9,7 @@ mod picture;
 mod world;
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -17,25 +17,25 @@ use clocks::trace::{Event, History};
 use clocks::vector::Dense;
 use clocks::{Canonical, Causality, hybrid, lamport};
 
-use crate::report::{Table, conclude, raw, say};
+use crate::report::{self, Table, conclude, raw, say};
 use crate::summary::{Summary, ms, percent};
 use judge::Tally;
 use world::{Happened, Setting};
 
 /// Options of `clocks`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Processes of the history that is shown: 3 to 7.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=7))]
+    #[arg(long, default_value_t = 3, value_parser = crate::within(3..=7))]
     processes: u64,
     /// Its events: 2 to 200.
-    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(2..=200))]
+    #[arg(long, default_value_t = 16, value_parser = crate::within(2..=200))]
     events: u64,
     /// The percentage of a process's own events that send a message.
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 50, value_parser = crate::within(0..=100))]
     messages: u64,
     /// The maximum drift of the physical clocks, in ppm. They were synchronised an hour ago.
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=5_000))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(0..=5_000))]
     drift: u64,
     /// Another seed gives another history.
     #[arg(long, default_value_t = 8)]
@@ -44,13 +44,11 @@ pub(crate) struct Arguments {
     #[arg(long)]
     event: Option<usize>,
     /// Histories for each row of the tables.
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 50, value_parser = crate::within(1..))]
     stories: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-clocks.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
     /// Where a log for ShiViz goes.
-    #[arg(long)]
+    // The help lists it after `--output`, which is added last.
+    #[arg(long, display_order = 100)]
     log: Option<PathBuf>,
 }
 
@@ -119,24 +117,24 @@ fn show<const N: usize>(arguments: &Arguments) -> Result<Tally> {
     tally.judge(&events)?;
     let chosen = arguments.event.unwrap_or_else(|| telling(&events));
     ensure!(chosen < events.len(), "there is no event {chosen}");
-    say(format_args!(
+    say!(
         "{N} processes, {} events; physical clocks drift by up to {} ppm and were right an hour ago\n",
         events.len(),
         arguments.drift
-    ));
+    );
     table(&events);
     let names = ["p0", "p1", "p2", "p3", "p4", "p5", "p6"];
     let names = std::array::from_fn::<_, N, _>(|process| names[process]);
     let history = History::new(names, &events);
     raw(format_args!("\n{}", history.text()));
-    write(&arguments.output, &picture::stamped(names, &events, chosen))?;
-    say(format_args!(
+    write(report::picture(), &picture::stamped(names, &events, chosen))?;
+    say!(
         "picture: {}, around event {chosen}",
-        arguments.output.display()
-    ));
+        report::picture().display()
+    );
     if let Some(path) = &arguments.log {
         write(path, &history.shiviz().to_string())?;
-        say(format_args!("log for ShiViz: {}", path.display()));
+        say!("log for ShiViz: {}", path.display());
     }
     Ok(tally)
 }
@@ -153,7 +151,7 @@ fn telling<const N: usize>(events: &[Event<Happened, N>]) -> usize {
         .map_or(0, |(place, _)| place)
 }
 
-fn write(path: &PathBuf, text: &str) -> Result<()> {
+fn write(path: &Path, text: &str) -> Result<()> {
     fs::write(path, text).with_context(|| path.display().to_string())
 }
 
@@ -178,8 +176,7 @@ fn table<const N: usize>(events: &[Event<Happened, N>]) {
                 _ => run[0].to_string(),
             })
             .collect();
-        let counters = event.stamp.counters();
-        let vector: Vec<_> = counters.iter().map(ToString::to_string).collect();
+        let vector = event.stamp.counters().map(|count| count.to_string());
         let Happened {
             physical,
             lamport,
@@ -187,16 +184,16 @@ fn table<const N: usize>(events: &[Event<Happened, N>]) {
             ..
         } = &event.what;
         table.add([
-            format!("{place:>2} p{} {}", event.process, event.what),
-            lamport.to_string(),
-            vector.join(" "),
-            seconds(physical.as_micros()),
-            format!(
+            &format!("{place:>2} p{} {}", event.process, event.what),
+            &lamport,
+            &vector.join(" "),
+            &seconds(physical.as_micros()),
+            &format!(
                 "{}+{}",
                 seconds(hybrid.wall().as_micros()),
                 hybrid.logical()
             ),
-            runs.join(" "),
+            &runs.join(" "),
         ]);
     }
     table.print();
@@ -223,12 +220,12 @@ fn tally<const N: usize>(arguments: &Arguments, messages: u64, drift: u64) -> Re
 
 /// What more processes and more messages do.
 fn sweep_messages(arguments: &Arguments) -> Result<Tally> {
-    say(format_args!(
+    say!(
         "\n{} histories of {EVENTS} events for each line. Lamport stamps take {} bytes, hybrid ones {}\n",
         arguments.stories,
         <lamport::Stamp<u8>>::LEN_MAX,
         <hybrid::Stamp<u8>>::LEN_MAX,
-    ));
+    );
     let mut table = Table::new([
         "processes",
         "messages",
@@ -245,11 +242,11 @@ fn sweep_messages(arguments: &Arguments) -> Result<Tally> {
                 _ => (tally::<7>(arguments, messages, 0)?, Dense::<7>::LEN_MAX),
             };
             table.add([
-                processes.to_string(),
-                format!("{messages} %"),
-                percent(tally.concurrent, tally.pairs),
-                percent(tally.invented, tally.concurrent),
-                vector.to_string(),
+                &processes,
+                &format!("{messages} %"),
+                &percent(tally.concurrent, tally.pairs),
+                &percent(tally.invented, tally.concurrent),
+                &vector,
             ]);
             all.pairs += tally.pairs;
             all.concurrent += tally.concurrent;
@@ -262,7 +259,7 @@ fn sweep_messages(arguments: &Arguments) -> Result<Tally> {
 
 /// What drifting clocks do; of the messages and the inverted ones only those with the largest drift.
 fn sweep_drift(arguments: &Arguments) -> Result<Tally> {
-    say("");
+    say!("");
     let mut table = Table::new([
         "drift, ppm",
         "apart after an hour, ms",
@@ -281,11 +278,11 @@ fn sweep_drift(arguments: &Arguments) -> Result<Tally> {
             "hybrid: further ahead than clocks differ"
         );
         table.add([
-            drift.to_string(),
-            ms(apart),
-            percent(tally.inverted, tally.messages),
-            ms(ahead.median()),
-            ms(ahead.max()),
+            &drift,
+            &ms(apart),
+            &percent(tally.inverted, tally.messages),
+            &ms(ahead.median()),
+            &ms(ahead.max()),
         ]);
         pairs += tally.pairs;
         last = tally;

@@ -7,8 +7,6 @@
 
 mod banks;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use banks::{Outcome, Protocol, Trouble, pay};
 use clap::Args;
@@ -20,10 +18,10 @@ use crate::summary::{Summary, ms, seeds};
 use crate::time;
 
 /// Options of `commit`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Payments for each row.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 500, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
@@ -34,9 +32,6 @@ pub(crate) struct Arguments {
     /// For how long the coordinator is down, or a link cut. A bare number is milliseconds.
     #[arg(long, default_value = "1s", value_parser = time::millis(1..=60_000))]
     away: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-commit.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const PROTOCOLS: [(Protocol, &str); 3] = [
@@ -53,12 +48,12 @@ const TROUBLES: [(Trouble, &str); 3] = [
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "Two banks take part in a payment, {} times. Messages take up to {}. A fault begins in the first 15 ms, and lasts {}.\n",
         arguments.seeds,
         time::text(arguments.latency),
         time::text(arguments.away)
-    ));
+    );
     let mut table = Table::new([
         "",
         "committed, %",
@@ -83,28 +78,24 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 _ => ms(micros),
             };
             table.add([
-                format!("{what}: {name}"),
-                (committed.count() * 100 / payments.len()).to_string(),
-                split.to_string(),
-                time(times.median()),
-                time(times.max()),
+                &format!("{what}: {name}"),
+                &(committed.count() * 100 / payments.len()),
+                &split,
+                &time(times.median()),
+                &time(times.max()),
             ]);
             ensure!(
                 split == 0 || protocol == Protocol::ThreePhase,
                 "{name} has split a payment"
             );
-            rows.push((payments, times, split));
+            rows.push(payments);
         }
     }
     table.print();
-    let [_, faultless, _, two_phase, three_phase, paxos, _, cut, _] = &rows[..] else {
-        return Ok(());
-    };
-    let slow = |row: &(Vec<Outcome>, Summary, usize)| {
-        let half = arguments.away.saturating_div(2);
-        row.0.iter().filter(|payment| payment.time >= half).count()
-    };
-    let failed = faultless.0.iter().filter(|it| !it.is_committed()).count();
+    let [faultless, two_phase, three_phase, paxos, cut] = [1, 3, 4, 5, 7].map(|row| &rows[row][..]);
+    let half = arguments.away.saturating_div(2);
+    let slow = |row: &[Outcome]| row.iter().filter(|it| it.time >= half).count();
+    let failed = faultless.iter().filter(|it| !it.is_committed()).count();
     conclude(
         [
             (
@@ -128,7 +119,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                     "When a member was cut off, {} payments were committed at one bank and aborted \
                      at the other. The other protocols split none. Without a fault, it failed to \
                      commit {failed} payments.{}",
-                    cut.2,
+                    cut.iter().filter(|it| it.is_split()).count(),
                     only_if(failed > 0, " It takes a slow member for a crashed one.")
                 ),
             ),
@@ -138,36 +129,28 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--latency 80ms: members wait 50 ms for an answer. What do late answers cause?",
         ],
     );
-    draw(
-        arguments,
-        [two_phase, three_phase, paxos].map(|row| &row.0[..]),
-    )?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    draw(arguments, [two_phase, three_phase, paxos])
 }
 
 /// How many payments are in doubt, after so much time.
 fn draw(arguments: &Arguments, payments: [&[Outcome]; 3]) -> Result<()> {
     let end = arguments.away.as_micros() * 6 / 5;
-    let line = |((_, name), payments): (&(Protocol, &str), &[Outcome])| Line {
-        name: (*name).into(),
-        points: (0..=100)
-            .map(|step| {
-                let at = Duration::from_micros(end * step / 100);
-                let open = payments.iter().filter(|payment| payment.time > at).count();
-                (time::in_ms(at), open as f64 * 100.0 / payments.len() as f64)
-            })
-            .collect(),
+    let line = |((_, name), payments): ((Protocol, &str), &[Outcome])| {
+        let point = |step| {
+            let at = Duration::from_micros(end * step / 100);
+            let open = payments.iter().filter(|payment| payment.time > at).count();
+            (time::in_ms(at), open as f64 * 100.0 / payments.len() as f64)
+        };
+        Line::new(name, (0..=100).map(point))
     };
-    let lines = PROTOCOLS.iter().zip(payments).map(line).collect();
-    Chart::new("A payment, and its coordinator is gone", lines)
-        .with_labels("time since the payment began, ms", "undecided payments, %")
-        .with_spans(vec![(
-            0.0,
-            time::in_ms(arguments.away),
-            "the coordinator is gone",
-        )])
-        .write(&arguments.output)
+    let lines = PROTOCOLS.into_iter().zip(payments).map(line);
+    Chart::new(
+        "A payment, and its coordinator is gone",
+        ["time since the payment began, ms", "undecided payments, %"],
+        lines,
+    )
+    .with_spans([(0.0, time::in_ms(arguments.away), "the coordinator is gone")])
+    .write()
 }
 
 #[cfg(test)]

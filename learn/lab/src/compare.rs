@@ -4,26 +4,26 @@
 //! Clients continuously submit commands to any node that believes it is leader, so a gap between
 //! two decisions is caused by the protocol alone.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, bail};
 use clap::Args;
 use clocks::Duration;
-use simulator::stage::{self, Stage};
+use simulator::stage::Stage;
 use simulator::world::stats::Count;
 
 use crate::chart::{Chart, Line};
+use crate::paxos::failures::Election;
 use crate::paxos::group::{self, Group};
 use crate::paxos::network::Links;
+use crate::raft;
 use crate::report::{Table, conclude, say};
 use crate::summary::{Summary, ms, seeds};
 use crate::time;
 
 /// Options of `compare`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Clusters of each protocol for each fault.
-    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
@@ -34,9 +34,6 @@ pub(crate) struct Arguments {
     /// Raft's shortest election timeout, and a Paxos election round. A bare number is milliseconds.
     #[arg(long, default_value = "100ms", value_parser = time::millis(100..=5_000))]
     timeout: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-compare.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Clients ask this often, in microseconds.
@@ -46,7 +43,7 @@ const ASK: u64 = 10_000;
 const SPAN: u64 = 20;
 
 /// What befalls a group. All five nodes are up before it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Debug)]
 enum Trouble {
     Nothing,
     Crash,
@@ -67,8 +64,6 @@ const TROUBLES: [(Trouble, &str); 4] = [
 
 /// A group of either kind. Times are microseconds.
 trait Log: Sized {
-    const NAME: &'static str;
-
     /// A group that has a leader.
     fn settled(arguments: &Arguments, seed: u64) -> Result<Self>;
     fn now(&self) -> u64;
@@ -84,22 +79,11 @@ trait Log: Sized {
 }
 
 impl Log for Stage {
-    const NAME: &'static str = "Raft";
-
     fn settled(arguments: &Arguments, seed: u64) -> Result<Self> {
-        let latency = arguments.latency;
-        let timeout = arguments.timeout;
-        let write = Duration::from_micros(WRITE);
-        let setting = stage::Setting {
-            hosts: NODES,
-            latency: (
-                latency.saturating_div(2),
-                latency.saturating_mul(3).saturating_div(2),
-            ),
-            election_timeout: (timeout, timeout.saturating_mul(2)),
-            heartbeat: timeout.saturating_div(4),
-            write: (write, write),
-        };
+        let latency =
+            [1, 3].map(|halves| arguments.latency.saturating_mul(halves).saturating_div(2));
+        let mut setting = raft::setting(NODES, latency.into(), arguments.timeout);
+        setting.write = [Duration::from_micros(WRITE); 2].into();
         Ok(Stage::settled(setting, seed)?)
     }
 
@@ -146,8 +130,6 @@ impl Log for Stage {
 const WRITE: u64 = 1_000;
 
 impl Log for Group {
-    const NAME: &'static str = "Paxos";
-
     fn settled(arguments: &Arguments, seed: u64) -> Result<Self> {
         let setting = group::Setting {
             nodes: NODES,
@@ -172,7 +154,7 @@ impl Log for Group {
     }
 
     fn leads(&self, at: usize) -> bool {
-        Group::leads(self, at)
+        Election::leads(self, at)
     }
 
     fn propose(&mut self, at: usize) -> Result<()> {
@@ -270,13 +252,13 @@ impl Course {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "Five nodes keep a log, and clients ask for {} decisions a second. Then the leader crashes; or it and another node lose each \
          other; or only one node, which does not lead, still reaches the others. {} groups for each line, for {} ms each\n",
         1_000_000 / ASK,
         arguments.seeds,
         time::in_ms(arguments.timeout.saturating_mul(SPAN))
-    ));
+    );
     let mut table = Table::new([
         "fault",
         "log by",
@@ -290,8 +272,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let mut pauses = Vec::new();
     for (trouble, name) in TROUBLES {
         let both = [
-            (Stage::NAME, Course::all::<Stage>(arguments, trouble)?),
-            (Group::NAME, Course::all::<Group>(arguments, trouble)?),
+            ("Raft", Course::all::<Stage>(arguments, trouble)?),
+            ("Paxos", Course::all::<Group>(arguments, trouble)?),
         ];
         let meanings = ["an election timeout from", "several election rounds of"];
         for ((by, courses), meaning) in both.into_iter().zip(meanings) {
@@ -301,21 +283,21 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             let messages = summary(|course| course.messages);
             let each = messages.median() as f64 / decisions.median().max(1) as f64;
             table.add([
-                name.into(),
-                by.into(),
-                ms(pause.median()),
-                ms(pause.max()),
-                summary(|course| course.leaders).median().to_string(),
-                decisions.median().to_string(),
-                format!("{each:.1}"),
+                &name,
+                &by,
+                &ms(pause.median()),
+                &ms(pause.max()),
+                &summary(|course| course.leaders).median(),
+                &decisions.median(),
+                &format!("{each:.1}"),
             ]);
-            pauses.push((trouble, pause.median(), each));
+            pauses.push((pause.median(), each));
             if let (Trouble::Crash, Some(course)) = (trouble, courses.first()) {
                 let points = course.decisions.iter();
                 let points = points.map(|(at, count)| (*at as f64 / 1_000.0, *count as f64));
                 lines.push(Line::new(
                     format!("{by}: {meaning} {}", time::text(arguments.timeout)),
-                    points.collect(),
+                    points,
                 ));
             }
         }
@@ -323,19 +305,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     table.print();
     answer(arguments, &pauses);
     let title = "After a leader crash: the pause follows from the timeout settings";
-    Chart::new(title, lines)
-        .with_labels("ms since the crash", "decisions")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    Chart::new(title, ["ms since the crash", "decisions"], lines).write()
 }
 
-/// What the lines say: trouble, pause and messages for each decision, Raft before Paxos.
-fn answer(arguments: &Arguments, lines: &[(Trouble, u64, f64)]) {
-    let of = |trouble| {
-        let mut found = lines.iter().filter(|line| line.0 == trouble);
-        [found.next(), found.next()].map(|line| line.map_or((0, 0.0), |line| (line.1, line.2)))
-    };
+/// What the lines say: the pause, and the messages for each decision, Raft before Paxos.
+fn answer(arguments: &Arguments, lines: &[(u64, f64)]) {
+    let of = |trouble: Trouble| [0, 1].map(|log| lines[2 * trouble as usize + log]);
     let pauses = of(Trouble::Crash).map(|line| line.0);
     let [timeouts, rounds] = pauses.map(|it| it as f64 / arguments.timeout.as_micros() as f64);
     let [(_, raft), (_, paxos)] = of(Trouble::Nothing);
@@ -385,7 +360,6 @@ mod tests {
             seed: 1,
             latency: Duration::from_millis(1),
             timeout: Duration::from_millis(100),
-            output: PathBuf::new(),
         };
         Course::all::<L>(&arguments, trouble).unwrap()
     }

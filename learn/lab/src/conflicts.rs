@@ -13,8 +13,6 @@ mod replica;
 mod runs;
 mod walkthrough;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -25,13 +23,13 @@ use crate::summary::{ms, percent};
 use crate::time;
 use document::Document;
 use replica::{Dotted, LastWriter, OneVector, Replica};
-use runs::{Setting, Tally, measure};
+use runs::{Tally, measure};
 
 /// Options of `conflicts`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Random histories.
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
@@ -45,9 +43,6 @@ pub(crate) struct Arguments {
     /// The longest time from reading the document to saving it. A bare number is milliseconds.
     #[arg(long, default_value = "4s", value_parser = time::millis(0..=3_600_000))]
     typing: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-conflicts.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Other clocks that the last writer is tried with, in milliseconds.
@@ -66,30 +61,23 @@ const IGNORED: &str = "lost to a version that their author had read";
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     walkthrough::tell()?;
-    let setting = Setting {
-        seeds: arguments.seeds,
-        seed: arguments.seed,
-        edits: arguments.edits,
-        skew: arguments.skew,
-        typing: arguments.typing,
-    };
-    let last_writer = measure::<LastWriter>(&setting)?;
-    let one_vector = measure::<OneVector>(&setting)?;
-    let dotted = measure::<Dotted>(&setting)?;
-    say(format_args!(
+    let last_writer = measure::<LastWriter>(arguments)?;
+    let one_vector = measure::<OneVector>(arguments)?;
+    let dotted = measure::<Dotted>(arguments)?;
+    say!(
         "\n{} histories of {} edits, one a second, by 6 people at 3 replicas. One replica is cut off for the middle third. Clocks \
          are up to {} ms apart.\n",
         arguments.seeds,
         arguments.edits,
         time::in_ms(arguments.skew)
-    ));
+    );
     table([&last_writer, &one_vector, &dotted]);
-    by_skew(&setting)?;
+    by_skew(arguments)?;
     ensure!(
         dotted.lost == 0 && dotted.false_conflicts == 0,
         "dotted version vectors lost an edit or showed a false conflict"
     );
-    draw(arguments, &setting, [&last_writer, &one_vector, &dotted])?;
+    draw(arguments, [&last_writer, &one_vector, &dotted])?;
     conclude(
         [
             (
@@ -119,21 +107,20 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--typing 0: what remains if each edit is saved right after its read?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
 /// What the last writer loses by clocks that are less or more wrong.
-fn by_skew(setting: &Setting) -> Result<()> {
-    say("\nThe last writer, by how far the clocks are apart");
+fn by_skew(setting: &Arguments) -> Result<()> {
+    say!("\nThe last writer, by how far the clocks are apart");
     let mut table = Table::new(["clocks apart by up to", LOST, IGNORED]);
     for skew in SKEWS {
         let skew = Duration::from_millis(skew);
-        let tally = measure::<LastWriter>(&Setting { skew, ..*setting })?;
+        let tally = measure::<LastWriter>(&Arguments { skew, ..*setting })?;
         table.add([
-            format!("{} s", ms(skew.as_millis())),
-            percent(tally.lost, tally.edits),
-            percent(tally.ignored, tally.edits),
+            &format!("{} s", ms(skew.as_millis())),
+            &percent(tally.lost, tally.edits),
+            &percent(tally.ignored, tally.edits),
         ]);
     }
     table.print();
@@ -143,20 +130,16 @@ fn by_skew(setting: &Setting) -> Result<()> {
 fn table(tallies: [&Tally; 3]) {
     let [one, two, three] = WAYS;
     let mut table = Table::new(["", one, two, three]);
-    let mut row = |name: &str, cells: [String; 3]| {
-        let [a, b, c] = cells;
-        table.add([name.into(), a, b, c]);
-    };
     let of_edits = |pick: fn(&Tally) -> u64| tallies.map(|tally| percent(pick(tally), tally.edits));
-    row(LOST, of_edits(|tally| tally.lost));
-    row(IGNORED, of_edits(|tally| tally.ignored));
-    row(
+    table.add_row(LOST, of_edits(|tally| tally.lost));
+    table.add_row(IGNORED, of_edits(|tally| tally.ignored));
+    table.add_row(
         "readers shown a false conflict (*)",
         tallies.map(|tally| percent(tally.false_conflicts, tally.answers)),
     );
-    row(
+    table.add_row(
         "most versions side by side",
-        tallies.map(|tally| tally.versions_max.to_string()),
+        tallies.map(|tally| tally.versions_max),
     );
     let context = [
         LastWriter::CONTEXT_BYTES,
@@ -168,67 +151,56 @@ fn table(tallies: [&Tally; 3]) {
         OneVector::VERSION_BYTES,
         Dotted::VERSION_BYTES,
     ];
-    row(
-        "bytes of context, read and sent back",
-        context.map(|bytes| bytes.to_string()),
-    );
-    row(
-        "bytes stored with each version",
-        version.map(|bytes| bytes.to_string()),
-    );
+    table.add_row("bytes of context, read and sent back", context);
+    table.add_row("bytes stored with each version", version);
     table.print();
 }
 
 /// What is lost and what stands side by side, over time.
-fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Result<()> {
-    let line = |name: &str, tally: &Tally, pick: fn(&(u64, u64)) -> u64| Line {
-        name: name.into(),
-        points: tally
-            .course
-            .iter()
-            .enumerate()
-            .map(|(edit, sums)| (edit as f64, pick(sums) as f64 / setting.seeds as f64))
-            .collect(),
+fn draw(arguments: &Arguments, [last_writer, one_vector, dotted]: [&Tally; 3]) -> Result<()> {
+    let line = |name: &str, sums: &[u64]| {
+        let means = sums.iter().map(|sum| *sum as f64 / arguments.seeds as f64);
+        Line::new(name, (0..).map(f64::from).zip(means))
     };
-    let [last_writer, one_vector, dotted] = tallies;
-    let (from, to) = setting.cut();
+    let (from, to) = arguments.cut();
     let title = format!(
         "Edits lost, and versions side by side: {} histories of one document",
         arguments.seeds
     );
-    let spans = vec![(
+    let spans = [(
         f64::from(from),
         f64::from(to),
         "one of 3 replicas is cut off",
     )];
-    let lines = vec![
-        line("last writer wins: edits lost", last_writer, |sums| sums.0),
+    let lines = [
+        line("last writer wins: edits lost", &last_writer.lost_after),
         line(
             "version vector: versions side by side",
-            one_vector,
-            |sums| sums.1,
+            &one_vector.versions_after,
         ),
         line(
             "dotted version vectors: versions side by side",
-            dotted,
-            |sums| sums.1,
+            &dotted.versions_after,
         ),
-        line("dotted version vectors: edits lost", dotted, |sums| sums.0),
+        line("dotted version vectors: edits lost", &dotted.lost_after),
     ];
-    Chart::new(title, lines)
-        .with_labels(
+    Chart::new(
+        title,
+        [
             "edits, one a second",
             "edits or versions, mean of all histories",
-        )
-        .with_spans(spans)
-        .write(&arguments.output)
+        ],
+        lines,
+    )
+    .with_spans(spans)
+    .write()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const SETTING: Setting = Setting {
+    const SETTING: Arguments = Arguments {
         seeds: 20,
         seed: 1,
         edits: 60,
@@ -248,7 +220,7 @@ mod tests {
     #[test]
     fn clocks_that_agree_lose_only_what_was_written_at_once() {
         let skew = Duration::ZERO;
-        let tally = measure::<LastWriter>(&Setting { skew, ..SETTING }).unwrap();
+        let tally = measure::<LastWriter>(&Arguments { skew, ..SETTING }).unwrap();
         assert!(tally.lost > 0);
         assert_eq!(tally.ignored, 0);
     }

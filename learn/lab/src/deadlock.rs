@@ -5,10 +5,8 @@
 
 mod database;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use clocks::Duration;
 
 use crate::chart::{Chart, Line};
@@ -18,13 +16,13 @@ use crate::time;
 use database::{CLIENTS_MAX, END, LOCKS_EACH, Policy, Tally};
 
 /// Options of `deadlock`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Clients, each of which runs one transaction after another.
-    #[arg(long, default_value_t = 8, value_parser = value_parser!(u64).range(1..=CLIENTS_MAX as u64))]
+    #[arg(long, default_value_t = 8, value_parser = crate::within(1..=CLIENTS_MAX as u64))]
     clients: u64,
     /// Locks that the transactions choose from.
-    #[arg(long, default_value_t = 24, value_parser = value_parser!(u64).range(3..=1_000_000))]
+    #[arg(long, default_value_t = 24, value_parser = crate::within(3..=1_000_000))]
     locks: u64,
     /// The wait before a probe is sent, or a lock times out. A bare number is milliseconds.
     #[arg(long, default_value = "20ms", value_parser = time::millis(1..=5_000))]
@@ -32,9 +30,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-deadlock.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const POLICIES: [(Policy, &str); 6] = [
@@ -48,7 +43,7 @@ const POLICIES: [(Policy, &str); 6] = [
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "{} clients run transactions for {} s. Each transaction takes {LOCKS_EACH} of {} locks in \
          random order, works for 1 to 9 ms after each, and starts again if it is aborted. The \
          timeout is {}, and a probe takes 1 ms. The simulation sees the whole wait-for graph, so \
@@ -57,7 +52,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         END / 1_000_000,
         arguments.locks,
         time::text(arguments.timeout)
-    ));
+    );
     let tallies = POLICIES.map(|(policy, _)| database::run(arguments, policy));
     let mut table = Table::new([
         "",
@@ -82,31 +77,26 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             tally.needless,
             tally.probes,
         ];
-        let [commits, cycles, aborts, needless, probes] = counts.map(|it| it.to_string());
-        table.add([name.into(), commits, cycles, aborts, needless, probes]);
+        table.add_row(name, counts);
         let point = |at: u64| {
             (
                 at as f64 / 1e6,
                 tally.commits.partition_point(|it| *it <= at) as f64,
             )
         };
-        let points = (0..=100).map(|step| point(END * step / 100)).collect();
+        let points = (0..=100).map(|step| point(END * step / 100));
         lines.push(Line::new(name, points));
     }
     table.print();
-    say(
-        "Needless: the victim was in no cycle, and the request would not have closed one through it.",
+    say!(
+        "Needless: the victim was in no cycle, and the request would not have closed one through it."
     );
     answer(&tallies);
     let title = format!(
         "{} clients compete for {} locks",
         arguments.clients, arguments.locks
     );
-    Chart::new(title, lines)
-        .with_labels("time, s", "committed transactions")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    Chart::new(title, ["time, s", "committed transactions"], lines).write()
 }
 
 fn answer([wait, timeout, detect, die, wound, ordered]: &[Tally; 6]) {
@@ -178,7 +168,6 @@ mod tests {
                 locks: 12,
                 timeout: Duration::from_millis(20),
                 seed,
-                output: PathBuf::new(),
             };
             for (policy, name) in POLICIES {
                 let commits = database::run(&arguments, policy).commits;

@@ -5,8 +5,6 @@
 //! the vote splits, and the election is repeated. This is the experiment of `[Ongaro14 §9.3]`, run
 //! over a range of latencies.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -20,27 +18,24 @@ use crate::summary::{Summary, ms, seeds};
 use crate::time;
 
 /// Options of `election`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// One-way latencies, which vary by half. A bare number is microseconds.
     #[arg(long, num_args = 1.., value_delimiter = ',', default_value = "100us,1ms,2ms,5ms,10ms,20ms,30ms,45ms",
         value_parser = time::micros(1..=20_000_000))]
     latencies: Vec<Duration>,
     /// Elections for each latency.
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Nodes of the group: 3 to 7.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=7))]
+    #[arg(long, default_value_t = 5, value_parser = crate::within(3..=7))]
     hosts: u64,
     /// The shortest election timeout; the longest is twice that. A bare number is milliseconds.
     #[arg(long, default_value = "150ms", value_parser = time::millis(10..=60_000))]
     timeout: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-election.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// What one election was like.
@@ -65,11 +60,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "timeouts of {timeouts} allow latencies up to {}: lower --latencies or raise --timeout",
         time::text(longest)
     );
-    say(format_args!(
+    say!(
         "{} Raft nodes have election timeouts of {timeouts}. The leader crashes, {} times for \
          each latency.\n",
-        arguments.hosts, arguments.seeds
-    ));
+        arguments.hosts,
+        arguments.seeds
+    );
     let mut table = Table::new([
         "latency, ms",
         "new leader, ms: median",
@@ -80,9 +76,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "terms without a leader",
     ]);
     let mut course = Vec::new();
-    let mut lines = [("new leader, median", 50), ("new leader, 95 %", 95)]
-        .map(|(name, _)| Line::new(name, Vec::new()));
-    let mut commits = Line::new("first commit, median", Vec::new());
+    let mut lines = [
+        "new leader, median",
+        "new leader, 95 %",
+        "first commit, median",
+    ]
+    .map(|name| Line::new(name, []));
     for latency in arguments.latencies.iter().map(|it| it.as_micros()) {
         let elections: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
             .map(|seed| elect(arguments, latency, seed))
@@ -97,34 +96,35 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             format!("{}.{:02}", mean / 100, mean % 100)
         };
         table.add([
-            format!("{:?}", latency as f64 / 1_000.0),
-            ms(leader.median()),
-            ms(leader.percentile(95)),
-            ms(leader.max()),
-            ms(commit.median()),
-            hundredths(&candidates),
-            hundredths(&split),
+            &format!("{:?}", latency as f64 / 1_000.0),
+            &ms(leader.median()),
+            &ms(leader.percentile(95)),
+            &ms(leader.max()),
+            &ms(commit.median()),
+            &hundredths(&candidates),
+            &hundredths(&split),
         ]);
-        let at = |micros: u64| (latency as f64 / 1000.0, micros as f64 / 1000.0);
-        lines[0].points.push(at(leader.median()));
-        lines[1].points.push(at(leader.percentile(95)));
-        commits.points.push(at(commit.median()));
+        let times = [leader.median(), leader.percentile(95), commit.median()];
+        for (line, micros) in lines.iter_mut().zip(times) {
+            line.points
+                .push((latency as f64 / 1000.0, micros as f64 / 1000.0));
+        }
         course.push((latency, leader, split));
     }
     table.print();
-    say("The last two are means.");
+    say!("The last two are means.");
     course.sort_by_key(|row| row.0);
     answer(arguments, &course);
-    let [median, high] = lines;
     let title = format!(
         "Time from the crash of a leader, {} nodes, timeouts {timeouts}",
         arguments.hosts
     );
-    Chart::new(title, vec![median, high, commits])
-        .with_labels("one-way latency (ms)", "time since the crash, ms")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    Chart::new(
+        title,
+        ["one-way latency (ms)", "time since the crash, ms"],
+        lines,
+    )
+    .write()
 }
 
 /// What the sweep says; the first latency is taken for a fast network, the last for a slow one.
@@ -201,12 +201,11 @@ fn elect(arguments: &Arguments, latency: u64, seed: u64) -> Result<Election> {
             let role = stage.machine(host).map(|raft| raft.role());
             *stood |= matches!(role, Some(Role::PreCandidate | Role::Candidate));
         }
-        let Some(new) = stage.leader() else { continue };
-        let Some(raft) = stage.machine(new) else {
+        let Some(raft) = stage.leader().and_then(|new| stage.machine(new)) else {
             continue;
         };
         let elapsed = stage.now().since(began);
-        let (elected, _) = *leader.get_or_insert((elapsed, new));
+        let elected = *leader.get_or_insert(elapsed);
         if raft.is_established() {
             return Ok(Election {
                 leader: elected,
@@ -229,7 +228,6 @@ mod tests {
             seed: 1,
             hosts: 5,
             timeout: Duration::from_millis(150),
-            output: PathBuf::new(),
         }
     }
 

@@ -7,10 +7,10 @@ mod replicas;
 pub(crate) mod sites;
 mod world;
 
-use std::path::PathBuf;
+use std::iter::once;
 
 use anyhow::Result;
-use clap::{Args, ValueEnum as _, value_parser};
+use clap::{Args, ValueEnum as _};
 
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
@@ -20,13 +20,13 @@ use sites::{Site, majority_round_trip};
 use world::{Latencies, WRITE, Workload};
 
 /// Options of `epaxos`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Commands of each site, in each run.
-    #[arg(long, default_value_t = 400, value_parser = value_parser!(u64).range(1..=100_000))]
+    #[arg(long, default_value_t = 400, value_parser = crate::within(1..=100_000))]
     commands: u64,
     /// Commands per second at each site.
-    #[arg(long, default_value_t = 10, value_parser = value_parser!(u64).range(1..=100))]
+    #[arg(long, default_value_t = 10, value_parser = crate::within(1..=100))]
     rate: u64,
     /// Where the leader of Multi-Paxos and Raft is. The default gives them their lowest mean.
     #[arg(long, value_enum, default_value = "canada")]
@@ -34,9 +34,6 @@ pub(crate) struct Arguments {
     /// Another number gives other times and keys.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-epaxos.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Percentages of the commands that write the shared key.
@@ -70,10 +67,6 @@ impl Comparison {
     }
 }
 
-fn mean(summary: &Summary) -> u64 {
-    summary.mean_hundredths() / 100
-}
-
 fn tail(summary: &Summary) -> u64 {
     summary.percentile(99)
 }
@@ -87,14 +80,14 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         seed,
         ..
     } = arguments;
-    say(format_args!(
+    say!(
         "Five members are in five AWS regions, with round-trip times that were measured in 2021. \
          The clients of each site send {commands} commands, {rate} a second. A share of them \
          writes one key that all sites use, and the others write a key of their own site. \
          Multi-Paxos and Raft have their leader in {leader:?}. A disk write takes {} ms. Times \
          are milliseconds until the client has its result.\n",
         WRITE / 1_000
-    ));
+    );
     let compare = |conflicts| {
         Comparison::of(Workload {
             commands,
@@ -105,24 +98,21 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         })
     };
     let rows: Vec<_> = CONFLICTS.into_iter().map(compare).collect::<Result<_>>()?;
-    say("Without conflicts, the mean at each site:");
+    say!("Without conflicts, the mean at each site:");
     by_site(&rows[0]).print();
-    say("\nAll sites, by share of conflicts:");
+    say!("\nAll sites, by share of conflicts:");
     by_conflicts(&rows).print();
     answer(&rows, leader as usize);
-    chart(&rows).write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    chart(&rows).write()
 }
 
 fn by_site(row: &Comparison) -> Table {
     let nearest = "round trip to a majority";
     let mut table = Table::new(["site", nearest, "EPaxos", "Multi-Paxos", "Raft"]);
     for (index, site) in Site::value_variants().iter().enumerate() {
-        let [epaxos, multi, raft] =
-            [&row.epaxos, &row.multi, &row.raft].map(|it| ms(mean(&it.at(index))));
-        let round_trip = ms(majority_round_trip(index));
-        table.add([format!("{site:?}"), round_trip, epaxos, multi, raft]);
+        let means = [&row.epaxos, &row.multi, &row.raft].map(|it| it.at(index).mean());
+        let times = once(majority_round_trip(index)).chain(means);
+        table.add_row(format!("{site:?}"), times.map(ms));
     }
     table
 }
@@ -140,22 +130,16 @@ fn by_conflicts(rows: &[Comparison]) -> Table {
     ]);
     for row in rows {
         let commands: usize = row.epaxos.by_site.iter().map(Vec::len).sum();
-        let [epaxos, multi, raft] = [&row.epaxos, &row.multi, &row.raft].map(Latencies::all);
-        table.add([
-            row.conflicts.to_string(),
-            (100 * row.epaxos.fast_commits / commands as u64).to_string(),
-            ms(mean(&epaxos)),
-            ms(tail(&epaxos)),
-            ms(mean(&multi)),
-            ms(tail(&multi)),
-            ms(mean(&raft)),
-            ms(tail(&raft)),
-        ]);
+        let fast = 100 * row.epaxos.fast_commits / commands as u64;
+        let all = [&row.epaxos, &row.multi, &row.raft].map(Latencies::all);
+        let times = all.iter().flat_map(|it| [it.mean(), tail(it)].map(ms));
+        table.add_row(row.conflicts, once(fast.to_string()).chain(times));
     }
     table
 }
 
 fn answer(rows: &[Comparison], leader: usize) {
+    let at_leader = |latencies: &Latencies| latencies.at(leader).mean();
     let crossing = |figure: fn(&Summary) -> u64| {
         let mut rows = rows.iter();
         match rows.find(|row| row.with_leader(figure) < row.leaderless(figure)) {
@@ -170,10 +154,10 @@ fn answer(rows: &[Comparison], leader: usize) {
                 format!(
                     "The trip to the leader. The mean is {} ms, and {} ms with a leader. At the \
                      leader's own site it is {} ms and {} ms.",
-                    ms(rows[0].leaderless(mean)),
-                    ms(rows[0].with_leader(mean)),
-                    ms(mean(&rows[0].epaxos.at(leader))),
-                    ms(mean(&rows[0].multi.at(leader)).min(mean(&rows[0].raft.at(leader)))),
+                    ms(rows[0].leaderless(Summary::mean)),
+                    ms(rows[0].with_leader(Summary::mean)),
+                    ms(at_leader(&rows[0].epaxos)),
+                    ms(at_leader(&rows[0].multi).min(at_leader(&rows[0].raft))),
                 ),
             ),
             (
@@ -182,7 +166,7 @@ fn answer(rows: &[Comparison], leader: usize) {
                     "In the mean, {}; at the 99th percentile, {}. A command that conflicts may \
                      need a second round trip, and is executed only when its dependencies have \
                      committed. Later commands of the same member wait behind it.",
-                    crossing(mean),
+                    crossing(Summary::mean),
                     crossing(tail),
                 ),
             ),
@@ -197,21 +181,25 @@ fn answer(rows: &[Comparison], leader: usize) {
 fn chart(rows: &[Comparison]) -> Chart {
     let line = |name: &str, figure: &dyn Fn(&Comparison) -> u64| {
         let point = |row: &Comparison| (row.conflicts as f64, figure(row) as f64 / 1_000.0);
-        Line::new(name, rows.iter().map(point).collect())
+        Line::new(name, rows.iter().map(point))
     };
-    let lines = vec![
-        line("EPaxos: mean", &|row| row.leaderless(mean)),
+    let lines = [
+        line("EPaxos: mean", &|row| row.leaderless(Summary::mean)),
         line("EPaxos: p99", &|row| row.leaderless(tail)),
         line("the better of Multi-Paxos and Raft: mean", &|row| {
-            row.with_leader(mean)
+            row.with_leader(Summary::mean)
         }),
         line("the better of Multi-Paxos and Raft: p99", &|row| {
             row.with_leader(tail)
         }),
     ];
-    Chart::new("Latency on five distant sites", lines).with_labels(
-        "commands that write the shared key, %",
-        "ms until the client has its result",
+    Chart::new(
+        "Latency on five distant sites",
+        [
+            "commands that write the shared key, %",
+            "ms until the client has its result",
+        ],
+        lines,
     )
 }
 
@@ -276,6 +264,6 @@ mod tests {
         });
         let row = row.unwrap();
         assert!(row.epaxos.fast_commits < SITES as u64 * WORKLOAD.commands);
-        assert!(row.with_leader(mean) < row.leaderless(mean));
+        assert!(row.with_leader(Summary::mean) < row.leaderless(Summary::mean));
     }
 }

@@ -5,36 +5,31 @@
 
 mod service;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use service::{CLIENTS, Design, TIMEOUT, Tally};
 
 /// Options of `idempotency`.
-#[derive(Args, Clone, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Payments of each client.
-    #[arg(long, default_value_t = 125, value_parser = value_parser!(u64).range(1..=100_000))]
+    #[arg(long, default_value_t = 125, value_parser = crate::within(1..=100_000))]
     payments: u64,
     /// Lost requests and replies per thousand.
-    #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(0..=500))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(0..=500))]
     loss: u64,
     /// The most retries of a payment.
-    #[arg(long, default_value_t = 12, value_parser = value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 12, value_parser = crate::within(0..=100))]
     retries: u64,
     /// How often the leader is cut off.
-    #[arg(long, default_value_t = 5, value_parser = value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 5, value_parser = crate::within(0..=100))]
     failovers: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-idempotency.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const DESIGNS: [(Design, &str); 4] = [
@@ -47,7 +42,7 @@ const DESIGNS: [(Design, &str); 4] = [
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let payments = CLIENTS as u64 * arguments.payments;
-    say(format_args!(
+    say!(
         "{CLIENTS} clients send {payments} payments to three Raft nodes. Of 1,000 requests and \
          replies {} are lost, and the leader is cut off up to {} times. A client times out after \
          {} ms, and retries up to {} times, with exponential backoff and jitter. A payment's \
@@ -56,7 +51,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         arguments.failovers,
         TIMEOUT / 1_000,
         arguments.retries
-    ));
+    );
     let mut table = Table::new([
         "",
         "requests",
@@ -68,13 +63,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (mut rows, mut lines) = (Vec::new(), Vec::new());
     for (design, name) in DESIGNS {
         let run = |loss| {
-            let tally = service::run(
-                &Arguments {
-                    loss,
-                    ..arguments.clone()
-                },
-                design,
-            )?;
+            let tally = service::run(&Arguments { loss, ..*arguments }, design)?;
             ensure!(
                 design != Design::Sessions || tally.repeated == 0,
                 "a session charged twice"
@@ -89,26 +78,22 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             tally.repeated,
             tally.abandoned,
         ];
-        let [requests, never, once, repeated, abandoned] = counts.map(|it| it.to_string());
-        table.add([name.into(), requests, never, once, repeated, abandoned]);
+        table.add_row(name, counts);
         rows.push(tally);
         let point = |loss| {
             let wrong = payments - run(loss)?.once;
             Ok((loss as f64 / 10.0, 100.0 * wrong as f64 / payments as f64))
         };
-        let points = [0, 100, 200, 300]
-            .into_iter()
-            .map(point)
-            .collect::<Result<_>>()?;
-        lines.push(Line::new(name, points));
+        lines.push(Line::measured(name, [0, 100, 200, 300], point)?);
     }
     table.print();
     answer([0, 1, 2, 3].map(|index| &rows[index]));
-    Chart::new("Payments that were not charged exactly once", lines)
-        .with_labels("lost requests and replies, %", "payments, %")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    Chart::new(
+        "Payments that were not charged exactly once",
+        ["lost requests and replies, %", "payments, %"],
+        lines,
+    )
+    .write()
 }
 
 fn answer([single, plain, memory, sessions]: [&Tally; 4]) {

@@ -5,10 +5,8 @@
 
 mod edge;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
-use clap::{Args, ValueEnum as _, value_parser};
+use clap::{Args, ValueEnum as _};
 use clocks::Duration;
 use hashring::replicas::Candidates;
 use hashring::{Key, Rendezvous};
@@ -22,32 +20,29 @@ use crate::time;
 use edge::Edge;
 
 /// Options of `locality`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The percentage of requests that come from their key's home region.
-    #[arg(long, default_value_t = 80, value_parser = value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 80, value_parser = crate::within(0..=100))]
     local: u64,
     /// The percentage of requests that write.
-    #[arg(long, default_value_t = 2, value_parser = value_parser!(u64).range(0..=90))]
+    #[arg(long, default_value_t = 2, value_parser = crate::within(0..=90))]
     writes: u64,
     /// For how long the CDN serves a copy. A bare number is milliseconds.
     #[arg(long, default_value = "10s", value_parser = time::millis(0..=86_400_000))]
     ttl: Duration,
     /// The keys that each of the CDN's LRU caches holds.
-    #[arg(long, default_value_t = 200, value_parser = value_parser!(u64).range(0..=1_000_000))]
+    #[arg(long, default_value_t = 200, value_parser = crate::within(0..=1_000_000))]
     cache: u64,
     /// The region of the single data centre, which is also the CDN's origin.
     #[arg(long, value_enum, default_value = "canada")]
     origin: Site,
     /// Requests in each run.
-    #[arg(long, default_value_t = 20_000, value_parser = value_parser!(u64).range(1_000..=10_000_000))]
+    #[arg(long, default_value_t = 20_000, value_parser = crate::within(1_000..=10_000_000))]
     requests: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-locality.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Each region is home to 2 to this power keys.
@@ -58,7 +53,7 @@ const NODES_PER_REGION: u32 = 3;
 const LAST_MILE: u64 = 5_000;
 const GAP: u64 = 2_000;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq)]
 enum Design {
     Central,
     Hashed,
@@ -162,7 +157,7 @@ fn measure(arguments: &Arguments, design: Design, layout: &Layout, local: u64) -
 fn mean(times: &Summary) -> String {
     match times.count() {
         0 => "-".into(),
-        _ => ms(times.mean_hundredths() / 100),
+        _ => ms(times.mean()),
     }
 }
 
@@ -180,7 +175,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         .iter()
         .map(|it| format!("{it:?}"))
         .collect();
-    say(format_args!(
+    say!(
         "Users in five regions ({}) send {requests} requests, {} a second, for {KEYS} keys of which \
          a few are hot. {local} % come from the key's home region, and {writes} % write. The \
          single region is {origin:?}. The CDN has an LRU cache of {cache} keys in each region, \
@@ -189,7 +184,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         1_000_000 / GAP,
         time::text(arguments.ttl),
         LAST_MILE / 1_000
-    ));
+    );
     let mut table = Table::new([
         "",
         "read, ms: mean",
@@ -204,31 +199,32 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let tally = measure(arguments, design, &layout, local);
         let stale = percent(tally.stale, tally.reads.count() as u64);
         table.add([
-            name.into(),
-            mean(&tally.reads),
-            tally.reads.ms(99),
-            mean(&tally.writes),
-            stale,
-            layout.outage(),
+            &name,
+            &mean(&tally.reads),
+            &tally.reads.ms(99),
+            &mean(&tally.writes),
+            &stale,
+            &layout.outage(),
         ]);
         let point = |local| {
             let reads = measure(arguments, design, &layout, local).reads;
             (local as f64, reads.mean_hundredths() as f64 / 100_000.0)
         };
-        lines.push(Line::new(name, [0, 25, 50, 75, 100].map(point).into()));
+        lines.push(Line::new(name, [0, 25, 50, 75, 100].map(point)));
         rows.push((tally, layout));
     }
     table.print();
-    say("The last column is the worst outage of one region, after cached copies expire.");
+    say!("The last column is the worst outage of one region, after cached copies expire.");
     answer([0, 1, 2, 3, 4].map(|index| &rows[index]));
-    Chart::new("Read latency by where the data is", lines)
-        .with_labels(
+    Chart::new(
+        "Read latency by where the data is",
+        [
             "requests from the key's home region, %",
             "mean read latency, ms",
-        )
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        ],
+        lines,
+    )
+    .write()
 }
 
 fn answer(

@@ -6,8 +6,6 @@
 //! tokens. Where it cannot, STONITH ("shoot the other node in the head") powers the old holder off
 //! instead.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::{Duration, Instant};
@@ -21,16 +19,16 @@ use crate::summary::seeds;
 use crate::time;
 
 /// Options of `locks`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Histories for each row.
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Clients that want the lock: 2 to 8.
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(2..=8))]
+    #[arg(long, default_value_t = 4, value_parser = crate::within(2..=8))]
     clients: u64,
     /// The lock's lease. A bare number is milliseconds.
     #[arg(long, default_value = "100ms", value_parser = time::millis(1..=60_000))]
@@ -38,9 +36,6 @@ pub(crate) struct Arguments {
     /// The longest pause of a client. A bare number is milliseconds.
     #[arg(long, default_value = "300ms", value_parser = time::millis(1..=60_000))]
     pause: Duration,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-locks.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// The rates of paused turns, per thousand.
@@ -55,7 +50,7 @@ const REBOOT: Duration = Duration::from_secs(5);
 const IDLE_STEPS_MAX: u32 = 1_000_000;
 
 /// What keeps the clients apart.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 enum Guard {
     Nothing,
     Lock,
@@ -71,7 +66,7 @@ const GUARDS: [(Guard, &str); 4] = [
 ];
 
 /// What came of all writes.
-#[derive(Clone, Copy, Default, Debug)]
+#[derive(Clone, Copy, Default)]
 struct Figures {
     written: u64,
     /// Writes over something that the writer had not read.
@@ -88,12 +83,12 @@ impl Figures {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "{} clients change one file {TURNS} times each. A lease lasts {}; some turns have a pause of up to {}.\n",
         arguments.clients,
         time::text(arguments.lease),
         time::text(arguments.pause)
-    ));
+    );
     let mut rows = [[Figures::default(); GUARDS.len()]; PAUSED.len()];
     for (row, paused) in rows.iter_mut().zip(PAUSED) {
         for (figures, (guard, _)) in row.iter_mut().zip(GUARDS) {
@@ -112,15 +107,14 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     for (paused, row) in PAUSED.iter().zip(&rows) {
         let [nothing, lock, fence, stonith] =
             row.map(|figures| format!("{:.1}", figures.lost_permille()));
-        let refused = row[2].refused.to_string();
         table.add([
-            (paused / 10).to_string(),
-            nothing,
-            lock,
-            fence,
-            refused,
-            stonith,
-            row[3].reboots.to_string(),
+            &(paused / 10),
+            &nothing,
+            &lock,
+            &fence,
+            &row[2].refused,
+            &stonith,
+            &row[3].reboots,
         ]);
     }
     table.print();
@@ -185,19 +179,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--clients 2: does the lock lose more or less?",
         ],
     );
-    draw(arguments, &rows)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    draw(arguments, &rows)
 }
 
 fn total(arguments: &Arguments, guard: Guard, paused: u64) -> Result<Figures> {
     let mut all = Figures::default();
     for seed in seeds(arguments.seed, arguments.seeds) {
-        let one = File::new(arguments, guard, paused, seed).run()?;
-        all.written += one.written;
-        all.lost += one.lost;
-        all.refused += one.refused;
-        all.reboots += one.reboots;
+        all = File::new(arguments, guard, paused, seed, all).run()?;
     }
     Ok(all)
 }
@@ -235,7 +223,14 @@ struct File<'a> {
 }
 
 impl<'a> File<'a> {
-    fn new(arguments: &'a Arguments, guard: Guard, paused: u64, seed: u64) -> Self {
+    /// Its counts are added to `figures`.
+    fn new(
+        arguments: &'a Arguments,
+        guard: Guard,
+        paused: u64,
+        seed: u64,
+        figures: Figures,
+    ) -> Self {
         let client = |_| Client {
             at: Instant::ZERO,
             step: Step::Ask,
@@ -251,7 +246,7 @@ impl<'a> File<'a> {
             locks: Locks::new(),
             fence: Fence::restore(Mark::BLANK),
             version: 0,
-            figures: Figures::default(),
+            figures,
         }
     }
 
@@ -281,7 +276,8 @@ impl<'a> File<'a> {
 
     /// Does one step, and says when the next one comes.
     fn perform(&mut self, me: usize) -> (Duration, Step) {
-        let way = self.millis(1, 3);
+        let millis = Duration::from_millis;
+        let way = self.chance.duration(millis(1), millis(3));
         let client = &mut self.clients[me];
         let now = client.at;
         self.locks.handle_time(Stamp { term: 1, at: now });
@@ -307,16 +303,14 @@ impl<'a> File<'a> {
                 let may_read = match self.guard {
                     Guard::Nothing => true,
                     Guard::Lock | Guard::Stonith => token.is_some(),
-                    Guard::LockAndFence => token.is_some_and(|token| self.admits(token)),
+                    Guard::LockAndFence => self.admits(token),
                 };
                 if !may_read {
                     return (way, Step::Ask);
                 }
                 let step = Step::Write(self.version, token);
                 let pause = match self.chance.chance(self.paused) {
-                    true => self
-                        .chance
-                        .duration(Duration::from_millis(1), self.arguments.pause),
+                    true => self.chance.duration(millis(1), self.arguments.pause),
                     false => Duration::ZERO,
                 };
                 (way.saturating_add(pause), step)
@@ -343,7 +337,7 @@ impl<'a> File<'a> {
     }
 
     fn write(&mut self, me: usize, read: u64, token: Option<Token>) {
-        if self.guard == Guard::LockAndFence && !token.is_some_and(|token| self.admits(token)) {
+        if self.guard == Guard::LockAndFence && !self.admits(token) {
             self.figures.refused += 1;
             return;
         }
@@ -353,33 +347,30 @@ impl<'a> File<'a> {
         self.version += 1;
     }
 
-    fn admits(&mut self, token: Token) -> bool {
+    fn admits(&mut self, token: Option<Token>) -> bool {
+        let Some(token) = token else { return false };
         if let Err(Refused::Unstored(mark)) = self.fence.admit(token) {
             self.fence.handle_persisted(mark);
         }
         self.fence.admit(token).is_ok()
     }
-
-    fn millis(&mut self, least: u64, most: u64) -> Duration {
-        let [least, most] = [least, most].map(Duration::from_millis);
-        self.chance.duration(least, most)
-    }
 }
 
 fn draw(arguments: &Arguments, rows: &[[Figures; 4]; PAUSED.len()]) -> Result<()> {
-    let line = |(index, (_, name)): (usize, &(Guard, &str))| Line {
-        name: (*name).into(),
-        points: PAUSED
-            .iter()
-            .zip(rows)
-            .map(|(paused, row)| (*paused as f64 / 10.0, row[index].lost_permille()))
-            .collect(),
-    };
-    let lines = GUARDS.iter().enumerate().map(line).collect();
+    let lines = GUARDS.into_iter().enumerate().map(|(index, (_, name))| {
+        let lost = rows.map(|row| row[index].lost_permille());
+        Line::new(
+            name,
+            PAUSED.map(|it| it as f64 / 10.0).into_iter().zip(lost),
+        )
+    });
     let title = format!("{} clients change one file", arguments.clients);
-    Chart::new(title, lines)
-        .with_labels("turns with a pause, %", "changes lost, of 1,000")
-        .write(&arguments.output)
+    Chart::new(
+        title,
+        ["turns with a pause, %", "changes lost, of 1,000"],
+        lines,
+    )
+    .write()
 }
 
 #[cfg(test)]
@@ -393,7 +384,6 @@ mod tests {
             clients: 4,
             lease: Duration::from_millis(lease),
             pause: Duration::from_millis(300),
-            output: PathBuf::new(),
         }
     }
 

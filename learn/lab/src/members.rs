@@ -6,12 +6,9 @@
 mod group;
 mod watch;
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::Args;
-use membership_core::phi::Phi;
-use membership_core::{Duration, heartbeat};
+use membership_core::Duration;
 
 use crate::chart::{Chart, Line, Scale};
 use crate::report::{Table, conclude, say};
@@ -19,7 +16,7 @@ use crate::time::in_ms;
 use watch::{Conditions, Detector, Figures, INTERVAL};
 
 /// Options of `members`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Simulated hours in which one sender is watched.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]
@@ -30,9 +27,6 @@ pub(crate) struct Arguments {
     /// The seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-members.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// What is compared: a name, and the detector for each of its settings.
@@ -40,25 +34,18 @@ type Kind = (&'static str, fn(u32) -> Detector);
 
 const KINDS: [Kind; 3] = [
     ("timeout", |tenths| {
-        Detector::timeout(INTERVAL.saturating_mul(tenths.into()).saturating_div(10))
+        Detector::timeout(interval_tenths(tenths))
     }),
     ("heartbeat", |tenths| {
-        let allowance = INTERVAL
-            .saturating_mul(u64::from(tenths).saturating_sub(10))
-            .saturating_div(10);
-        Detector::heartbeat(heartbeat::Schedule {
-            interval: INTERVAL,
-            allowance,
-        })
+        Detector::heartbeat(interval_tenths(tenths - 10))
     }),
     // What it has learned comes on top.
-    ("phi", |tenths| {
-        let pause = INTERVAL
-            .saturating_mul(u64::from(tenths).saturating_sub(15))
-            .saturating_div(10);
-        Detector::phi(Phi::new(8), pause)
-    }),
+    ("phi", |tenths| Detector::phi(interval_tenths(tenths - 15))),
 ];
+
+fn interval_tenths(count: u32) -> Duration {
+    INTERVAL.saturating_mul(count.into()).saturating_div(10)
+}
 /// The timeout for the table and the timeouts for the chart, in tenths of a heartbeat interval.
 const SETTING: u32 = 40;
 const SETTINGS: [u32; 7] = [20, 25, 30, 35, 40, 50, 60];
@@ -71,45 +58,38 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         seed,
         ..
     } = *arguments;
-    say(format_args!(
+    say!(
         "One sender, a heartbeat every {} ms, {hours} hours. The table has the detection time on a \
          good network, the false alarms per hour in four conditions, and the detection time in the \
          third of them, which the picture shows.\n",
         INTERVAL.as_millis()
-    ));
-    let [calm, lossy, bad, own] = Conditions::ALL.map(Conditions::name);
+    );
     let mut table = Table::new([
         "detector",
         "detection, ms",
-        calm,
-        lossy,
-        bad,
-        own,
+        "good network",
+        "10 % lost",
+        "loss, sender pauses",
+        "watcher pauses",
         "detection in the third, ms",
     ]);
-    let mut all = Vec::new();
-    for (name, detector) in KINDS {
+    let all = KINDS.map(|(name, detector)| {
         let figures = Conditions::ALL
             .map(|conditions| Figures::of(detector(SETTING), conditions, hours, seed));
         let [calm, lossy, bad, own] = figures.map(|it| format!("{:.1}", it.mistakes));
         let [noticed, _, late, _] = figures.map(|it| format!("{:.0}", it.noticed));
-        table.add([name.into(), noticed, calm, lossy, bad, own, late]);
-        all.push(figures);
-    }
+        table.add([&name, &noticed, &calm, &lossy, &bad, &own, &late]);
+        figures
+    });
     table.print();
-    say("");
+    say!("");
     group::tell(members, seed)?;
     answer(arguments, &all);
-    draw(arguments)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    draw(arguments)
 }
 
 /// What the lines of the table say.
-fn answer(arguments: &Arguments, all: &[[Figures; 4]]) {
-    let [timeout, heartbeat, phi] = all else {
-        return;
-    };
+fn answer(arguments: &Arguments, [timeout, heartbeat, phi]: &[[Figures; 4]; 3]) {
     let [_, _, bad, own] = timeout;
     // The plain timeout that detects a crash as soon as phi does.
     let equal = in_ms(INTERVAL) * f64::from(SETTING) / 10.0 + phi[2].noticed - bad.noticed;
@@ -177,13 +157,16 @@ fn draw(arguments: &Arguments) -> Result<()> {
         });
         // On a logarithmic scale there is no zero.
         let seen = figures.iter().filter(|it| it.mistakes > 0.0);
-        Line::new(name, seen.map(|it| (it.noticed, it.mistakes)).collect())
+        Line::new(name, seen.map(|it| (it.noticed, it.mistakes)))
     };
     let title = "Failure detectors at several settings, with loss and a sender that pauses";
-    Chart::new(title, KINDS.map(line).into())
-        .with_labels("time to detect a crash, ms", "false alarms per hour")
-        .with_scale(Scale::LogLog)
-        .write(&arguments.output)
+    Chart::new(
+        title,
+        ["time to detect a crash, ms", "false alarms per hour"],
+        KINDS.map(line),
+    )
+    .with_scale(Scale::LogLog)
+    .write()
 }
 
 #[cfg(test)]

@@ -3,10 +3,8 @@
 mod hash_tree;
 mod methods;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use proof_kit::random::{Random, Stream};
 use replication_core::reconcile::digest;
 
@@ -15,10 +13,10 @@ use crate::report::{Table, conclude, say};
 use methods::{Cost, FRAME_BYTES, LEAVES, METHODS, Replica, bucket_of, hash_bucket};
 
 /// Options of `merkle`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Keys on each replica: 1,000 to 1,000,000.
-    #[arg(long, default_value_t = 20_000, value_parser = value_parser!(u64).range(1_000..=1_000_000))]
+    #[arg(long, default_value_t = 20_000, value_parser = crate::within(1_000..=1_000_000))]
     keys: u64,
     /// The keys that differ are neighbours, as the latest entries of a log are.
     #[arg(long)]
@@ -26,22 +24,19 @@ pub(crate) struct Arguments {
     /// Another seed changes other keys.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-merkle.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const DIFFERENCES: [usize; 4] = [1, 10, 100, 1_000];
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "Two replicas of {} keys look for those whose values differ. A Merkle tree hashes the keys into {LEAVES} leaves; the replicas \
          descend where their nodes differ, and list the keys of those leaves. Its nodes are SHA-256 hashes in the textbook, and sums in \
          replication-core. That crate's range summaries need no tree: they are computed from the sorted store. A request and its reply \
          hold up to {FRAME_BYTES} bytes each. Sums and summaries are counted in both directions, lists and hashes without requests or framing.\n",
         arguments.keys
-    ));
+    );
     let mut random = Random::new(arguments.seed, Stream::Workload);
     let items =
         Vec::from_iter((0..arguments.keys).map(|key| (key.to_be_bytes(), random.next_u64())));
@@ -57,7 +52,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "round trips",
         "keys read",
     ]);
-    let mut lines = METHODS.map(|name| Line::new(name, Vec::new()));
+    let mut lines = METHODS.map(|name| Line::new(name, []));
     let mut verdicts = Vec::new();
     for count in DIFFERENCES {
         let mut changed = items.clone();
@@ -73,11 +68,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 cost.found
             );
             table.add([
-                line.name.clone(),
-                count.to_string(),
-                cost.bytes.to_string(),
-                cost.round_trips.to_string(),
-                cost.keys_read.to_string(),
+                &line.name,
+                &count,
+                &cost.bytes,
+                &cost.round_trips,
+                &cost.keys_read,
             ]);
             line.points.push((count as f64, cost.bytes as f64));
         }
@@ -85,10 +80,9 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     }
     table.print();
     let title = format!("Finding the differences among {} keys", arguments.keys);
-    Chart::new(title, lines.into())
-        .with_labels("keys that differ", "bytes exchanged")
+    Chart::new(title, ["keys that differ", "bytes exchanged"], lines)
         .with_scale(Scale::LogLog)
-        .write(&arguments.output)?;
+        .write()?;
     conclude(
         [
             ("What does it take to find one key?", verdicts[0].clone()),
@@ -103,7 +97,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--adjacent: which method gains when the differences are neighbours?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 

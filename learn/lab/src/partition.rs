@@ -5,8 +5,6 @@
 //! yet. Safety does not rest on having a single leader: a commit needs a majority, and any two
 //! majorities intersect, `[Ongaro14 §3.6]`. The old leader steps down when no quorum responds.
 
-use std::path::PathBuf;
-
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use clocks::Duration;
@@ -20,23 +18,20 @@ use crate::summary::{Summary, seeds};
 use crate::time;
 
 /// Options of `partition`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// How many groups are cut in two.
-    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Nodes of the group: 3 to 7. The leader's side has half of them, rounded down.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(3..=7))]
+    #[arg(long, default_value_t = 5, value_parser = crate::within(3..=7))]
     hosts: u64,
     /// How long the partition lasts. A bare number is milliseconds.
     #[arg(long, default_value = "1s", value_parser = time::millis(1..=60_000))]
     cut: Duration,
-    /// Where the picture of the first of them goes.
-    #[arg(short, long, default_value = "lab-partition.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const TIMEOUT: Duration = Duration::from_millis(150);
@@ -46,7 +41,7 @@ const ASK: Duration = Duration::from_millis(5);
 
 /// What happened to one cluster. Times count from the start of the partition, and are `None` for
 /// what did not happen while it lasted. Arrays have the old leader's side first.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Cut {
     stepped_down: Option<Duration>,
     /// When the other side had a leader, and when it committed a command.
@@ -81,16 +76,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         cuts.push(cut);
     }
     let Arguments { hosts, seeds, .. } = *arguments;
-    say(format_args!(
+    say!(
         "A partition separates {} of {hosts} Raft nodes, including the leader, from the other {} \
          for {}. A majority is {}. Clients send commands to both sides; {seeds} runs.\n",
         hosts / 2,
         hosts.div_ceil(2),
         time::text(arguments.cut),
         hosts / 2 + 1
-    ));
+    );
     table(&cuts).print();
-    say("Each row is taken over the runs in which it happened.");
+    say!("Each row is taken over the runs in which it happened.");
     conclude(
         [
             ("Was there a split brain?", split_brain(&cuts)),
@@ -102,7 +97,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--hosts 4: which side goes on now, and why?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
@@ -114,12 +108,7 @@ fn table(cuts: &[Cut]) -> Table {
     let mut table = Table::new(["", "median", "most", "runs"]);
     let mut time = |name: &str, pick| {
         let all = times(cuts, pick);
-        table.add([
-            name.into(),
-            all.ms(50),
-            all.ms(100),
-            all.count().to_string(),
-        ]);
+        table.add([&name, &all.ms(50), &all.ms(100), &all.count()]);
     };
     time("ms until the old leader steps down", |it| it.stepped_down);
     time("ms until the other side has a leader", |it| it.elected);
@@ -130,8 +119,7 @@ fn table(cuts: &[Cut]) -> Table {
     });
     let mut count = |name: &str, pick: fn(&Cut) -> u64| {
         let all = Summary::of(cuts.iter().map(pick).filter(|count| *count > 0));
-        let [median, most] = [all.median(), all.max()].map(|it| it.to_string());
-        table.add([name.into(), median, most, all.count().to_string()]);
+        table.add([&name, &all.median(), &all.max(), &all.count()]);
     };
     count("old leader: commands accepted", |it| it.accepted[0]);
     count("old leader: committed during the partition", |it| {
@@ -290,27 +278,31 @@ fn is_level(stage: &Stage, hosts: usize) -> bool {
 }
 
 fn draw(arguments: &Arguments, samples: &[Sample]) -> Result<()> {
-    let line = |name: &str, pick: &dyn Fn(&Sample) -> u64| Line {
-        name: name.into(),
-        points: samples
-            .iter()
-            .map(|sample| (time::in_ms(sample.at), pick(sample) as f64))
-            .collect(),
+    let line = |name: &str, pick: &dyn Fn(&Sample) -> u64| {
+        Line::new(
+            name,
+            samples
+                .iter()
+                .map(|sample| (time::in_ms(sample.at), pick(sample) as f64)),
+        )
     };
     let title = format!(
         "{} nodes, the leader cut off without a majority (first run)",
         arguments.hosts
     );
-    let lines = vec![
+    let lines = [
         line("other side: accepted", &|sample| sample.accepted[1]),
         line("old leader: accepted", &|sample| sample.accepted[0]),
         line("other side: committed", &|sample| sample.committed[1]),
         line("old leader: committed", &|sample| sample.committed[0]),
     ];
-    Chart::new(title, lines)
-        .with_labels("time since the partition began, ms", "commands")
-        .with_spans(vec![(0.0, time::in_ms(arguments.cut), "partition")])
-        .write(&arguments.output)
+    Chart::new(
+        title,
+        ["time since the partition began, ms", "commands"],
+        lines,
+    )
+    .with_spans([(0.0, time::in_ms(arguments.cut), "partition")])
+    .write()
 }
 
 #[cfg(test)]
@@ -324,7 +316,6 @@ mod tests {
             seed: 1,
             hosts: 5,
             cut: Duration::from_secs(1),
-            output: PathBuf::new(),
         };
         for seed in 1..10 {
             let (cut, samples) = run(&arguments, seed).unwrap();

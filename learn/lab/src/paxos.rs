@@ -4,15 +4,12 @@
 //! causes: dueling proposers preempt each other, `[Lamport01 §2.4]`; the leader that prevents such
 //! duels crashes; or a partial partition makes members depose each other forever, `[Ng23]`.
 
-pub(crate) mod agenda;
 mod duel;
-mod failures;
+pub(crate) mod failures;
 pub(crate) mod group;
 pub(crate) mod network;
 mod timeout;
 mod walkthrough;
-
-use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
@@ -30,25 +27,22 @@ use network::Links;
 use timeout::Electorate;
 
 /// Options of `paxos`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Duels, and crashes, for each line.
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200, value_parser = crate::within(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// How many propose at the same time: up to 20.
     #[arg(long, num_args = 1.., value_delimiter = ',', default_values_t = [1, 2, 3, 4, 5, 6, 8, 10],
-        value_parser = clap::value_parser!(u64).range(1..=20))]
+        value_parser = crate::within(1..=20))]
     proposers: Vec<u64>,
     /// One-way latencies for the other rows. A bare number is microseconds.
     #[arg(long, num_args = 1.., value_delimiter = ',', default_value = "1ms,5ms,10ms,20ms,40ms",
         value_parser = time::micros(10..=45_000))]
     latencies: Vec<Duration>,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-paxos.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// The default latency and the duration of a write, in microseconds.
@@ -64,12 +58,12 @@ const LIMIT: u64 = 10_000_000;
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     walkthrough::tell();
-    say(format_args!(
+    say!(
         "\nThe same with more of them, five acceptors, and times that differ by 5 %: {} duels for each line. A duel is stopped \
          after {} s\n",
         arguments.seeds,
         LIMIT / 1_000_000
-    ));
+    );
     let mut table = Table::new([
         "proposers, latency",
         "always 5 ms: attempts",
@@ -88,7 +82,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "random, growing: 95 %",
         "random, growing: median",
     ]
-    .map(|name| Line::new(name, Vec::new()));
+    .map(|name| Line::new(name, []));
     for proposers in &arguments.proposers {
         let both = compare(arguments, *proposers, LATENCY, &mut table);
         for (which, ends) in both.iter().enumerate() {
@@ -133,11 +127,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         ],
     );
     let title = "Time until a value is chosen, by backoff (duels are stopped after 10 s)";
-    Chart::new(title, lines.into())
-        .with_labels("proposers", "time until a value is chosen, ms")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    Chart::new(
+        title,
+        ["proposers", "time until a value is chosen, ms"],
+        lines,
+    )
+    .write()
 }
 
 /// What the row with the longest duels shows. A row has fixed backoff first, then random backoff.
@@ -207,7 +202,7 @@ fn fight(first: u64, count: u64, proposers: u64, latency: u64, wait: Wait) -> En
 fn compare(arguments: &Arguments, proposers: u64, latency: u64, table: &mut Table) -> [Ends; 2] {
     let both = [Wait::Fixed, Wait::Growing]
         .map(|wait| fight(arguments.seed, arguments.seeds, proposers, latency, wait));
-    let [fixed, growing] = both.each_ref().map(|ends| {
+    let cells = both.iter().flat_map(|ends| {
         [
             ends.attempts.median().to_string(),
             ends.time(50),
@@ -215,9 +210,7 @@ fn compare(arguments: &Arguments, proposers: u64, latency: u64, table: &mut Tabl
             ends.time(100),
         ]
     });
-    let ([a, b, c, d], [e, f, g, h]) = (fixed, growing);
-    let name = format!("{proposers}, {} ms", ms(latency));
-    table.add([name, a, b, c, d, e, f, g, h]);
+    table.add_row(format!("{proposers}, {} ms", ms(latency)), cells);
     both
 }
 
@@ -232,11 +225,11 @@ const fn group_of(nodes: usize, latency: u64) -> group::Setting {
 
 /// The leader of a group crashes, over latencies. Returns the highest, and its time to a decision.
 fn crash(arguments: &Arguments) -> Result<(u64, u64)> {
-    say(format_args!(
+    say!(
         "\nA group of five keeps a log, with election rounds of 100 ms. Its leader crashes, and comes back \
          after the next decision: {} times for each line\n",
         arguments.seeds
-    ));
+    );
     let mut table = Table::new([
         "latency, ms",
         "next decision, ms: median",
@@ -254,11 +247,11 @@ fn crash(arguments: &Arguments) -> Result<(u64, u64)> {
         let messages = Summary::of(recoveries.iter().map(|recovery| recovery.messages));
         let back = Summary::of(recoveries.iter().map(|recovery| recovery.back));
         table.add([
-            ms(latency),
-            ms(decision.median()),
-            ms(decision.percentile(95)),
-            messages.median().to_string(),
-            ms(back.median()),
+            &ms(latency),
+            &ms(decision.median()),
+            &ms(decision.percentile(95)),
+            &messages.median(),
+            &ms(back.median()),
         ]);
         slowest = slowest.max((latency, decision.median()));
     }
@@ -279,11 +272,11 @@ const fn around(leader: usize) -> Links {
 /// Compares two election methods under cut links. Returns each one's number of leaders when two
 /// nodes lose their link.
 fn cut(arguments: &Arguments) -> Result<[u64; 2]> {
-    say(format_args!(
+    say!(
         "\nLinks are cut for {} s. Which leader do the nodes elect by timeouts alone, and which \
          if they also ask which peers it reaches? Medians\n",
         LIMIT / 1_000_000
-    ));
+    );
     let cases = [
         (
             "three nodes: the leader and another one lose each other",
@@ -298,29 +291,27 @@ fn cut(arguments: &Arguments) -> Result<[u64; 2]> {
     ];
     let mut made = Vec::new();
     for (name, nodes, links) in cases {
-        let range = (arguments.seed, arguments.seeds);
-        let alone = elections::<Electorate>(range, nodes, links)?;
-        let ours = elections::<Group>(range, nodes, links)?;
-        say(name);
+        let alone = elections::<Electorate>(arguments, nodes, links)?;
+        let ours = elections::<Group>(arguments, nodes, links)?;
+        say!("{name}");
         let mut table = Table::new(["", "time-out alone", "paxos-core"]);
         let counts = [&alone, &ours].map(|(count, _)| count.median());
-        let [one, other] = counts.map(|count| count.to_string());
-        table.add(["new leaders".into(), one, other]);
-        let [one, other] = [&alone, &ours].map(|(_, last)| last.ms(50));
-        table.add(["ms until the last of them".into(), one, other]);
+        table.add_row("new leaders", counts);
+        let times = [&alone, &ours].map(|(_, last)| last.ms(50));
+        table.add_row("ms until the last of them", times);
         table.print();
         made.push(counts);
     }
-    Ok(made.first().copied().unwrap_or_default())
+    Ok(made[0])
 }
 
 /// How many leaders there are after a cut, and when the last of them came.
 fn elections<E: Election>(
-    (first, count): (u64, u64),
+    arguments: &Arguments,
     nodes: usize,
     links: fn(usize) -> Links,
 ) -> Result<(Summary, Summary)> {
-    let times: Result<Vec<_>> = seeds(first, count)
+    let times: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
         .map(|seed| changes::<E>(group_of(nodes, 1_000), seed, links, LIMIT))
         .collect();
     let times = times?;

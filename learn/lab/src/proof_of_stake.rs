@@ -4,7 +4,6 @@ mod keys;
 mod network;
 
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 
 use anyhow::Result;
 use chains::stake::{Config, Evidence, Offence, SignedVote};
@@ -15,7 +14,7 @@ use crate::report::{Table, conclude, only_if, say};
 use network::{Network, VALIDATORS};
 
 /// Options of `proof-of-stake`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// How many of the nine validators are Byzantine: 0 to 7.
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(..=7))]
@@ -23,9 +22,6 @@ pub(crate) struct Arguments {
     /// Another seed draws other proposers.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-proof-of-stake.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const SIDES: [&str; 2] = ["west", "east"];
@@ -45,14 +41,14 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         Vec::from_iter((0..VALIDATORS as u8).filter(|it| *it < byzantine || it % 2 == side))
     });
     let (from, to) = PARTITION.into_inner();
-    say(format_args!(
+    say!(
         "{VALIDATORS} validators have equal stakes and sign with Ed25519. There is a checkpoint every {EPOCH_BLOCKS} blocks. Votes of two \
          thirds of the stake justify it, and it is final once they link it to the next. The network is partitioned from slot {from} to \
          {to}. Byzantine validators, {byzantine} here, vote on both sides.\n"
-    ));
+    );
     let mut network = Network::new(config, &members)?;
     let mut lines = SIDES.map(|side| {
-        ["head", "final checkpoint"].map(|what| Line::new(format!("{side}: {what}"), Vec::new()))
+        ["head", "final checkpoint"].map(|what| Line::new(format!("{side}: {what}"), []))
     });
     let (mut conflict, mut shared) = (None, Vec::new());
     for slot in 0..=SLOTS {
@@ -81,12 +77,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let ([added, finalized], last) =
             (lines[index].each_ref().map(growth), side.node.finalized());
         table.add([
-            SIDES[index].into(),
-            members[index].len().to_string(),
-            added.to_string(),
-            finalized.to_string(),
-            side.undone.to_string(),
-            format!("{:?} at {}", last.hash, last.height),
+            &SIDES[index],
+            &members[index].len(),
+            &added,
+            &finalized,
+            &side.undone,
+            &format!("{:?} at {}", last.hash, last.height),
         ]);
     }
     table.print();
@@ -123,10 +119,9 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         spans.push((slot as f64, SLOTS as f64, "final checkpoints conflict"));
     }
     lines.push(Line::new("last block that both sides share", shared));
-    Chart::new(title, lines)
-        .with_labels("slot", "height, blocks")
+    Chart::new(title, ["slot", "height, blocks"], lines)
         .with_spans(spans)
-        .write(&arguments.output)?;
+        .write()?;
     conclude(
         [
             (
@@ -144,7 +139,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--byzantine 0: what stops in the partition, and what goes on?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
@@ -167,16 +161,16 @@ fn print_evidence(network: &Network, chain: u64) -> Vec<u8> {
                 Offence::SurroundVote => "surround vote",
             };
             table.add([
-                validator.to_string(),
-                offence.into(),
-                describe(evidence.0),
-                describe(evidence.1),
+                &validator,
+                &offence,
+                &describe(evidence.0),
+                &describe(evidence.1),
             ]);
             guilty.push(validator);
         }
     }
     if !guilty.is_empty() {
-        say("\nSlashing evidence, with the heights of source and target:");
+        say!("\nSlashing evidence, with the heights of source and target:");
         table.print();
     }
     guilty

@@ -1,12 +1,13 @@
 //! An experiment's output: text, tables, and conclusions derived from its measurements.
 
 use std::fmt::Display;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use clap::ValueEnum;
 
 /// How tables are written.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Default, ValueEnum)]
 pub(crate) enum Format {
     /// For people, in 80 columns.
     #[default]
@@ -18,10 +19,17 @@ pub(crate) enum Format {
 }
 
 static FORMAT: OnceLock<Format> = OnceLock::new();
+static PICTURE: OnceLock<PathBuf> = OnceLock::new();
 
-/// Chooses the format, once.
-pub(crate) fn choose(format: Format) {
+/// Chooses the format and the picture's file, once.
+pub(crate) fn choose(format: Format, picture: PathBuf) {
     let _ = FORMAT.set(format);
+    let _ = PICTURE.set(picture);
+}
+
+/// Where the picture goes.
+pub(crate) fn picture() -> &'static Path {
+    PICTURE.get().expect("it is chosen first")
 }
 
 fn format() -> Format {
@@ -33,8 +41,16 @@ const COLUMNS: usize = 80;
 /// Lines of a table's head, if there is room.
 const HEAD_LINES: usize = 2;
 
-/// Says something that is no table, each line of it in as many as it takes.
-pub(crate) fn say(text: impl Display) {
+/// Says something that is no table. It takes what `println!` takes.
+macro_rules! say {
+    ($($text:tt)*) => {
+        $crate::report::wrapped(format_args!($($text)*))
+    };
+}
+pub(crate) use say;
+
+/// Prints each line of a text in as many as it takes.
+pub(crate) fn wrapped(text: impl Display) {
     if format() == Format::Csv {
         return;
     }
@@ -66,8 +82,15 @@ impl Table {
         }
     }
 
-    pub(crate) fn add<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.to_vec());
+    pub(crate) fn add<const N: usize>(&mut self, cells: [&dyn Display; N]) {
+        self.rows.push(cells.map(|it| it.to_string()).into());
+    }
+
+    /// Adds a row whose cells, after the first, are of one type.
+    pub(crate) fn add_row(&mut self, name: impl Display, cells: impl IntoIterator<Item: Display>) {
+        let mut row = vec![name.to_string()];
+        row.extend(cells.into_iter().map(|it| it.to_string()));
+        self.rows.push(row);
     }
 
     pub(crate) fn print(&self) {
@@ -84,9 +107,7 @@ impl Table {
 
     /// No column is wider than its numbers or its longest word, unless there is room for heads of fewer lines.
     fn text(&self) -> String {
-        let Some((head, body)) = self.rows.split_first() else {
-            return String::new();
-        };
+        let (head, body) = (&self.rows[0], &self.rows[1..]);
         let length = |text: &str| text.chars().count();
         let mut widths: Vec<usize> = (0..head.len())
             .map(|column| {
@@ -118,15 +139,11 @@ impl Table {
         };
         for at in 0..lines {
             // The last lines of all heads stand beside each other.
-            let part = |head: &Vec<String>| {
-                let place = (at + head.len()).checked_sub(lines)?;
-                head.get(place).cloned()
-            };
-            let parts: Vec<String> = heads
-                .iter()
-                .map(|head| part(head).unwrap_or_default())
-                .collect();
-            line(parts.iter().map(String::as_str).collect());
+            let parts = heads.iter().map(|head| {
+                let place = (at + head.len()).checked_sub(lines);
+                place.map_or("", |place| &head[place])
+            });
+            line(parts.collect());
         }
         for row in body {
             line(row.iter().map(String::as_str).collect());
@@ -135,18 +152,17 @@ impl Table {
     }
 
     fn markdown(&self) -> String {
-        let row = |cells: &[String]| {
+        let row = |cells: &Vec<String>| {
             let cells: Vec<_> = cells
                 .iter()
                 .map(|cell| cell.trim().replace('|', "\\|"))
                 .collect();
             format!("| {} |\n", cells.join(" | "))
         };
-        let mut rows = self.rows.iter().map(|cells| row(cells));
-        let head = rows.next().unwrap_or_default();
-        let columns = self.rows.first().map_or(0, Vec::len);
-        let numbers = "---:|".repeat(columns.saturating_sub(1));
-        format!("\n{head}|---|{numbers}\n{}\n", rows.collect::<String>())
+        let (head, body) = (&self.rows[0], &self.rows[1..]);
+        let numbers = "---:|".repeat(head.len() - 1);
+        let body: String = body.iter().map(row).collect();
+        format!("\n{}|---|{numbers}\n{body}\n", row(head))
     }
 
     fn csv(&self) -> String {
@@ -185,14 +201,13 @@ pub(crate) fn only_if(was_seen: bool, explanation: &str) -> &str {
 
 /// Ends an experiment: what its numbers answer, and what to change and predict before the next run.
 pub(crate) fn conclude<const N: usize>(answers: [(&str, String); N], tries: [&str; 2]) {
-    say("\nWhat these numbers say");
+    say!("\nWhat these numbers say");
     for (question, answer) in answers {
-        say(format_args!("  {question}"));
-        say(format_args!("    {answer}"));
+        say!("  {question}\n    {answer}");
     }
-    say("\nPredict, then try");
+    say!("\nPredict, then try");
     for line in tries {
-        say(format_args!("  {line}"));
+        say!("  {line}");
     }
 }
 
@@ -202,8 +217,8 @@ mod tests {
 
     fn table() -> Table {
         let mut table = Table::new(["latency, ms", "new leader, median", "slowest"]);
-        table.add(["0.1", "212.5", "1,300"].map(String::from));
-        table.add(["20", "9", "-"].map(String::from));
+        table.add([&0.1, &212.5, &"1,300"]);
+        table.add_row(20, ["9", "-"]);
         table
     }
 

@@ -6,7 +6,6 @@
 
 mod ways;
 
-use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
@@ -19,20 +18,17 @@ use crate::summary::seeds;
 use ways::{Event, Placed, WAYS, Way};
 
 /// Options of `ring`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Nodes in the beginning.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(2..=500))]
     nodes: u16,
     /// Keys that are looked up.
-    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1_000..))]
+    #[arg(long, default_value_t = 1_000_000, value_parser = crate::within(1_000..))]
     keys: u64,
     /// The first key; another number gives other keys.
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-ring.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 /// Numbers of nodes in the picture.
@@ -45,12 +41,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         first: arguments.seed,
         count: arguments.keys,
     };
-    say(format_args!(
+    say!(
         "{} keys on {nodes} nodes. Then a node joins, the last one leaves, or one in the middle \
          fails. \"Moved\" is the keys that change their node, divided by the minimum: the keys of \
          the node that comes or goes. Lookup times are measured on this machine.\n",
         keys.count
-    ));
+    );
     let mut table = Table::new([
         "",
         "memory",
@@ -65,13 +61,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let figures = Figures::of(way, nodes, keys);
         let [joins, leaves, fails] = figures.moved.map(ratio);
         table.add([
-            way.name.into(),
-            bytes(figures.bytes),
-            format!("{:.1}", figures.nanos),
-            format!("{:.2}", figures.busiest),
-            joins,
-            leaves,
-            fails,
+            &way.name,
+            &bytes(figures.bytes),
+            &format!("{:.1}", figures.nanos),
+            &format!("{:.2}", figures.busiest),
+            &joins,
+            &leaves,
+            &fails,
         ]);
         let [joins, leaves, _] = figures.moved;
         ensure!(
@@ -100,9 +96,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--keys 1000: why do the shares differ so much more now?",
         ],
     );
-    draw(arguments)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    draw(arguments)
 }
 
 fn ratio(moved: f64) -> String {
@@ -232,22 +226,25 @@ fn draw(arguments: &Arguments) -> Result<()> {
         first: arguments.seed,
         count: arguments.keys.min(200_000),
     };
-    let line = |way: &Way| Line {
-        name: way.name.into(),
-        points: NODES
-            .map(|nodes| {
+    let line = |way: &Way| {
+        Line::new(
+            way.name,
+            NODES.map(|nodes| {
                 let before = (way.place)(nodes, None);
                 let moved = moved(way, &before, nodes, keys, Event::Fail);
                 (f64::from(nodes), moved)
-            })
-            .to_vec(),
+            }),
+        )
     };
-    let lines = WAYS.iter().filter(|way| way.is_drawn).map(line).collect();
+    let lines = WAYS.iter().filter(|way| way.is_drawn).map(line);
     let title = "Keys that move when a node fails, over the least possible";
-    Chart::new(title, lines)
-        .with_labels("nodes", "times the keys of the node that failed")
-        .with_scale(Scale::LogLog)
-        .write(&arguments.output)
+    Chart::new(
+        title,
+        ["nodes", "times the keys of the node that failed"],
+        lines,
+    )
+    .with_scale(Scale::LogLog)
+    .write()
 }
 
 #[cfg(test)]

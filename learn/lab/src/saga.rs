@@ -5,10 +5,8 @@
 
 mod booking;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use clocks::Duration;
 
 use crate::chart::{Chart, Line};
@@ -18,19 +16,19 @@ use crate::time;
 use booking::{Booking, Design, End, TIMEOUT};
 
 /// Options of `saga`.
-#[derive(Args, Clone, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// Bookings for each row.
-    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 1_000, value_parser = crate::within(1..))]
     seeds: u64,
     /// The percentage of payments that are declined.
-    #[arg(long, default_value_t = 20, value_parser = value_parser!(u64).range(0..=100))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(0..=100))]
     declined: u64,
     /// Lost messages per thousand.
-    #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(0..=500))]
+    #[arg(long, default_value_t = 100, value_parser = crate::within(0..=500))]
     loss: u64,
     /// Messages per thousand at which the orchestrator, or a choreographed service, restarts.
-    #[arg(long, default_value_t = 20, value_parser = value_parser!(u64).range(0..=500))]
+    #[arg(long, default_value_t = 20, value_parser = crate::within(0..=500))]
     crashes: u64,
     /// One-way latency, which varies by half. A bare number is milliseconds.
     #[arg(long, default_value = "10ms", value_parser = time::millis(0..=1_000))]
@@ -38,9 +36,6 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-saga.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const DESIGNS: [(Design, &str); 4] = [
@@ -76,13 +71,13 @@ impl Row {
     }
 
     fn time(&self) -> String {
-        ms(Summary::of(self.0.iter().map(|it| it.time)).mean_hundredths() / 100)
+        ms(Summary::of(self.0.iter().map(|it| it.time)).mean())
     }
 }
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "{} trips each need a flight, a hotel and a payment, from three services. {} % of the \
          payments are declined. Messages take {} and are repeated after {}. Of 1,000 messages, {} are \
          lost, and at {} the saga's process restarts from its stored state. The first two rows are \
@@ -94,7 +89,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         time::text(TIMEOUT),
         arguments.loss,
         arguments.crashes
-    ));
+    );
     let mut table = Table::new([
         "",
         "booked",
@@ -107,48 +102,38 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (mut rows, mut lines) = (Vec::new(), Vec::new());
     for (design, name) in DESIGNS {
         let row = Row::of(arguments, design)?;
-        let [booked, undone, stuck, wrong] = [End::Booked, End::Undone, End::Stuck, End::Wrong]
-            .map(|end| row.count(end).to_string());
+        let [booked, undone, stuck, wrong] =
+            [End::Booked, End::Undone, End::Stuck, End::Wrong].map(|end| row.count(end));
         table.add([
-            name.into(),
-            booked,
-            undone,
-            stuck,
-            wrong,
-            row.messages(),
-            row.time(),
+            &name,
+            &booked,
+            &undone,
+            &stuck,
+            &wrong,
+            &row.messages(),
+            &row.time(),
         ]);
         rows.push(row);
         let point = |loss| {
-            let wrong = Row::of(
-                &Arguments {
-                    loss,
-                    ..arguments.clone()
-                },
-                design,
-            )?
-            .count(End::Wrong);
+            let wrong = Row::of(&Arguments { loss, ..*arguments }, design)?.count(End::Wrong);
             Ok((
                 loss as f64 / 10.0,
                 100.0 * wrong as f64 / arguments.seeds as f64,
             ))
         };
-        let points = [0, 50, 100, 200, 300]
-            .into_iter()
-            .map(point)
-            .collect::<Result<_>>()?;
-        lines.push(Line::new(name, points));
+        lines.push(Line::measured(name, [0, 50, 100, 200, 300], point)?);
     }
     table.print();
-    say(
-        "Wrong: a step was left behind, or done twice. Stuck: the saga reports that a compensation got no answer.",
+    say!(
+        "Wrong: a step was left behind, or done twice. Stuck: the saga reports that a compensation got no answer."
     );
     answer([0, 1, 2, 3].map(|index| &rows[index]));
-    Chart::new("Trips that end half booked, or booked twice", lines)
-        .with_labels("lost messages, %", "wrong trips, %")
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+    Chart::new(
+        "Trips that end half booked, or booked twice",
+        ["lost messages, %", "wrong trips, %"],
+        lines,
+    )
+    .write()
 }
 
 fn answer([uncompensated, unguarded, orchestrated, choreographed]: [&Row; 4]) {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
-use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum, value_parser};
@@ -15,7 +14,7 @@ use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 
 /// Options of `sharding`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// What the keys are.
     #[arg(long, value_enum, default_value_t = Keys::Timestamps)]
@@ -26,12 +25,9 @@ pub(crate) struct Arguments {
     /// Another seed gives other keys and scans.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-sharding.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, ValueEnum)]
 enum Keys {
     /// Each key is above all earlier ones.
     Timestamps,
@@ -111,11 +107,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         Keys::Prefixed => ("timestamps behind one of 64 sensor ids", 64),
         Keys::Random => ("random ids", 1 << 32),
     };
-    say(format_args!(
+    say!(
         "{WRITES} keys, which are {kind}, are written to {nodes} nodes. Range sharding starts with one shard, splits a shard at \
          {SHARD_KEYS_MAX} keys, and gives the upper half to the emptiest node, which may be its own. Hash sharding uses a jump hash. Load is measured over each \
          {WINDOW} writes, and averaged over the second half of the run. Then {SCANS} scans read {SCAN_KEYS} neighbouring keys each.\n"
-    ));
+    );
     let keys = Vec::from_iter((0..WRITES as u64).map(|time| random.below(prefixes) << 32 | time));
     let mut store = RangeStore {
         shards: Shards::new(0),
@@ -161,19 +157,22 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 .map(|start| BTreeSet::from_iter(&owners[*start..][..SCAN_KEYS]).len());
             let scan = touched.sum::<usize>() as f64 / SCANS as f64;
             table.add([
-                name.into(),
-                format!("{load:.1} %"),
-                format!("{:.1} %", busiest(&owners)),
-                format!("{scan:.1}"),
+                &name,
+                &format!("{load:.1} %"),
+                &format!("{:.1} %", busiest(&owners)),
+                &format!("{scan:.1}"),
             ]);
             lines.push(Line::new(format!("{name} sharding"), points));
             (load, scan)
         });
     table.print();
     let title = format!("Write load on {nodes} nodes when the keys are {kind}");
-    Chart::new(title, lines)
-        .with_labels("keys written", "writes on the busiest node, %")
-        .write(&arguments.output)?;
+    Chart::new(
+        title,
+        ["keys written", "writes on the busiest node, %"],
+        lines,
+    )
+    .write()?;
     let verdict = if range_load > 1.5 * hash_load {
         "Yes"
     } else {
@@ -209,6 +208,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--keys prefixed: a sensor id comes before the time. Where do writes go?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

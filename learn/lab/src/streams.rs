@@ -3,7 +3,6 @@
 mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
@@ -17,7 +16,7 @@ use crate::time;
 use operator::{Count, Event, Recovery, WINDOW};
 
 /// Options of `streams`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The longest delay of an event: up to 10s.
     #[arg(long, default_value = "3s", value_parser = time::millis(0..=10_000))]
@@ -31,9 +30,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other events and crashes.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-streams.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const WINDOWS: u64 = 30;
@@ -79,12 +75,11 @@ fn clicks(delay_max: u64, random: &mut Random) -> Vec<Event> {
 /// Prints the windows by processing time and by event time, and returns a verdict on each.
 fn compare_times(arguments: &Arguments, log: &[Event]) -> Result<[String; 2]> {
     let truth = add_up(log.iter().map(|it| (it.happened / WINDOW, 1)));
-    let line = |name: &str, totals: &Totals| Line {
-        name: name.into(),
-        points: totals
-            .range(..WINDOWS)
-            .map(|(x, y)| (*x as f64, *y as f64))
-            .collect(),
+    let line = |name: &str, totals: &Totals| {
+        Line::new(
+            name,
+            totals.range(..WINDOWS).map(|(x, y)| (*x as f64, *y as f64)),
+        )
     };
     let mut table = Table::new([
         "windows by",
@@ -106,7 +101,7 @@ fn compare_times(arguments: &Arguments, log: &[Event]) -> Result<[String; 2]> {
         let verdict = format!(
             "With {name}, {wrong} of {WINDOWS} windows were wrong and {dropped} events were dropped. The median result came {wait} after its window."
         );
-        table.add([name.into(), wrong.to_string(), dropped.to_string(), wait]);
+        table.add([&name, &wrong, &dropped, &wait]);
         (line(name, &totals), verdict)
     };
     let restamped = Vec::from_iter(log.iter().map(|it| Event {
@@ -131,9 +126,12 @@ fn compare_times(arguments: &Arguments, log: &[Event]) -> Result<[String; 2]> {
         }
     }
     table.print();
-    Chart::new("Clicks counted in windows of one second", lines)
-        .with_labels("start of the window, s", "clicks")
-        .write(&arguments.output)?;
+    Chart::new(
+        "Clicks counted in windows of one second",
+        ["start of the window, s", "clicks"],
+        lines,
+    )
+    .write()?;
     Ok([processing, chosen])
 }
 
@@ -171,12 +169,7 @@ fn compare_recoveries(arguments: &Arguments, log: &[Event], random: &mut Random)
     ]
     .map(|(name, replayed, totals)| {
         let changed = wrong_windows(&totals, &right);
-        table.add([
-            name.into(),
-            replayed.to_string(),
-            totals.values().sum::<u64>().to_string(),
-            changed.to_string(),
-        ]);
+        table.add([&name, &replayed, &totals.values().sum::<u64>(), &changed]);
         changed
     });
     table.print();
@@ -191,16 +184,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let log = clicks(arguments.delay.as_micros(), &mut random);
     let [delay, lag, interval] =
         [arguments.delay, arguments.lag, arguments.checkpoint].map(time::text);
-    say(format_args!(
+    say!(
         "A job counts {} clicks in windows of 1 s. Half of them reach its log up to {delay} late. Processing time is when a click \
          arrives, and event time is when it happened. The watermark is the latest event time minus a lag. When it passes a window's \
          end, the job emits the count, and drops later clicks for that window.\n",
         log.len()
-    ));
+    );
     let [processing, event] = compare_times(arguments, &log)?;
-    say(format_args!(
+    say!(
         "\nNow the job with a lag of {lag} crashes {CRASHES} times. A checkpoint, taken every {interval}, holds its open windows, its watermark and its offset in the log.\n"
-    ));
+    );
     let recovery = compare_recoveries(arguments, &log, &mut random);
     conclude(
         [
@@ -213,6 +206,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--checkpoint 60s: how much is replayed, and which sink is still right?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

@@ -3,7 +3,7 @@
 use clocks::Duration;
 
 /// A sample, sorted.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Summary(Vec<u64>);
 
 impl Summary {
@@ -46,6 +46,11 @@ impl Summary {
             true => "never".into(),
             false => ms(self.percentile(percent)),
         }
+    }
+
+    /// The mean, rounded down.
+    pub(crate) fn mean(&self) -> u64 {
+        self.mean_hundredths() / 100
     }
 
     /// The mean, in hundredths.

@@ -8,22 +8,18 @@ mod pbft;
 mod picture;
 
 use std::fs;
-use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 
 use self::camp::{Camp, Outcome};
-use crate::report::{Table, conclude, raw, say};
+use crate::report::{self, Table, conclude, raw, say};
 
 /// What to vary.
-#[derive(clap::Args, Debug)]
+#[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// How many traitors there are in the table, the commander included.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]
     traitors: u8,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-traitors.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 type Protocol = fn(Camp) -> Outcome;
@@ -55,7 +51,7 @@ const STORIES: [(Protocol, u8, &str, &str); 3] = [
 ];
 
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say("The commander is a traitor. He tells Ann to attack, and the others to retreat.");
+    say!("The commander is a traitor. He tells Ann to attack, and the others to retreat.");
     let mut pictures = Vec::new();
     for (number, (protocol, generals, title, reason)) in (1..).zip(STORIES) {
         let outcome = protocol(Camp {
@@ -64,16 +60,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             attackers: 1,
             title,
         });
-        say(format_args!("\n{number}. {title}\n"));
+        say!("\n{number}. {title}\n");
         raw(&outcome.picture.text);
-        say(reason);
+        say!("{reason}");
         pictures.push(outcome.picture.diagram.svg());
     }
 
     let traitors = arguments.traitors;
-    say(format_args!(
+    say!(
         "\n4. With {traitors} of the generals as traitors, and every number of loyal generals who are told to attack\n"
-    ));
+    );
     let mut table = Table::new([
         "generals",
         "ways to divide them",
@@ -84,8 +80,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     for generals in traitors + 2..=largest {
         let [pbft, paxos] =
             [pbft::run, paxos::run].map(|protocol| splits(protocol, generals, traitors));
-        table
-            .add([generals, generals - traitors - 1, pbft, paxos].map(|number| number.to_string()));
+        table.add_row(generals, [generals - traitors - 1, pbft, paxos]);
         safe_from = if pbft > 0 { generals + 1 } else { safe_from };
     }
     table.print();
@@ -111,10 +106,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--traitors 3: how many does it take?",
         ],
     );
-    let output = &arguments.output;
-    fs::write(output, stacked(&pictures)).with_context(|| output.display().to_string())?;
-    say(format_args!("\npicture: {}", output.display()));
-    Ok(())
+    let output = report::picture();
+    fs::write(output, stacked(&pictures)).with_context(|| output.display().to_string())
 }
 
 /// In how many of the ways to divide the loyal generals they end with different orders.

@@ -3,10 +3,8 @@
 //! Each transaction begins after the one before it was acknowledged, on another node, and no message
 //! carries a timestamp between them. External consistency demands that its timestamp is greater.
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use clocks::bounded::{Clock, Drift};
 use clocks::{Duration, Estimate, Instant, Offset};
 use simulator::world::random::{Random, Stream};
@@ -17,7 +15,7 @@ use crate::summary::{Summary, percent, seeds};
 use crate::time;
 
 /// Options of `truetime`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The error that the time service declares, either way. A bare number is milliseconds.
     #[arg(long, default_value = "4ms", value_parser = time::millis(0..=1_000))]
@@ -29,14 +27,11 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "2ms", value_parser = time::millis(0..=1_000))]
     replication: Duration,
     /// Clusters for each row.
-    #[arg(long, default_value_t = 50, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 50, value_parser = crate::within(1..))]
     seeds: u64,
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-truetime.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const NODES: usize = 5;
@@ -46,7 +41,7 @@ const DRIFT_PPM: u64 = 200;
 /// A second, which is also the interval between synchronisations, in microseconds.
 const SECOND: u64 = 1_000_000;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq)]
 enum Commit {
     AtOnce,
     AfterWait,
@@ -124,7 +119,7 @@ fn measure(arguments: &Arguments, uncertainty: Duration, commit: Commit) -> Resu
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let pairs = arguments.seeds.saturating_mul(PAIRS);
-    say(format_args!(
+    say!(
         "{NODES} nodes have clocks that drift by up to {DRIFT_PPM} ppm. Each second they are set, \
          with an error of up to {}. A transaction takes the latest possible time as its timestamp, \
          and replicates in {}. Within 1 ms of its acknowledgement the next begins on another node, \
@@ -133,7 +128,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             .skew
             .map_or("the declared uncertainty".into(), time::text),
         time::text(arguments.replication)
-    ));
+    );
     let both = |uncertainty| -> Result<_> {
         let [plain, waited] =
             [Commit::AtOnce, Commit::AfterWait].map(|it| measure(arguments, uncertainty, it));
@@ -146,7 +141,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "commit wait: wrong order",
         "ms, median",
     ]);
-    let mut lines = ["no wait", "commit wait"].map(|name| Line::new(name, Vec::new()));
+    let mut lines = ["no wait", "commit wait"].map(|name| Line::new(name, []));
     let eighths = |count| {
         arguments
             .uncertainty
@@ -159,7 +154,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         let row = both(uncertainty)?;
         let [wrong, left] = row.each_ref().map(|it| percent(it.inverted, pairs));
         let [fast, slow] = row.each_ref().map(|it| it.latencies.ms(50));
-        table.add([time::text(uncertainty), wrong, fast, left, slow]);
+        table.add([&time::text(uncertainty), &wrong, &fast, &left, &slow]);
         for (line, tally) in lines.iter_mut().zip(row) {
             line.points.push((
                 time::in_ms(uncertainty),
@@ -169,14 +164,15 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     }
     table.print();
     answer(arguments, pairs, &both(arguments.uncertainty)?);
-    Chart::new("What commit wait costs", lines.into())
-        .with_labels(
+    Chart::new(
+        "What commit wait costs",
+        [
             "declared clock uncertainty, ms",
             "commit latency, median, ms",
-        )
-        .write(&arguments.output)?;
-    say(format_args!("\npicture: {}", arguments.output.display()));
-    Ok(())
+        ],
+        lines,
+    )
+    .write()
 }
 
 fn answer(arguments: &Arguments, pairs: u64, [plain, waited]: &[Tally; 2]) {

@@ -5,8 +5,6 @@
 
 mod cluster;
 
-use std::path::PathBuf;
-
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use paxos_core::multi::Chain;
@@ -16,7 +14,7 @@ use crate::report::{Table, conclude, say};
 use cluster::{Cluster, Mode, Plain};
 
 /// Options of `zab`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The updates that the first primary has in flight when it is cut off: 1 to 8.
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u8).range(1..=8))]
@@ -24,9 +22,6 @@ pub(crate) struct Arguments {
     /// The updates that the second primary commits: 0 to 3.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(..=3))]
     committed: u8,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-zab.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const NAMES: [&str; 3] = ["A", "B", "C"];
@@ -117,7 +112,7 @@ impl History {
 
     /// Prints the history, and returns its line of the chart and whether it kept primary order.
     fn report(&self, title: &str) -> (Line, String) {
-        say(format_args!("\n{title}\n  {}\n", self.steps.join("\n  ")));
+        say!("\n{title}\n  {}\n", self.steps.join("\n  "));
         let mut table = Table::new([
             "slot",
             "delivered",
@@ -135,15 +130,8 @@ impl History {
                 violation = violation.or((update.base != last).then_some(cells));
                 (last, right) = (id, right + update.amount);
             }
-            let [name, base, previous] = cells.map(String::from);
-            table.add([
-                slot.to_string(),
-                name,
-                base,
-                previous,
-                self.balance(last).to_string(),
-                right.to_string(),
-            ]);
+            let [name, base, previous] = cells;
+            table.add([&slot, &name, &base, &previous, &self.balance(last), &right]);
             points.push((slot as f64 + 1.0, self.balance(last).into()));
         }
         table.print();
@@ -167,20 +155,23 @@ impl History {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(
+    say!(
         "ZooKeeper's primary executes a request and broadcasts the result, here an account's new balance. So it needs primary order: \
          each update is applied in the state in which it was computed. A new Zab leader adopts one whole history, and commits it before \
          it broadcasts. A new Multi-Paxos leader recovers each slot by itself. The prefix mode of paxos-core gives Zab's guarantee: a \
          leader finishes recovery first, and all nodes skip an update whose predecessor was lost.\n\n\
-         Primary A is cut off, B takes over and crashes, and A returns to vote for C.",
+         Primary A is cut off, B takes over and crashes, and A returns to vote for C."
     );
     let (plain, plain_verdict) = History::run::<Plain>(arguments)?.report("Plain Multi-Paxos");
     let (prefix, prefix_verdict) =
         History::run::<Chain>(arguments)?.report("Prefix mode (Zab's guarantee)");
     let title = "One history, with and without the guarantee of primary order";
-    Chart::new(title, vec![plain, prefix])
-        .with_labels("slots decided", "balance of the account")
-        .write(&arguments.output)?;
+    Chart::new(
+        title,
+        ["slots decided", "balance of the account"],
+        [plain, prefix],
+    )
+    .write()?;
     conclude(
         [
             ("Did plain Multi-Paxos keep primary order?", plain_verdict),
@@ -191,6 +182,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--committed 0: B proposes nothing. What becomes of A's updates?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

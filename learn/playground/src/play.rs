@@ -19,7 +19,7 @@ const STEADY: u64 = 2_000;
 const QUIET_MAX: u64 = 5_000;
 
 /// The outcome of a client request.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(PartialEq, Debug)]
 pub(crate) enum Fate {
     /// No node accepted it.
     Refused,
@@ -36,7 +36,6 @@ pub(crate) enum Fate {
 }
 
 /// A client request.
-#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Wish {
     /// What is written; of a read, nothing.
     pub(crate) label: String,
@@ -83,10 +82,9 @@ impl Default for Play {
 impl Play {
     /// The initial state of a scenario: a group with an established leader.
     pub fn new(story: Story) -> Play {
-        let (nodes, seed) = (story.nodes, story.seed);
         let group: Box<dyn Group> = match story.kind {
             Kind::Raft | Kind::Narrow => Box::new(RaftGroup::new(&story)),
-            Kind::Paxos => Box::new(PaxosGroup::new(nodes, seed)),
+            Kind::Paxos => Box::new(PaxosGroup::new(story.nodes, story.seed)),
             Kind::Told => Box::new(Film::new(&story.text)),
         };
         Play::with(story, group)
@@ -123,13 +121,16 @@ impl Play {
         }
         play.news.clear();
         let leader = play.group.leader().map_or(0, |leader| leader + 1);
-        let words = format!("Node {leader} leads, the others follow.");
-        play.news.push((0, words));
+        play.say(format!("Node {leader} leads, the others follow."));
         play
     }
 
     /// Executes a line from the page, and writes the answer.
     pub fn tell(&mut self, line: &str, answer: &mut String) {
+        *answer += &self.execute(line);
+    }
+
+    fn execute(&mut self, line: &str) -> String {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let numbers = || rest.split(' ').filter_map(|word| word.parse::<u64>().ok());
         let number = |place: usize| numbers().nth(place);
@@ -148,20 +149,20 @@ impl Play {
                     *self = Play::new(story);
                 }
             }
-            "situations" => return json::situations(answer),
+            "situations" => return json::situations(),
             "past" => {
                 let (from, to) = (number(0).unwrap_or(0), number(1).unwrap_or(self.now));
-                return json::past(self, from, to, answer);
+                return json::past(self, from, to);
             }
             "point" => {
                 let node = number(0).unwrap_or(0).min(self.story.nodes as u64 - 1) as usize;
-                return json::point(self, node, number(1).unwrap_or(0), answer);
+                return json::point(self, node, number(1).unwrap_or(0));
             }
-            "told" => return json::text(answer, &self.told()),
-            "rings" => return rings::tell(rest, answer),
+            "told" => return json::text(&self.told()),
+            "rings" => return rings::tell(rest),
             _ => {}
         }
-        json::state(self, answer);
+        json::state(self)
     }
 
     fn open(&mut self, link: &Link<'_>) {

@@ -21,7 +21,6 @@ const LIMITS: hybrid::Limits = hybrid::Limits {
 };
 
 /// The parameters of a run.
-#[derive(Clone, Copy, Debug)]
 pub(super) struct Setting {
     pub(super) events: usize,
     /// The percentage of a process's own actions that are sends.
@@ -32,7 +31,7 @@ pub(super) struct Setting {
 }
 
 /// What is known of an event beside its vector stamp.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Happened {
     words: String,
     /// The event in which the message left that arrives here.
@@ -74,10 +73,9 @@ pub(super) fn live<const N: usize>(setting: Setting) -> Result<Vec<Event<Happene
     let mut agenda: BTreeSet<(u64, usize, Option<usize>)> = (0..N).map(begin).collect();
     let mut events: Vec<Event<Happened, N>> = Vec::new();
     let mut messages = 0;
-    while events.len() < setting.events {
-        let Some((now, process, cause)) = agenda.pop_first() else {
-            break;
-        };
+    while events.len() < setting.events
+        && let Some((now, process, cause)) = agenda.pop_first()
+    {
         let own = &mut processes[process];
         let physical = now.saturating_add_signed(now as i64 * own.drift / 1_000_000);
         let physical = WallTime::from_micros(physical);

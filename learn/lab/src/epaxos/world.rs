@@ -8,7 +8,7 @@ use simulator::world::random::{Random, Stream};
 
 use super::replicas::{Outputs, Replica, Request, SHARED_KEY};
 use super::sites::{SITES, one_way};
-use crate::paxos::agenda::Agenda;
+use crate::agenda::Agenda;
 use crate::summary::Summary;
 
 /// How long a write takes.
@@ -19,7 +19,7 @@ const SETTLE: u64 = 20_000_000;
 const STALL: u64 = 120_000_000;
 
 /// What the clients ask for. The same workload gives every protocol the same requests.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) struct Workload {
     /// Commands of each site, and how many of them begin in a second.
     pub(super) commands: u64,
@@ -31,7 +31,6 @@ pub(super) struct Workload {
 }
 
 /// What the clients have seen.
-#[derive(PartialEq, Eq, Debug)]
 pub(super) struct Latencies {
     pub(super) by_site: [Vec<u64>; SITES],
     pub(super) fast_commits: u64,
@@ -131,7 +130,7 @@ impl<R: Replica> World<R> {
     fn advance(&mut self, time: u64) -> Result<()> {
         let end = self.agenda.now() + time;
         while let Some((site, event)) = self.agenda.next_before(end) {
-            let now = Instant::from_micros(self.agenda.now());
+            let now = self.agenda.instant();
             let replica = &mut self.replicas[site];
             match event {
                 Event::Request(request) => self.waiting[site].push_back(request),
@@ -148,23 +147,21 @@ impl<R: Replica> World<R> {
     fn serve(&mut self, site: usize) -> Result<()> {
         let (now, mut outputs) = (self.agenda.now(), Outputs::default());
         let replica = &mut self.replicas[site];
-        replica.drain(Instant::from_micros(now), &mut outputs)?;
+        replica.drain(self.agenda.instant(), &mut outputs)?;
         while let Some(request) = self.waiting[site].front()
             && replica.submit(*request)?
         {
             self.waiting[site].pop_front();
-            replica.drain(Instant::from_micros(now), &mut outputs)?;
+            replica.drain(self.agenda.instant(), &mut outputs)?;
         }
         if let Some(ticket) = replica.begin_write() {
             self.agenda.add(WRITE, (site, Event::Stored(ticket)));
         }
-        let alarm = replica.deadline();
-        if std::mem::replace(&mut self.alarms[site], alarm) != alarm
-            && let Some(alarm) = alarm
-        {
-            let delay = alarm.as_micros().saturating_sub(now);
-            self.agenda.add(delay, (site, Event::Wake));
-        }
+        self.agenda.set_alarm(
+            &mut self.alarms[site],
+            replica.deadline(),
+            (site, Event::Wake),
+        );
         for (to, frame) in outputs.frames {
             let event = (to, Event::Frame(site, frame));
             self.agenda.add(one_way(site, to), event);

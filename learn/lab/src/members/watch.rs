@@ -12,7 +12,7 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(100);
 const TOLERANCE: Duration = Duration::from_millis(20);
 
 /// What happens to heartbeats.
-#[derive(Clone, Copy, PartialEq, Debug)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum Conditions {
     /// They take 1 to 20 ms.
     Calm,
@@ -26,19 +26,9 @@ pub(super) enum Conditions {
 
 impl Conditions {
     pub(super) const ALL: [Self; 4] = [Self::Calm, Self::Lossy, Self::Bad, Self::OwnPauses];
-
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Calm => "good network",
-            Self::Lossy => "10 % lost",
-            Self::Bad => "loss, sender pauses",
-            Self::OwnPauses => "watcher pauses",
-        }
-    }
 }
 
 /// A failure detector.
-#[derive(Clone, Debug)]
 pub(super) enum Detector {
     /// A timer that starts with each heartbeat.
     Timeout {
@@ -46,7 +36,7 @@ pub(super) enum Detector {
         patience: Duration,
     },
     Heartbeat(heartbeat::Monitor, Awake),
-    Phi(phi::Monitor, Phi, Awake),
+    Phi(phi::Monitor, Awake),
 }
 
 impl Detector {
@@ -55,18 +45,22 @@ impl Detector {
         Self::Timeout { heard, patience }
     }
 
-    pub(super) const fn heartbeat(schedule: Schedule) -> Self {
+    pub(super) const fn heartbeat(allowance: Duration) -> Self {
+        let schedule = Schedule {
+            interval: INTERVAL,
+            allowance,
+        };
         let monitor = heartbeat::Monitor::new(Instant::ZERO, schedule);
         Self::Heartbeat(monitor, Awake::new(Instant::ZERO, TOLERANCE))
     }
 
-    pub(super) const fn phi(threshold: Phi, pause: Duration) -> Self {
+    pub(super) const fn phi(pause: Duration) -> Self {
         let config = phi::Config {
             pause,
             ..phi::Config::new(INTERVAL)
         };
         let monitor = phi::Monitor::new(Instant::ZERO, config);
-        Self::Phi(monitor, threshold, Awake::new(Instant::ZERO, TOLERANCE))
+        Self::Phi(monitor, Awake::new(Instant::ZERO, TOLERANCE))
     }
 
     /// When it wants to look, in its own time and on the clock.
@@ -77,7 +71,7 @@ impl Detector {
                 return (due, due);
             }
             Self::Heartbeat(monitor, awake) => (monitor.deadline(), awake),
-            Self::Phi(monitor, threshold, awake) => (monitor.deadline(*threshold), awake),
+            Self::Phi(monitor, awake) => (monitor.deadline(Phi::new(8)), awake),
         };
         (due, awake.alarm(due))
     }
@@ -87,7 +81,7 @@ impl Detector {
         let (due, _) = self.due();
         match self {
             Self::Timeout { .. } => now,
-            Self::Heartbeat(_, awake) | Self::Phi(_, _, awake) => awake.pass(now, due),
+            Self::Heartbeat(_, awake) | Self::Phi(_, awake) => awake.pass(now, due),
         }
     }
 
@@ -102,7 +96,7 @@ impl Detector {
 }
 
 /// A detector's measured results.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) struct Figures {
     /// Milliseconds from a crash until it is noticed, on average.
     pub(super) noticed: f64,

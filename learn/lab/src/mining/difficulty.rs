@@ -1,7 +1,6 @@
 //! Miners that really hash: forks from network delay, and the difficulty after the hash rate grows.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use chains::Event;
@@ -15,7 +14,7 @@ use crate::summary::percent;
 use crate::time;
 
 /// Options of `proof-of-work`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The factor by which the hash rate grows: 1 to 10.
     #[arg(long, default_value_t = 8, value_parser = value_parser!(u32).range(1..=10))]
@@ -26,9 +25,6 @@ pub(crate) struct Arguments {
     /// Another seed gives another genesis block.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-proof-of-work.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const MINERS: usize = 3;
@@ -100,11 +96,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     );
     let (delay, growth) = (micros / 1_000_000, arguments.growth);
     let run = run(arguments, delay)?;
-    say(format_args!(
+    say!(
         "{MINERS} miners each try one SHA-256 hash a second, and {growth} after period {SLOW_PERIODS}. A block reaches the others after \
          {delay} s. After each period of {PERIOD_BLOCKS} blocks the difficulty, the expected hashes for a block, is adjusted towards one \
          block in {TARGET_SECONDS} s, by a factor of four at most.\n"
-    ));
+    );
     let mut table = Table::new([
         "period",
         "difficulty",
@@ -115,32 +111,33 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     for (period, [.., last]) in (1..).zip(run.chain.as_chunks::<PERIOD_BLOCKS>().0) {
         let seconds = (last.time - start) as f64 / PERIOD_BLOCKS as f64;
         table.add([
-            period.to_string(),
-            last.difficulty.to_string(),
-            format!("{seconds:.1} s"),
-            format!("{:?}", last.hash()),
+            &period,
+            &last.difficulty,
+            &format!("{seconds:.1} s"),
+            &format!("{:?}", last.hash()),
         ]);
         points.push((f64::from(period), seconds));
         (start, difficulty) = (last.time, last.difficulty);
     }
     table.print();
     let [before, after, end] = [SLOW_PERIODS - 1, SLOW_PERIODS, PERIODS - 1].map(|it| points[it].1);
-    let target = Line {
-        name: "target".into(),
-        points: [1.0, PERIODS as f64]
-            .map(|it| (it, TARGET_SECONDS.into()))
-            .into(),
-    };
+    let target = Line::new(
+        "target",
+        [1.0, PERIODS as f64].map(|it| (it, TARGET_SECONDS.into())),
+    );
     let grown = (growth > 1).then_some((
         SLOW_PERIODS as f64 + 0.5,
         PERIODS as f64,
         "higher hash rate",
     ));
-    let lines = vec![Line::new("measured", points), target];
-    Chart::new("Difficulty adjustment", lines)
-        .with_labels("period", "mean time per block, s")
-        .with_spans(grown.into_iter().collect())
-        .write(&arguments.output)?;
+    let lines = [Line::new("measured", points), target];
+    Chart::new(
+        "Difficulty adjustment",
+        ["period", "mean time per block, s"],
+        lines,
+    )
+    .with_spans(grown)
+    .write()?;
     let forks = match run.mined - run.chain.len() as u64 {
         0 => format!(
             "No: all {} blocks are in the chain. A fork needs a miner that finds a block before it hears of the latest one.{}",
@@ -173,6 +170,5 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--delay 0s: can there still be a fork?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

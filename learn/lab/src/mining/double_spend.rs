@@ -3,18 +3,15 @@
 //! The formulas count a tie as a success, but a node keeps the branch that it saw first. So here the
 //! attacker starts with one secret block and has to get ahead, which has the same probability.
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::{Args, value_parser};
-use proof_kit::random::{Random, Stream};
 
 use super::race::{Estimate, Mined, Referee, SHARE_MAX, Z};
 use crate::chart::{Chart, Line, Scale};
 use crate::report::{Table, conclude, say};
 
 /// Options of `double-spend`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The attacker's shares of the hash rate, in per cent: one or two, from 1 to 40.
     #[arg(long, num_args = 1..=2, default_values_t = [10, 30], value_parser = share)]
@@ -25,9 +22,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other races.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-double-spend.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const MAJORITY: &str = "With half of the hash rate or more, an attacker always wins in the end, however long the merchant waits.";
@@ -72,7 +66,6 @@ fn measure(
     percent: u64,
     confirmations: u32,
     attacks: u32,
-    random: &mut Random,
     referee: &mut Referee,
 ) -> Result<Estimate> {
     let deficit_max = HOPELESS.log(percent as f64 / (100 - percent) as f64).ceil() as u32;
@@ -80,7 +73,7 @@ fn measure(
     for _ in 0..attacks {
         let (mut public, mut secret) = (0, 1);
         while public < secret + deficit_max {
-            if random.below(100) < percent {
+            if referee.finds(percent) {
                 secret += 1
             } else {
                 public += 1
@@ -114,16 +107,13 @@ fn wilson(successes: f64, trials: f64) -> Estimate {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "A merchant delivers once a payment has some confirmations: its block and those after it. The payer mines a secret branch \
          without the payment, starting one block ahead, and publishes it after the delivery if it has more work. The table gives the \
          probability that the merchant's node undoes the payment, from {} attacks for each row.\n",
         arguments.attacks
-    ));
-    let (mut random, mut referee) = (
-        Random::new(arguments.seed, Stream::Workload),
-        Referee::default(),
     );
+    let mut referee = Referee::new(arguments.seed);
     let mut table = Table::new([
         "attacker",
         "blocks waited",
@@ -135,27 +125,21 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (mut lines, mut advice, mut inside) = (Vec::new(), Vec::new(), [0; 2]);
     for &percent in &arguments.shares {
         let mut curves = ["exact", "measured", "Nakamoto's formula"]
-            .map(|name| Line::new(format!("{percent} %: {name}"), Vec::new()));
+            .map(|name| Line::new(format!("{percent} %: {name}"), []));
         let mut enough = None;
         for waited in CONFIRMATIONS {
-            let risk = measure(
-                percent,
-                waited,
-                arguments.attacks,
-                &mut random,
-                &mut referee,
-            )?;
+            let risk = measure(percent, waited, arguments.attacks, &mut referee)?;
             let [exact, nakamoto] = [exact, nakamoto].map(|it| it(percent as f64 / 100.0, waited));
             inside[0] += usize::from(risk.contains(exact));
             inside[1] += usize::from(risk.contains(nakamoto));
             enough = enough.or((risk.high < 0.001).then_some(waited));
             table.add([
-                format!("{percent} %"),
-                waited.to_string(),
-                format!("{:.5}", risk.value),
-                format!("{:.5} to {:.5}", risk.low, risk.high),
-                format!("{exact:.7}"),
-                format!("{nakamoto:.7}"),
+                &format!("{percent} %"),
+                &waited,
+                &format!("{:.5}", risk.value),
+                &format!("{:.5} to {:.5}", risk.low, risk.high),
+                &format!("{exact:.7}"),
+                &format!("{nakamoto:.7}"),
             ]);
             for (curve, value) in curves.iter_mut().zip([exact, risk.value, nakamoto]) {
                 curve.points.push((waited.into(), value));
@@ -169,13 +153,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     }
     table.print();
     let title = "Double spending, by the attacker's share of the hash rate";
-    Chart::new(title, lines)
-        .with_labels(
+    Chart::new(
+        title,
+        [
             "blocks that the merchant waits for",
             "probability that the payment is undone",
-        )
-        .with_scale(Scale::LogY)
-        .write(&arguments.output)?;
+        ],
+        lines,
+    )
+    .with_scale(Scale::LogY)
+    .write()?;
     let ([exact, nakamoto], rows) = (inside, CONFIRMATIONS.len() * arguments.shares.len());
     conclude(
         [
@@ -195,13 +182,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--attacks 100: can so few attacks tell the formulas apart?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
 #[test]
 fn formulas_and_simulation_give_the_published_values() {
-    let (mut random, mut referee) = (Random::new(1, Stream::Workload), Referee::default());
+    let mut referee = Referee::new(1);
     for (percent, waited, approximate, right) in [
         (10, 1, 0.204_587_3, 0.2),
         (10, 5, 0.000_913_7, 0.001_781_8),
@@ -212,7 +198,7 @@ fn formulas_and_simulation_give_the_published_values() {
         let share = percent as f64 / 100.0;
         assert!((nakamoto(share, waited) - approximate).abs() < 1e-7);
         assert!((exact(share, waited) - right).abs() < 1e-7);
-        let risk = measure(percent, waited, 100_000, &mut random, &mut referee).unwrap();
+        let risk = measure(percent, waited, 100_000, &mut referee).unwrap();
         assert!(risk.contains(right), "{percent} {waited}: {risk:?}");
         assert!(waited == 1 || !risk.contains(approximate), "{risk:?}");
     }

@@ -1,20 +1,17 @@
 //! Selfish mining, `[Eyal14]`: a pool withholds its blocks, so that the others waste their work.
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 use clap::{Args, value_parser};
-use proof_kit::random::{Random, Stream};
 
 use super::race::{Estimate, Mined, Outcome, Referee, SHARE_MAX, Z};
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 
 /// Options of `selfish-mining`.
-#[derive(Args, Debug)]
+#[derive(Args)]
 pub(crate) struct Arguments {
     /// The honest hash rate that builds on the pool's block in a tie, in per cent: one or two values.
-    #[arg(long, num_args = 1..=2, default_values_t = [0, 50], value_parser = value_parser!(u64).range(..=100))]
+    #[arg(long, num_args = 1..=2, default_values_t = [0, 50], value_parser = crate::within(..=100))]
     gamma: Vec<u64>,
     /// Races for each row. A race ends when all miners are on one branch.
     #[arg(long, default_value_t = 50_000, value_parser = value_parser!(u32).range(1_000..=10_000_000))]
@@ -22,9 +19,6 @@ pub(crate) struct Arguments {
     /// Another seed gives other races.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the picture goes.
-    #[arg(short, long, default_value = "lab-selfish-mining.svg", value_parser = crate::chart::picture)]
-    output: PathBuf,
 }
 
 const SHARES: [u64; 6] = [10, 20, 25, 30, 35, SHARE_MAX];
@@ -45,19 +39,19 @@ impl Pool {
         100.0 * won / (1.0 - share * (1.0 + (2.0 - share) * share))
     }
 
-    fn race(self, random: &mut Random, referee: &mut Referee) -> Result<Outcome> {
+    fn race(self, referee: &mut Referee) -> Result<Outcome> {
         let (mut public, mut secret) = (0, 0);
         // The pool publishes when an honest block leaves it a lead of one at most.
         while public == 0 || secret > public + 1 {
-            if random.below(100) < self.share {
+            if referee.finds(self.share) {
                 secret += 1
             } else {
                 public += 1
             }
         }
-        let tie_breaker = if random.below(100) < self.share {
+        let tie_breaker = if referee.finds(self.share) {
             Mined::Attacker
-        } else if random.below(100) < self.gamma {
+        } else if referee.finds(self.gamma) {
             Mined::HonestOnAttacker
         } else {
             Mined::Honest
@@ -70,9 +64,9 @@ impl Pool {
     }
 
     /// Blocks depend on each other and races do not, so the error is that of a ratio over races.
-    fn measure(self, races: u32, random: &mut Random, referee: &mut Referee) -> Result<Estimate> {
+    fn measure(self, races: u32, referee: &mut Referee) -> Result<Estimate> {
         let outcomes: Vec<_> = (0..races)
-            .map(|_| self.race(random, referee))
+            .map(|_| self.race(referee))
             .collect::<Result<_>>()?;
         let blocks = outcomes
             .iter()
@@ -91,15 +85,12 @@ impl Pool {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    say(format_args!(
+    say!(
         "A pool keeps its blocks secret until the honest miners have almost caught up. In a tie, the part gamma of them builds on the \
          pool's block. An honest pool's share of the chain would equal its share of the hash rate. Each row has {} races.\n",
         arguments.races
-    ));
-    let (mut random, mut referee) = (
-        Random::new(arguments.seed, Stream::Workload),
-        Referee::default(),
     );
+    let mut referee = Referee::new(arguments.seed);
     let mut table = Table::new([
         "gamma, %",
         "hash rate, %",
@@ -109,20 +100,20 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ]);
     let (mut lines, mut verdicts, mut inside) = (Vec::new(), Vec::new(), 0);
     for &gamma in &arguments.gamma {
-        let mut curves = ["exact", "measured"]
-            .map(|name| Line::new(format!("gamma {gamma} %: {name}"), Vec::new()));
+        let mut curves =
+            ["exact", "measured"].map(|name| Line::new(format!("gamma {gamma} %: {name}"), []));
         let mut pays = None;
         for share in SHARES {
             let pool = Pool { share, gamma };
-            let earned = pool.measure(arguments.races, &mut random, &mut referee)?;
+            let earned = pool.measure(arguments.races, &mut referee)?;
             inside += usize::from(earned.contains(pool.exact()));
             pays = pays.or((earned.low > share as f64).then_some(share));
             table.add([
-                gamma.to_string(),
-                share.to_string(),
-                format!("{:.2}", earned.value),
-                format!("{:.2} to {:.2}", earned.low, earned.high),
-                format!("{:.2}", pool.exact()),
+                &gamma,
+                &share,
+                &format!("{:.2}", earned.value),
+                &format!("{:.2} to {:.2}", earned.low, earned.high),
+                &format!("{:.2}", pool.exact()),
             ]);
             curves[0].points.push((share as f64, pool.exact()));
             curves[1].points.push((share as f64, earned.value));
@@ -139,14 +130,17 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     table.print();
     lines.push(Line::new(
         "honest mining",
-        SHARES.map(|it| (it as f64, it as f64)).into(),
+        SHARES.map(|it| (it as f64, it as f64)),
     ));
-    Chart::new("What a selfish pool earns", lines)
-        .with_labels(
+    Chart::new(
+        "What a selfish pool earns",
+        [
             "the pool's share of the hash rate, %",
             "its share of the chain, %",
-        )
-        .write(&arguments.output)?;
+        ],
+        lines,
+    )
+    .write()?;
     let rows = SHARES.len() * arguments.gamma.len();
     conclude(
         [
@@ -164,17 +158,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--gamma 90: where is the threshold now?",
         ],
     );
-    say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }
 
 #[test]
 fn formula_and_simulation_give_the_published_values() {
-    let (mut random, mut referee) = (Random::new(1, Stream::Workload), Referee::default());
+    let mut referee = Referee::new(1);
     for (share, gamma, right) in [(40, 0, 48.4), (40, 50, 52.6), (25, 50, 25.0)] {
         let pool = Pool { share, gamma };
         assert!((pool.exact() - right).abs() < 0.05);
-        let earned = pool.measure(50_000, &mut random, &mut referee).unwrap();
+        let earned = pool.measure(50_000, &mut referee).unwrap();
         assert!(
             earned.contains(right) && earned.high - earned.low < 3.0,
             "{earned:?}"

@@ -1,7 +1,5 @@
 //! A step-by-step account of one duel between proposers.
 
-use std::fmt::Write as _;
-
 use paxos_core::Ballot;
 
 use super::duel::{Duel, End, News, Setting, Wait};
@@ -33,28 +31,28 @@ const fn setting(wait: Wait) -> Setting {
 
 /// Tells it.
 pub(super) fn tell() {
-    say(
+    say!(
         "Ada wants tea to be chosen, Bob mate. There are three acceptors; a message takes 10 ms, \
          and so does it to store a promise. Attempts are numbered: 1a is Ada's first one, 1b is \
          Bob's and comes after it, then 2a.\n\n1. A rejected proposer waits for 5 ms and tries \
-         again\n",
+         again\n"
     );
     let (duel, _) = fight(Wait::Fixed);
     raw(told(&duel, SHORT));
-    say(format_args!(
+    say!(
         "  And so on: after {} s they have made {} attempts, and nothing is chosen. Each promise \
          takes effect just before the other's proposal arrives.\n\n2. A rejected proposer uses \
          random exponential backoff\n",
         LONG / 1_000_000,
         duel.attempts
-    ));
+    );
     let (duel, end) = fight(Wait::Growing);
     raw(told(&duel, LONG));
     if let Some(End { value, .. }) = end {
-        say(format_args!(
+        say!(
             "  Now it is {} for ever: a majority has accepted it, and will report it to any proposer that asks for promises.",
             DRINKS[usize::from(value)]
-        ));
+        );
     }
 }
 
@@ -66,12 +64,10 @@ fn fight(wait: Wait) -> (Duel, Option<End>) {
 
 /// What happened until then, a line for each thing.
 fn told(duel: &Duel, until: u64) -> String {
-    let mut lines = String::new();
-    for (time, news) in duel.news.iter().filter(|(time, _)| *time <= until) {
-        // Writing to a String cannot fail.
-        let _ = writeln!(lines, "  {:>3} ms  {}", time / 1_000, describe(*news));
-    }
-    lines
+    let news = duel.news.iter().filter(|(time, _)| *time <= until);
+    let line =
+        |&(time, news): &(u64, News)| format!("  {:>3} ms  {}\n", time / 1_000, describe(news));
+    news.map(line).collect()
 }
 
 fn describe(news: News) -> String {

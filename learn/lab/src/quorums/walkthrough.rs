@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use simulator::linear::{Action, Operation, Verdict, search};
 
-use super::world::{Event, Job, Network, Quorums, World};
+use super::world::{Call, Event, Job, Network, Quorums, World};
 use crate::report::{raw, say};
 use crate::summary::ms;
 
@@ -33,28 +33,28 @@ const PLAIN: Quorums = Quorums::new(2, 2);
 
 /// Tells it twice.
 pub(super) fn tell() -> Result<()> {
-    say(
+    say!(
         "Three nodes keep a register, which is 0. Will writes 1, Ada and Bob read. Each client \
          asks all nodes and waits for two of them: R + W > N, so a reader hears from a node that \
          has the last acknowledged write.\n\n1. Readers return the latest value that they hear \
-         of\n",
+         of\n"
     );
     ensure!(
         show(PLAIN) == Verdict::Contradiction { key: KEY },
         "the example does not show the anomaly"
     );
-    say(
+    say!(
         "\n  Bob began after Ada had read 1, and read the 0 from before. Will's write was not acknowledged yet, so no answer misses one \
          that was. But no order of the three explains both answers: this is not linearizable.\n\n\
-         2. Readers write back what they have read, and wait until two nodes have it\n",
+         2. Readers write back what they have read, and wait until two nodes have it\n"
     );
     ensure!(
         show(PLAIN.with_write_back()) == Verdict::Linearizable,
         "writing back does not help"
     );
-    say(
+    say!(
         "\n  When Ada has her answer two nodes have it too, and Bob hears from one of them. Now there is an order: Will, Ada, Bob. It \
-         costs every read a second round of messages.",
+         costs every read a second round of messages."
     );
     Ok(())
 }
@@ -90,7 +90,10 @@ fn play(quorums: Quorums) -> (Vec<String>, Vec<Operation>) {
         if let Some(words) = describe(event, &world, &before) {
             let values = world.values(KEY).into_iter();
             let values: String = values.map(|value| format!("{value:>8}")).collect();
-            lines.push(format!("  {:>7}{values}    {words}", ms(world.now())));
+            lines.push(format!(
+                "  {:>7}{values}    {words}",
+                ms(world.agenda.now())
+            ));
         }
     }
     (lines, world.history())
@@ -103,15 +106,15 @@ fn describe(
     (values, jobs): &(Vec<u64>, [Option<Job>; 3]),
 ) -> Option<String> {
     match event {
-        Event::Ask { request } => {
+        Event::Ask(request) => {
             let who = PEOPLE[request];
-            let is_first = world.now() == STEPS[request].0;
+            let is_first = world.agenda.now() == STEPS[request].0;
             is_first.then(|| match STEPS[request].1 {
                 Action::Write(value) => format!("{who} sends {value} to all nodes"),
                 _ => format!("{who} asks all nodes"),
             })
         }
-        Event::Reach { request, node, job } => {
+        Event::Reach(Call { request, node, job }) => {
             let (who, node, value) = (PEOPLE[request], node + 1, values[node]);
             match job {
                 Job::Store(new) if new > value => Some(format!("node {node} gets it from {who}")),
@@ -121,7 +124,7 @@ fn describe(
                 Job::Store(_) | Job::Tell => None,
             }
         }
-        Event::Answer { request, .. } => {
+        Event::Answer(Call { request, .. }, _) => {
             let who = PEOPLE[request];
             let now = world.job(request);
             (now != jobs[request]).then(|| match (now, world.history()[request].action) {
