@@ -319,7 +319,7 @@ fn read_served(
             encoder.bulk(range(value, first, last));
         }
         Read::Type(key) => encoder.simple(type_of(key)),
-        Read::Typed(key, ref read) => read.answer(store, key, now, encoder)?,
+        Read::Typed(key, ref read) => read.inner().answer(store, key, now, encoder)?,
         Read::Bits(key, read) => read.answer(store, key, now, encoder)?,
         Read::Dump(key) => store.dump(key, now, encoder),
         Read::Inspect(key, aspect) => aspect.answer(store, key, now, encoder),

@@ -296,6 +296,7 @@ impl Store {
             Change::Take { key } => self.get_and_expire(key, Some(self.clock), audience),
             Change::GetAndExpire { key, at } => self.get_and_expire(key, at, audience),
             Change::Typed(key, time, ref change) => change
+                .inner()
                 .apply(self, key, Context { time, audience })
                 .unwrap_or(Outcome::WrongType),
             Change::ReadGroup(now, ref read) => self.read_group(now, read, audience),

@@ -117,7 +117,7 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
 }
 
 /// A write to one type of value as it is stored in the log, without its first key.
-pub(crate) trait CollectionChange<'a>: Layout<'a> {
+pub(crate) trait CollectionChange<'a> {
     /// The name of the change in keyspace notifications.
     fn event(&self) -> &'static str;
 
@@ -128,7 +128,7 @@ pub(crate) trait CollectionChange<'a>: Layout<'a> {
     fn other_keys(&self, _visit: &mut dyn FnMut(&'a [u8])) {}
 
     /// Counts the work and the memory of the change before it is applied.
-    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]);
+    fn estimate(&self, estimate: &mut Estimate<'a>, key: &'a [u8]);
 
     /// Applies the change. The result may depend only on the change and on the values of its keys.
     fn apply(&self, store: &mut Store, key: &[u8], context: Context) -> Result<Outcome, WrongType>;

@@ -87,7 +87,7 @@ impl Pop {
         demands: &Demands,
     ) -> Self {
         // By default a pop has no further keys, and takes one item.
-        let (other_keys, count) = change.demand().unwrap_or(((&[][..]).into(), 1));
+        let (other_keys, count) = change.inner().demand().unwrap_or(((&[][..]).into(), 1));
         let registry = &demands.queues;
         let mut by_name = registry.by_name.borrow_mut();
         let queues = [key].into_iter().chain(other_keys.iter()).map(|key| {

@@ -65,7 +65,7 @@ impl<'a> Read<'a> {
             }
             Self::Typed(key, read) => {
                 visit(key);
-                read.other_keys(visit);
+                read.inner().other_keys(visit);
             }
             _ => self.first_key().into_iter().for_each(visit),
         }

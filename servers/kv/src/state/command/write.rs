@@ -125,7 +125,7 @@ impl<'a> Write<'a> {
     /// Whether the write can only make the map smaller.
     pub fn only_deletes(&self) -> bool {
         match self {
-            Self::Typed(_, change) | Self::Blocking(_, change, _) => change.only_deletes(),
+            Self::Typed(_, change) | Self::Blocking(_, change, _) => change.inner().only_deletes(),
             Self::Delete(_) | Self::Clear => true,
             Self::Untimed(change) => {
                 matches!(change, Change::DeleteIf { .. } | Change::Take { .. })

@@ -11,7 +11,7 @@ impl<'a> Change<'a> {
     pub fn keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
         self.own_keys().for_each(&mut *visit);
         if let Change::Typed(_, _, change) = self {
-            change.other_keys(visit);
+            change.inner().other_keys(visit);
         }
         if let Change::Transaction(transaction) = self {
             transaction.watched().for_each(|(key, _)| visit(key));
@@ -84,7 +84,7 @@ impl<'a> Change<'a> {
                 ValueChange::Rename { .. } => "rename_to",
                 ValueChange::Copy { .. } => "copy_to",
             },
-            Change::Typed(_, _, change) => change.event(),
+            Change::Typed(_, _, change) => change.inner().event(),
             Change::Bits(_, change) => change.event(),
             Change::Places(..) => "zadd",
             Change::Restore(..) => "restore",

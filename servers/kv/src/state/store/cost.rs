@@ -201,7 +201,7 @@ impl<'a> Estimate<'a> {
             Change::Bits(key, change) => change.estimate(self, key),
             Change::Places(key, places) => places.estimate(self, key),
             Change::Restore(key, _, dump) => dump.estimate(self, key),
-            Change::Typed(key, _, change) => change.estimate(self, key),
+            Change::Typed(key, _, change) => change.inner().estimate(self, key),
             Change::ReadGroup(_, read) => self.read_group(&read),
             Change::Clear => self.spend(CLEAR),
             Change::Shard(ShardChange::Piece { bytes, .. }) => {

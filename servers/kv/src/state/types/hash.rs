@@ -346,8 +346,8 @@ impl<'a> CollectionChange<'a> for HashChange<'a> {
         matches!(self, Self::Delete { .. })
     }
 
-    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
-        estimate.hash(key, self);
+    fn estimate(&self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        estimate.hash(key, *self);
     }
 
     fn apply(&self, store: &mut Store, key: &[u8], _: Context) -> Result<Outcome, WrongType> {

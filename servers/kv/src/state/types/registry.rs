@@ -155,28 +155,9 @@ macro_rules! value_types {
                 }
             }
 
-            pub(crate) fn event(&self) -> &'static str {
-                match self { $(Self::$type(change) => change.event(),)* }
-            }
-
-            pub(crate) fn only_deletes(&self) -> bool {
-                match self { $(Self::$type(change) => change.only_deletes(),)* }
-            }
-
-            pub(crate) fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
-                match self { $(Self::$type(change) => change.other_keys(visit),)* }
-            }
-
-            pub(crate) fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
-                match self { $(Self::$type(change) => change.estimate(estimate, key),)* }
-            }
-
-            pub(crate) fn apply(&self, store: &mut Store, key: &[u8], context: Context) -> Result<Outcome, WrongType> {
-                match self { $(Self::$type(change) => change.apply(store, key, context),)* }
-            }
-
-            pub(crate) fn demand(&self) -> Option<(Strings<'a>, u64)> {
-                match self { $(Self::$type(change) => change.demand(),)* }
+            /// The change itself, for the methods of its trait.
+            pub(crate) fn inner(&self) -> &dyn CollectionChange<'a> {
+                match self { $(Self::$type(change) => change,)* }
             }
 
             pub(crate) fn drop_other_sources(&mut self) {
@@ -191,12 +172,9 @@ macro_rules! value_types {
         }
 
         impl<'a> TypedRead<'a> {
-            pub(crate) fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
-                match self { $(Self::$type(read) => read.other_keys(visit),)* }
-            }
-
-            pub(crate) fn answer(&self, store: &Store, key: &[u8], now: Timestamp, encoder: &mut Encoder<'_>) -> Result<(), WrongType> {
-                match self { $(Self::$type(read) => read.answer(store, key, now, encoder),)* }
+            /// The read itself, for the methods of its trait.
+            pub(crate) fn inner(&self) -> &dyn CollectionRead<'a> {
+                match self { $(Self::$type(read) => read,)* }
             }
         }
     };

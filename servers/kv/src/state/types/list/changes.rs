@@ -37,8 +37,8 @@ impl<'a> CollectionChange<'a> for ListChange<'a> {
         }
     }
 
-    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
-        cost::add(estimate, key, self);
+    fn estimate(&self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        cost::add(estimate, key, *self);
     }
 
     fn apply(

@@ -90,7 +90,7 @@ impl<'a> CollectionChange<'a> for SetChange<'a> {
 
     /// Replicas must agree on which log entries exceed the budget, so these numbers are part of the
     /// log's format.
-    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+    fn estimate(&self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
         // An upper bound on a set's size, including the members that earlier changes of the entry
         // added.
         let size = |key| {
@@ -102,7 +102,7 @@ impl<'a> CollectionChange<'a> for SetChange<'a> {
             }
         };
 
-        match self {
+        match *self {
             Self::Add { members } => {
                 estimate.spend(members.len() * ITEM);
                 estimate.grow_collection(key, total_len(members), members.len());

@@ -46,8 +46,8 @@ impl<'a> CollectionChange<'a> for StreamChange<'a> {
         matches!(self, Self::Trim { .. } | Self::Delete { .. })
     }
 
-    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
-        estimate.stream(key, self);
+    fn estimate(&self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        estimate.stream(key, *self);
     }
 
     fn apply(

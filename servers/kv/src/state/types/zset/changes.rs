@@ -96,8 +96,8 @@ impl<'a> CollectionChange<'a> for SortedSetChange<'a> {
         }
     }
 
-    fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
-        cost::add(estimate, key, self);
+    fn estimate(&self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        cost::add(estimate, key, *self);
     }
 
     fn apply(
