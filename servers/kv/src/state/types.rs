@@ -5,9 +5,9 @@
 //! cost of each under the request [budget](crate::base::budget), and its form in a snapshot.
 //!
 //! To add a type, implement that trait, and `CollectionChange` and `CollectionRead` for its changes
-//! and reads. Then add a row to `value_types!` below. Transactions, `WATCH`, scripts,
-//! notifications, snapshots, backups, the quota and the commands about keys then work with it. Its
-//! kind of log entry needs a new [`Version`](crate::base::version::Version).
+//! and reads. Then add a row to `value_types!` and to `COMMANDS` below. Transactions, `WATCH`,
+//! scripts, notifications, snapshots, backups, the quota and the commands about keys then work with
+//! it. Its kind of log entry needs a new [`Version`](crate::base::version::Version).
 
 pub mod hash;
 pub mod list;
@@ -49,6 +49,15 @@ registry::value_types! {
     SortedSet(Box<SortedSet>), SortedSetChange, SortedSetRead, kind 26, tag 4;
 }
 
+/// The commands of each type, with their parsers.
+pub(crate) const COMMANDS: &[&[Specification]] = &[
+    hash::COMMANDS,
+    stream::COMMANDS,
+    list::COMMANDS,
+    set::COMMANDS,
+    zset::COMMANDS,
+];
+
 /// The most keys that one pop may block on. Each takes about 600 bytes at the leader.
 const BLOCKED_KEYS_MAX: usize = 4096;
 
@@ -78,21 +87,14 @@ pub(crate) struct Context {
     pub(crate) audience: Audience,
 }
 
-/// The commands and the stored form of one type of value.
+/// The name and the stored form of one type of value.
 ///
 /// Scripts and snapshots clone a value before it changes, so clones must share their memory.
 pub(crate) trait ValueType: Clone + Default + Footprint {
     /// The reply to `TYPE`.
     const NAME: &str;
-    /// Its commands and their parsers.
-    const COMMANDS: &[Specification];
     /// Whether its changes carry a time of their own in the log.
     const IS_TIMED: bool = false;
-
-    /// A write as it is stored in the log, without its first key.
-    type Change<'a>: CollectionChange<'a>;
-    /// A read, without its first key.
-    type Read<'a>: CollectionRead<'a>;
 
     /// The number of items that blocking pops can take from this value.
     fn supply(&self) -> usize {
@@ -160,6 +162,11 @@ pub(crate) trait CollectionRead<'a> {
 
 /// Conversions between one type and the enums of all types. `value_types!` implements it.
 pub(crate) trait Registered: ValueType {
+    /// A write as it is stored in the log, without its first key.
+    type Change<'a>: CollectionChange<'a>;
+    /// A read, without its first key.
+    type Read<'a>;
+
     /// The collection in `value`, if it is of this type.
     fn of(value: Value<'_>) -> Option<&Self>;
 

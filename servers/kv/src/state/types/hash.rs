@@ -21,12 +21,12 @@ use hashring::hash::xx64;
 
 use super::{CollectionChange, Context, EmitCommand, Flush, ValueType};
 use crate::base::budget;
-use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout, decimal, decimal_sum, integer};
 use crate::state::store::{
     Effect, Estimate, Footprint, Input, Outcome, Sorted, Store, WrongType, count,
 };
 
+pub(super) use command::COMMANDS;
 pub use command::{HashRead, Shown};
 pub use operation::HashChange;
 
@@ -271,10 +271,6 @@ impl Large {
 
 impl ValueType for Hash {
     const NAME: &str = "hash";
-    const COMMANDS: &[Specification] = command::COMMANDS;
-
-    type Change<'a> = HashChange<'a>;
-    type Read<'a> = HashRead<'a>;
 
     fn digest(&self) -> u64 {
         match &self.0 {

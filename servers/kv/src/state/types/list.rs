@@ -20,12 +20,12 @@ use std::io;
 use hashring::hash::xx64;
 
 use super::{EmitCommand, Flush, ValueType, members, ranks_between};
-use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::member::Member;
 use crate::state::store::{Footprint, Input, Sorted};
 
 pub use answer::{ListRead, Search};
+pub(super) use command::COMMANDS;
 pub use operation::{End, ListChange};
 
 /// The bytes that a list counts against `--max-memory` besides its items.
@@ -135,10 +135,6 @@ impl Footprint for List {
 
 impl ValueType for List {
     const NAME: &str = "list";
-    const COMMANDS: &[Specification] = command::COMMANDS;
-
-    type Change<'a> = ListChange<'a>;
-    type Read<'a> = ListRead<'a>;
 
     fn supply(&self) -> usize {
         self.len()

@@ -14,9 +14,6 @@
 /// - `$tag`: its number in a snapshot.
 macro_rules! value_types {
     ($($(#[$doc:meta])* $type:ident($stored:ty), $change:ident, $read:ident, kind $kind:literal, tag $tag:literal;)*) => {
-        /// The commands of each type.
-        pub(crate) const COMMANDS: &[&[Specification]] = &[$($type::COMMANDS),*];
-
         /// A borrowed view of the value of a key.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Value<'a> {
@@ -44,6 +41,9 @@ macro_rules! value_types {
         }
 
         $(impl Registered for $type {
+            type Change<'a> = $change<'a>;
+            type Read<'a> = $read<'a>;
+
             fn of(value: Value<'_>) -> Option<&Self> {
                 if let Value::$type(inner) = value { Some(inner) } else { None }
             }

@@ -17,7 +17,6 @@ use std::io;
 use hashring::hash::xx64;
 
 use super::{EmitCommand, Flush, ValueType, members};
-use crate::state::command::table::Specification;
 use crate::state::operation::DecodeError;
 use crate::state::store::member::{Hashed, Member};
 use crate::state::store::{Footprint, Input, Sorted};
@@ -25,6 +24,7 @@ use crate::state::store::{Footprint, Input, Sorted};
 pub use algebra::Operator;
 pub use answer::SetRead;
 pub use changes::SetChange;
+pub(super) use command::COMMANDS;
 
 /// The bytes that a set counts against `--max-memory` besides its members.
 const OVERHEAD: usize = 192;
@@ -89,10 +89,6 @@ impl Footprint for Set {
 
 impl ValueType for Set {
     const NAME: &str = "set";
-    const COMMANDS: &[Specification] = command::COMMANDS;
-
-    type Change<'a> = SetChange<'a>;
-    type Read<'a> = SetRead<'a>;
 
     fn digest(&self) -> u64 {
         self.digest

@@ -25,11 +25,11 @@ use std::sync::Arc;
 
 use super::{EmitCommand, Flush, ValueType};
 use crate::state::answer::limited;
-use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout, Strings};
 use crate::state::store::{Footprint, Input, Sorted};
 
 pub use answer::Following;
+pub(super) use command::COMMANDS;
 pub use command::{Follow, Span, StreamRead};
 pub use group::{Claimed, Consumer, Delivery, Group};
 pub use operation::{
@@ -152,11 +152,7 @@ impl Stream {
 
 impl ValueType for Stream {
     const NAME: &str = "stream";
-    const COMMANDS: &[Specification] = command::COMMANDS;
     const IS_TIMED: bool = true;
-
-    type Change<'a> = StreamChange<'a>;
-    type Read<'a> = StreamRead<'a>;
 
     fn shift_times(&mut self, millis: i64) {
         self.groups

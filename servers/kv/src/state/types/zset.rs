@@ -25,11 +25,11 @@ mod tests;
 use std::io;
 
 use super::{EmitCommand, Flush, ValueType};
-use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::Input;
 pub use answer::SortedSetRead;
 pub use changes::Popped;
+pub(super) use command::COMMANDS;
 pub(crate) use geo::COMMANDS as GEO_COMMANDS;
 pub use geo::Places;
 pub use members::SortedSet;
@@ -38,10 +38,6 @@ pub use score::Score;
 
 impl ValueType for SortedSet {
     const NAME: &str = "zset";
-    const COMMANDS: &[Specification] = command::COMMANDS;
-
-    type Change<'a> = SortedSetChange<'a>;
-    type Read<'a> = SortedSetRead<'a>;
 
     fn supply(&self) -> usize {
         self.len()

@@ -11,7 +11,7 @@ use crate::state::operation::decimal;
 use crate::state::types::Registered;
 use resp::decode::Args;
 
-pub(super) const COMMANDS: &[Specification] = commands! {
+pub(crate) const COMMANDS: &[Specification] = commands! {
     "hget" 3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Get(words.word()?)), "Returns the value of a field.";
     "hset" -4 Hash Write First "" set::<true>, "Gives fields values.";
     "hgetall" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::All(Shown::Both)), "Returns all fields and their values.";

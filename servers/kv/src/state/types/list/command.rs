@@ -10,7 +10,7 @@ use crate::state::command::{CommandError, Parsed, Words};
 use crate::state::types::Registered;
 use End::{Left, Right};
 
-pub(super) const COMMANDS: &[Specification] = commands! {
+pub(crate) const COMMANDS: &[Specification] = commands! {
     "lpush" -3 List Write First "" |words| push::<true>(words, Left), "Adds items at the left.";
     "rpush" -3 List Write First "" |words| push::<true>(words, Right), "Adds items at the right.";
     "lpushx" -3 List Write First "" |words| push::<false>(words, Left), "Adds items at the left of a list that exists.";

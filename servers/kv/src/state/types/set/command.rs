@@ -13,7 +13,7 @@ use crate::state::command::table::{Specification, commands};
 use crate::state::command::{CommandError, Parsed, Scan, Words};
 use crate::state::types::Registered;
 
-pub(super) const COMMANDS: &[Specification] = commands! {
+pub(crate) const COMMANDS: &[Specification] = commands! {
     "sadd" -3 Set Write First "" add, "Adds members.";
     "srem" -3 Set Write First "" remove, "Removes members.";
     "spop" -2 Set Write First "" pop, "Removes and returns random members.";

@@ -17,7 +17,7 @@ const ROUGH_LIMIT: u64 = 10_000;
 const INVALID_ID: CommandError =
     CommandError::Other("Invalid stream ID specified as stream command argument");
 
-pub(super) const COMMANDS: &[Specification] = commands! {
+pub(crate) const COMMANDS: &[Specification] = commands! {
     "xadd" -5 Stream Write First "NOMKSTREAM MAXLEN MINID LIMIT" add, "Appends an entry to a stream.";
     "xreadgroup" -7 Stream Write Streams "COUNT BLOCK NOACK" read_group, "Hands entries to one consumer of a group.";
     "xack" -4 Stream Write First "" group_command::acknowledge, "Says that a consumer is done with entries.";

@@ -16,7 +16,7 @@ use crate::state::operation::Strings;
 use crate::state::types::Registered;
 use crate::state::types::set::Operator;
 
-pub(super) const COMMANDS: &[Specification] = commands! {
+pub(crate) const COMMANDS: &[Specification] = commands! {
     "zadd" -4 SortedSet Write First "NX XX GT LT CH INCR" add, "Gives members scores.";
     "zincrby" 4 SortedSet Write First "" increment, "Adds to the score of a member.";
     "zrem" -3 SortedSet Write First "" remove, "Removes members.";
