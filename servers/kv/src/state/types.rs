@@ -77,6 +77,22 @@ fn ranks_between(first: i64, last: i64, len: usize) -> Range<usize> {
     start as usize..end as usize
 }
 
+/// The number of members of a collection and their bytes, or upper bounds on both.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    len: usize,
+    bytes: usize,
+}
+
+impl Size {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            len: self.len.saturating_add(other.len),
+            bytes: self.bytes.saturating_add(other.bytes),
+        }
+    }
+}
+
 /// The inputs of a change besides the change itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Context {

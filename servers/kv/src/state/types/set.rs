@@ -16,7 +16,7 @@ use std::io;
 
 use hashring::hash::xx64;
 
-use super::{EmitCommand, Flush, ValueType, members};
+use super::{EmitCommand, Flush, Size, ValueType, members};
 use crate::state::operation::DecodeError;
 use crate::state::store::member::{Hashed, Member};
 use crate::state::store::{Footprint, Input, Sorted};

@@ -5,7 +5,7 @@
 //! counted in the *steps* of the request [budget](crate::base::budget): one step is one byte of a
 //! reply, or work that takes about as long.
 
-use super::Set;
+use super::{Set, Size};
 use crate::base::budget::{ITEM, scan};
 use crate::base::timestamp::Timestamp;
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
@@ -29,24 +29,20 @@ layout!(enum Operator {
     3 Difference {}
 });
 
-/// The number of members of a set and the bytes of memory that they take, or upper bounds on both.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Size {
-    pub(super) len: usize,
-    pub(super) bytes: usize,
+impl Set {
+    /// The number of members, and the bytes of memory that they take.
+    pub(super) fn size(&self) -> Size {
+        Size {
+            len: self.len(),
+            bytes: self.members.footprint(),
+        }
+    }
 }
 
 impl Size {
-    pub(super) fn of(set: &Set) -> Self {
-        Self {
-            len: set.len(),
-            bytes: set.members.footprint(),
-        }
-    }
-
     /// The steps for looking up each member in another set. Both sets have the same order, so the
     /// lookups hit the CPU cache and cost half of the usual.
-    pub(super) fn steps(&self) -> usize {
+    pub(super) fn lookup_steps(self) -> usize {
         self.len
             .saturating_mul(ITEM / 2)
             .saturating_add(scan(self.bytes))
@@ -54,25 +50,24 @@ impl Size {
 }
 
 impl Operator {
-    /// Returns upper bounds on the size of the result, and on the steps for computing it from sets
-    /// of these sizes.
-    pub(super) fn bound(self, sizes: &[Size]) -> (Size, usize) {
-        let sum = |one: Size, other: Size| Size {
-            len: one.len.saturating_add(other.len),
-            bytes: one.bytes.saturating_add(other.bytes),
-        };
-
+    /// Returns upper bounds on the steps for combining `count` operands of these `sizes`, and on
+    /// the size of the result. `steps` gives the cost of one pass over an operand.
+    pub(in crate::state::types) fn bounds(
+        self,
+        mut sizes: impl Iterator<Item = Size>,
+        count: usize,
+        steps: fn(Size) -> usize,
+    ) -> (usize, Size) {
         // A union walks all sets once. An intersection walks the smallest set and a difference the
         // first, and both look each member up in the others. The result is a subset of the members
         // that are walked.
-        let mut all = sizes.iter().copied();
         let (walked, passes) = match self {
-            Self::Union => (all.reduce(sum), 1),
-            Self::Intersection => (all.min_by_key(Size::steps), sizes.len()),
-            Self::Difference => (all.next(), sizes.len()),
+            Self::Union => (sizes.reduce(Size::plus), 1),
+            Self::Intersection => (sizes.min_by_key(|size| steps(*size)), count),
+            Self::Difference => (sizes.next(), count),
         };
         let walked = walked.unwrap_or_default();
-        (walked, walked.steps().saturating_mul(passes))
+        (steps(walked).saturating_mul(passes), walked)
     }
 
     /// Returns the members of the result, ordered by hash like those of any set.
@@ -110,7 +105,7 @@ pub(super) fn operands(
 
 /// The members of the smallest set, which are the only candidates for the intersection.
 pub(super) fn candidates(sets: &[Set]) -> impl Iterator<Item = &Hashed> {
-    let smallest = sets.iter().min_by_key(|set| Size::of(set).steps());
+    let smallest = sets.iter().min_by_key(|set| set.size().lookup_steps());
     smallest.into_iter().flat_map(keys)
 }
 

@@ -7,8 +7,8 @@
 use resp::decode::Args;
 use resp::encode::Encoder;
 
-use super::algebra::{Size, candidates, is_common, operands};
-use super::{Operator, Set};
+use super::algebra::{candidates, is_common, operands};
+use super::{Operator, Set, Size};
 use crate::base::budget::{ITEM, VISIT};
 use crate::base::timestamp::Timestamp;
 use crate::state::answer::{bulks, limited, matches};
@@ -83,8 +83,9 @@ impl<'a> CollectionRead<'a> for SetRead<'a> {
             Self::Scan(options) => scan(set, options, encoder),
             Self::Combine(operator, keys) => {
                 let sets = operands(store, keys.into(), now)?;
-                let sizes: Vec<Size> = sets.iter().map(Size::of).collect();
-                if encoder.spend(operator.bound(&sizes).1) {
+                let sizes = sets.iter().map(Set::size);
+                let (steps, _) = operator.bounds(sizes, sets.len(), Size::lookup_steps);
+                if encoder.spend(steps) {
                     let result = operator.combine(&sets);
                     encode_set(result.iter().map(|key| &*key.member).collect(), encoder);
                 }
@@ -94,7 +95,11 @@ impl<'a> CollectionRead<'a> for SetRead<'a> {
 
                 // Pay for each candidate as it is checked, so that a low limit is cheap on large
                 // sets.
-                let steps = |bytes| Size { len: 1, bytes }.steps().saturating_mul(sets.len());
+                let steps = |bytes| {
+                    Size { len: 1, bytes }
+                        .lookup_steps()
+                        .saturating_mul(sets.len())
+                };
                 let affordable =
                     candidates(&sets).take_while(|key| encoder.spend(steps(key.member.len())));
                 let common = affordable.filter(|key| is_common(key, &sets));

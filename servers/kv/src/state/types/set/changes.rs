@@ -7,8 +7,8 @@
 //! request [budget](crate::base::budget): one step is one byte of a reply, or work that takes about
 //! as long.
 
-use super::algebra::{Size, operands};
-use super::{OVERHEAD, Operator, Set};
+use super::algebra::operands;
+use super::{OVERHEAD, Operator, Set, Size};
 use crate::base::budget::ITEM;
 use crate::state::answer::limited;
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
@@ -94,7 +94,7 @@ impl<'a> CollectionChange<'a> for SetChange<'a> {
         // An upper bound on a set's size, including the members that earlier changes of the entry
         // added.
         let size = |key| {
-            let held = estimate.held(key).map(Size::of).unwrap_or_default();
+            let held = estimate.held(key).map(Set::size).unwrap_or_default();
             let added = estimate.added(key);
             Size {
                 len: held.len + added.items,
@@ -124,10 +124,10 @@ impl<'a> CollectionChange<'a> for SetChange<'a> {
                 estimate.move_item(to, member.len(), OVERHEAD);
             }
             Self::Store { operator, sources } => {
-                let sizes: Vec<Size> = sources.iter().map(size).collect();
-                let (result, steps) = operator.bound(&sizes);
-                estimate.spend(sizes.len() * ITEM);
-                estimate.spend_on_key(steps.saturating_add(result.steps()));
+                let sizes = sources.iter().map(size);
+                let (steps, result) = operator.bounds(sizes, sources.len(), Size::lookup_steps);
+                estimate.spend(sources.len() * ITEM);
+                estimate.spend_on_key(steps.saturating_add(result.lookup_steps()));
                 estimate.cost.copies += 1;
                 estimate.grow(key, result.bytes);
 

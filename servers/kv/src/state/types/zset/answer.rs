@@ -8,14 +8,13 @@ use resp::Protocol;
 use resp::decode::Args;
 use resp::encode::Encoder;
 
-use super::SortedSet;
 use super::combine::{Combination, Operands};
 use super::cost::SEARCH;
 use super::geo::GeoRead;
 use super::interval::{End, Interval, Selection};
 use super::members::Pair;
-use super::size::Size;
 use super::sort::Sort;
+use super::{Size, SortedSet};
 use crate::base::budget::{ITEM, VISIT};
 use crate::base::timestamp::Timestamp;
 use crate::state::answer::{KEYS_MAX, limited, matches, too_many};

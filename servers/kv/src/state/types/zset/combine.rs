@@ -7,9 +7,8 @@
 
 use std::collections::HashMap;
 
-use super::Score;
 use super::members::Pair;
-use super::size::Size;
+use super::{Score, Size};
 use crate::base::timestamp::Timestamp;
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 use crate::state::store::{Store, Value, WrongType};
@@ -92,16 +91,8 @@ impl Combination<'_> {
     /// Returns upper bounds on the work, in the steps of the request [budget](crate::base::budget),
     /// and on the size of the result. `size_of` gives a bound on the size of each key.
     pub(super) fn bounds(&self, size_of: impl Fn(&[u8]) -> Size) -> (usize, Size) {
-        // A union walks all operands once. An intersection walks the smallest and a difference the
-        // first, and both look each member up in the others.
-        let mut sizes = self.keys.iter().map(size_of);
-        let (walked, lookups) = match self.operator {
-            Operator::Union => (sizes.reduce(Size::plus), 1),
-            Operator::Intersection => (sizes.min_by_key(|size| size.steps()), self.keys.len()),
-            Operator::Difference => (sizes.next(), self.keys.len()),
-        };
-        let walked = walked.unwrap_or_default();
-        (walked.steps().saturating_mul(lookups), walked)
+        let sizes = self.keys.iter().map(size_of);
+        self.operator.bounds(sizes, self.keys.len(), Size::steps)
     }
 }
 

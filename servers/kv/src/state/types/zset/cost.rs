@@ -13,8 +13,7 @@
 use core::iter::once;
 
 use super::interval::Interval;
-use super::size::Size;
-use super::{Score, SortedSet, SortedSetChange};
+use super::{Score, Size, SortedSet, SortedSetChange};
 use crate::base::budget::ITEM;
 use crate::state::answer::limited;
 use crate::state::store::{DELETED_MAX, Estimate, ITEM_BYTES_MIN, VALUE_BYTES_MAX, total_len};

@@ -5,6 +5,7 @@
 //! work that takes about as long. Replicas must agree on which log entries exceed the budget, so
 //! these numbers are part of the log's format.
 
+use super::Size;
 use crate::base::budget::{ITEM, scan};
 use crate::state::store::{Footprint, VALUE_BYTES_MAX, Value};
 
@@ -20,13 +21,6 @@ const CLASSES: [usize; 8] = [
     VALUE_BYTES_MAX,
 ];
 
-/// An upper bound on the number of members and on their bytes.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Size {
-    pub(super) len: usize,
-    pub(super) bytes: usize,
-}
-
 impl Size {
     /// The size of a sorted set, a set or a list. Any other value counts as empty.
     pub(super) fn of(value: Option<Value<'_>>) -> Self {
@@ -37,13 +31,6 @@ impl Size {
             _ => (0, 0),
         };
         Self { len, bytes }
-    }
-
-    pub(super) fn plus(self, other: Self) -> Self {
-        Self {
-            len: self.len.saturating_add(other.len),
-            bytes: self.bytes.saturating_add(other.bytes),
-        }
     }
 
     pub(super) fn times(self, factor: usize) -> Self {

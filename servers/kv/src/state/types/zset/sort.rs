@@ -9,8 +9,7 @@ use core::iter::repeat_n;
 use resp::encode::Encoder;
 
 use super::interval::End;
-use super::size::Size;
-use super::{Score, SortedSet, SortedSetChange, SortedSetRead};
+use super::{Score, Size, SortedSet, SortedSetChange, SortedSetRead};
 use crate::state::answer::{bulks, limited};
 use crate::state::command::{CommandError, Parsed, Words};
 use crate::state::operation::{DecodeError, Layout, layout};
