@@ -26,7 +26,7 @@ use resp::encode::Encoder;
 use crate::base::timestamp::Timestamp;
 use crate::state::command::table::Specification;
 use crate::state::command::{Block, Command, Parsed, Read, Write};
-use crate::state::operation::{DecodeError, Layout, Strings};
+use crate::state::operation::{DecodeError, Layout, Strings, layout};
 use crate::state::store::{Audience, Estimate, Footprint, Input, Outcome, Store, WrongType};
 use hash::{Hash, HashChange, HashRead};
 use list::{List, ListChange, ListRead};
@@ -75,6 +75,38 @@ fn ranks_between(first: i64, last: i64, len: usize) -> Range<usize> {
     let start = absolute(first).clamp(0, len);
     let end = absolute(last).saturating_add(1).clamp(start, len);
     start as usize..end as usize
+}
+
+/// One end of a list or of a sorted set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum End {
+    /// Rank 0: the left end of a list, or the lowest score.
+    Front,
+    /// The last rank: the right end of a list, or the highest score.
+    Back,
+}
+
+// These numbers are in the log, and must never change.
+layout!(enum End { 1 Front {} 2 Back {} });
+
+impl End {
+    /// The subrange of at most `count` ranks that begins `offset` away from this end of `ranks`.
+    fn part(self, ranks: Range<usize>, offset: u64, count: u64) -> Range<usize> {
+        let [near, far] = [offset, offset.saturating_add(count)]
+            .map(|distance| distance.min(ranks.len() as u64) as usize);
+        match self {
+            Self::Front => ranks.start + near..ranks.start + far,
+            Self::Back => ranks.end - far..ranks.end - near,
+        }
+    }
+
+    /// Iterates over ascending `items` from this end.
+    fn walk<T>(self, mut items: impl DoubleEndedIterator<Item = T>) -> impl Iterator<Item = T> {
+        core::iter::from_fn(move || match self {
+            Self::Front => items.next(),
+            Self::Back => items.next_back(),
+        })
+    }
 }
 
 /// The number of members of a collection and their bytes, or upper bounds on both.

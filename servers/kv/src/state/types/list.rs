@@ -19,14 +19,14 @@ use std::io;
 
 use hashring::hash::xx64;
 
-use super::{EmitCommand, Flush, ValueType, members, ranks_between};
+use super::{EmitCommand, End, Flush, ValueType, members, ranks_between};
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::member::Member;
 use crate::state::store::{Footprint, Input, Sorted};
 
 pub use answer::{ListRead, Search};
 pub(super) use command::COMMANDS;
-pub use operation::{End, ListChange};
+pub use operation::ListChange;
 
 /// The bytes that a list counts against `--max-memory` besides its items.
 const OVERHEAD: usize = 192;
@@ -54,13 +54,8 @@ impl List {
     /// Iterates over the items and their ranks, starting at the end `from` and omitting the first
     /// `skipped` items.
     fn walk(&self, from: End, skipped: usize) -> impl Iterator<Item = (usize, &Member)> {
-        // Skipping items at one end leaves those at the opposite end.
-        let ranks = self.outermost(from.opposite(), self.len().saturating_sub(skipped));
-        let mut items = ranks.clone().zip(self.items.range(ranks));
-        let items = core::iter::from_fn(move || match from {
-            End::Left => items.next(),
-            End::Right => items.next_back(),
-        });
+        let ranks = from.part(0..self.len(), skipped as u64, u64::MAX);
+        let items = from.walk(ranks.clone().zip(self.items.range(ranks)));
         items.map(|(rank, (_, item))| (rank, item))
     }
 
@@ -74,10 +69,7 @@ impl List {
     ///
     /// For a `count` of 0, the range starts at the rank where a push would insert.
     fn outermost(&self, end: End, count: usize) -> Range<usize> {
-        match end {
-            End::Left => 0..count,
-            End::Right => self.len() - count..self.len(),
-        }
+        end.part(0..self.len(), 0, count as u64)
     }
 
     /// Converts an inclusive range of indexes to ranks, clamped to the list.

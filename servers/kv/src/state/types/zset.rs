@@ -24,7 +24,7 @@ mod tests;
 
 use std::io;
 
-use super::{EmitCommand, Flush, Size, ValueType};
+use super::{EmitCommand, End, Flush, Size, ValueType};
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::Input;
 pub use answer::SortedSetRead;

@@ -171,12 +171,12 @@ impl List {
 
     /// Applies `LINSERT`. The outcome is the new length.
     fn insert_beside(&mut self, side: End, pivot: &[u8], item: &[u8]) -> (Outcome, Effect) {
-        let Some(rank) = self.find(End::Left, pivot).next() else {
+        let Some(rank) = self.find(End::Front, pivot).next() else {
             // As in Redis, the reply is -1 if the pivot is missing, and 0 if the key is.
             let reply = if self.len() > 0 { -1 } else { 0 };
             return (Outcome::Integer(reply), Effect::None);
         };
-        self.insert(rank + usize::from(side == End::Right), item);
+        self.insert(rank + usize::from(side == End::Back), item);
         (count(self.len()), Effect::Changed)
     }
 

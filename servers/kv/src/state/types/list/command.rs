@@ -8,23 +8,23 @@ use super::{End, List, ListChange, ListRead, Search};
 use crate::state::command::table::{Specification, commands};
 use crate::state::command::{CommandError, Parsed, Words};
 use crate::state::types::Registered;
-use End::{Left, Right};
+use End::{Back, Front};
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
-    "lpush" -3 List Write First "" |words| push::<true>(words, Left), "Adds items at the left.";
-    "rpush" -3 List Write First "" |words| push::<true>(words, Right), "Adds items at the right.";
-    "lpushx" -3 List Write First "" |words| push::<false>(words, Left), "Adds items at the left of a list that exists.";
-    "rpushx" -3 List Write First "" |words| push::<false>(words, Right), "Adds items at the right of a list that exists.";
-    "lpop" -2 List Write First "" |words| pop(words, Left), "Removes and returns items at the left.";
-    "rpop" -2 List Write First "" |words| pop(words, Right), "Removes and returns items at the right.";
-    "blpop" -3 List Write AllButLast "" |words| pop_waiting(words, Left), "Pops an item at the left, or waits for one.";
-    "brpop" -3 List Write AllButLast "" |words| pop_waiting(words, Right), "Pops an item at the right, or waits for one.";
+    "lpush" -3 List Write First "" |words| push::<true>(words, Front), "Adds items at the left.";
+    "rpush" -3 List Write First "" |words| push::<true>(words, Back), "Adds items at the right.";
+    "lpushx" -3 List Write First "" |words| push::<false>(words, Front), "Adds items at the left of a list that exists.";
+    "rpushx" -3 List Write First "" |words| push::<false>(words, Back), "Adds items at the right of a list that exists.";
+    "lpop" -2 List Write First "" |words| pop(words, Front), "Removes and returns items at the left.";
+    "rpop" -2 List Write First "" |words| pop(words, Back), "Removes and returns items at the right.";
+    "blpop" -3 List Write AllButLast "" |words| pop_waiting(words, Front), "Pops an item at the left, or waits for one.";
+    "brpop" -3 List Write AllButLast "" |words| pop_waiting(words, Back), "Pops an item at the right, or waits for one.";
     "lmpop" -4 List Write Counted "LEFT RIGHT COUNT" pop_many::<false>, "Pops items from the first list that has some.";
     "blmpop" -5 List Write Counted "LEFT RIGHT COUNT" pop_many::<true>, "Pops items from the first list that has some, or waits.";
     "lmove" 5 List Write FirstTwo "LEFT RIGHT" |words| move_item(words, None), "Moves an item to another list.";
     "blmove" 6 List Write FirstTwo "LEFT RIGHT" |words| move_item(words, None), "Moves an item to another list, or waits for one.";
-    "rpoplpush" 3 List Write FirstTwo "" |words| move_item(words, Some((Right, Left))), "Moves the last item to the left of another list.";
-    "brpoplpush" 4 List Write FirstTwo "" |words| move_item(words, Some((Right, Left))), "Moves the last item to another list, or waits for one.";
+    "rpoplpush" 3 List Write FirstTwo "" |words| move_item(words, Some((Back, Front))), "Moves the last item to the left of another list.";
+    "brpoplpush" 4 List Write FirstTwo "" |words| move_item(words, Some((Back, Front))), "Moves the last item to another list, or waits for one.";
     "llen" 2 List ReadOnly First "" |mut words| List::read(words.word()?, ListRead::Size), "Counts the items.";
     "lindex" 3 List ReadOnly First "" |mut words| List::read(words.word()?, ListRead::Get(words.integer()?)), "Returns the item at an index.";
     "lrange" 4 List ReadOnly First "" range, "Returns the items between two indexes.";
@@ -36,7 +36,7 @@ pub(crate) const COMMANDS: &[Specification] = commands! {
 };
 
 /// The keywords for the left and the right end.
-const ENDS: &[(&str, End)] = &[("LEFT", Left), ("RIGHT", Right)];
+const ENDS: &[(&str, End)] = &[("LEFT", Front), ("RIGHT", Back)];
 const RANK_ZERO: &str = "RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
     or use negative to start from the end of the list";
 
@@ -150,7 +150,7 @@ fn set(mut words: Words<'_>) -> Parsed<'_> {
 /// `LINSERT key BEFORE|AFTER pivot item`.
 fn insert(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let side = words.one_of(&[("BEFORE", Left), ("AFTER", Right)])?;
+    let side = words.one_of(&[("BEFORE", Front), ("AFTER", Back)])?;
     let [pivot, item] = words.array()?;
     List::write(key, ListChange::Insert { side, pivot, item })
 }

@@ -3,43 +3,28 @@
 //! The parsers in `command` build a [`ListChange`], the log entry adds the first key, and `changes`
 //! applies it on every replica.
 
+use super::End;
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
-
-/// One end of a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// The head, at index 0.
-    Left,
-    /// The tail, at index -1.
-    Right,
-}
 
 impl End {
     /// The end at which a search begins: the right one if its count or rank is negative.
     pub(super) fn by_sign(number: i64) -> Self {
-        if number < 0 { Self::Right } else { Self::Left }
-    }
-
-    pub(super) fn opposite(self) -> Self {
-        match self {
-            Self::Left => Self::Right,
-            Self::Right => Self::Left,
-        }
+        if number < 0 { Self::Back } else { Self::Front }
     }
 
     /// The name of a push at this end in keyspace notifications.
     pub(super) fn push_event(self) -> &'static str {
         match self {
-            Self::Left => "lpush",
-            Self::Right => "rpush",
+            Self::Front => "lpush",
+            Self::Back => "rpush",
         }
     }
 
     /// The name of a pop at this end in keyspace notifications.
     pub(super) fn pop_event(self) -> &'static str {
         match self {
-            Self::Left => "lpop",
-            Self::Right => "rpop",
+            Self::Front => "lpop",
+            Self::Back => "rpop",
         }
     }
 }
@@ -116,10 +101,7 @@ pub enum ListChange<'a> {
 
 // The `layout!` lists define the encoding: the number of each variant, and the order of the fields.
 // They must never change, because existing logs have to stay readable.
-layout!(enum End {
-    1 Left {}
-    2 Right {}
-});
+
 layout!(enum ListChange<'a> {
     1 Push { end, creates, items }
     2 Pop { end, count }

@@ -11,10 +11,10 @@ use resp::encode::Encoder;
 use super::combine::{Combination, Operands};
 use super::cost::SEARCH;
 use super::geo::GeoRead;
-use super::interval::{End, Interval, Selection};
+use super::interval::{Interval, Selection};
 use super::members::Pair;
 use super::sort::Sort;
-use super::{Size, SortedSet};
+use super::{End, Size, SortedSet};
 use crate::base::budget::{ITEM, VISIT};
 use crate::base::timestamp::Timestamp;
 use crate::state::answer::{KEYS_MAX, limited, matches, too_many};
@@ -95,8 +95,8 @@ impl<'a> CollectionRead<'a> for SortedSetRead<'a> {
             }
             Self::Rank(member, from) => match (set?.rank(member), from) {
                 (None, _) => encoder.null(),
-                (Some(rank), End::Min) => encoder.count(rank),
-                (Some(rank), End::Max) => encoder.count(set?.len() - 1 - rank),
+                (Some(rank), End::Front) => encoder.count(rank),
+                (Some(rank), End::Back) => encoder.count(set?.len() - 1 - rank),
             },
             Self::Count(interval) => encoder.count(interval.ranks(set?).len()),
             Self::Range(selection, shown) => {

@@ -8,10 +8,10 @@ use core::iter::once;
 use resp::encode::Encoder;
 
 use super::answer::{Shown, encode_nested, encode_pair, encode_range};
-use super::interval::{Cut, End, Interval};
+use super::interval::{Cut, Interval};
 use super::members::Pair;
 use super::operation::{Rule, Shape};
-use super::{Score, SortedSet, SortedSetChange, cost};
+use super::{End, Score, SortedSet, SortedSetChange, cost};
 use crate::state::operation::Strings;
 use crate::state::store::member::Member;
 use crate::state::store::{Audience, Effect, Estimate, Outcome, Store, WrongType, count};
@@ -64,8 +64,12 @@ impl<'a> CollectionChange<'a> for SortedSetChange<'a> {
                 } => "zremrangebyscore",
                 Interval::Between { .. } => "zremrangebylex",
             },
-            Self::Pop { from: End::Min, .. } => "zpopmin",
-            Self::Pop { from: End::Max, .. } => "zpopmax",
+            Self::Pop {
+                from: End::Front, ..
+            } => "zpopmin",
+            Self::Pop {
+                from: End::Back, ..
+            } => "zpopmax",
             Self::StoreRange { .. } => "zrangestore",
             Self::StoreCombined { combination } => match combination.operator {
                 Operator::Union => "zunionstore",

@@ -7,9 +7,9 @@
 
 use super::answer::Shown;
 use super::combine::{Aggregate, Combination};
-use super::interval::{Cut, End, Interval, Selection};
+use super::interval::{Cut, Interval, Selection};
 use super::operation::{Rule, Shape};
-use super::{Score, SortedSet, SortedSetChange as Change, SortedSetRead as Read, sort};
+use super::{End, Score, SortedSet, SortedSetChange as Change, SortedSetRead as Read, sort};
 use crate::state::command::table::{Specification, commands};
 use crate::state::command::{CommandError, Parsed, Scan, Words, is, signed};
 use crate::state::operation::Strings;
@@ -23,25 +23,25 @@ pub(crate) const COMMANDS: &[Specification] = commands! {
     "zcard" 2 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Size), "Counts the members.";
     "zscore" 3 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Score(words.word()?)), "Returns the score of a member.";
     "zmscore" -3 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Scores(words.rest())), "Returns the scores of members.";
-    "zrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Min), "Counts the members before one.";
-    "zrevrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Max), "Counts the members after one.";
+    "zrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Front), "Counts the members before one.";
+    "zrevrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Back), "Counts the members after one.";
     "zcount" 4 SortedSet ReadOnly First "" |words| count(words, By::Score), "Counts the members between two scores.";
     "zlexcount" 4 SortedSet ReadOnly First "" |words| count(words, By::Name), "Counts the members between two names.";
     "zrange" -4 SortedSet ReadOnly First "BYSCORE BYLEX REV LIMIT WITHSCORES" |words| range(words, None), "Returns a range of members.";
-    "zrevrange" -4 SortedSet ReadOnly First "WITHSCORES" |words| range(words, Some((By::Rank, End::Max))), "Is ZRANGE REV.";
-    "zrangebyscore" -4 SortedSet ReadOnly First "LIMIT WITHSCORES" |words| range(words, Some((By::Score, End::Min))), "Is ZRANGE BYSCORE.";
+    "zrevrange" -4 SortedSet ReadOnly First "WITHSCORES" |words| range(words, Some((By::Rank, End::Back))), "Is ZRANGE REV.";
+    "zrangebyscore" -4 SortedSet ReadOnly First "LIMIT WITHSCORES" |words| range(words, Some((By::Score, End::Front))), "Is ZRANGE BYSCORE.";
     "zrevrangebyscore" -4 SortedSet ReadOnly First "LIMIT WITHSCORES"
-        |words| range(words, Some((By::Score, End::Max))), "Is ZRANGE BYSCORE REV.";
-    "zrangebylex" -4 SortedSet ReadOnly First "LIMIT" |words| range(words, Some((By::Name, End::Min))), "Is ZRANGE BYLEX.";
-    "zrevrangebylex" -4 SortedSet ReadOnly First "LIMIT" |words| range(words, Some((By::Name, End::Max))), "Is ZRANGE BYLEX REV.";
+        |words| range(words, Some((By::Score, End::Back))), "Is ZRANGE BYSCORE REV.";
+    "zrangebylex" -4 SortedSet ReadOnly First "LIMIT" |words| range(words, Some((By::Name, End::Front))), "Is ZRANGE BYLEX.";
+    "zrevrangebylex" -4 SortedSet ReadOnly First "LIMIT" |words| range(words, Some((By::Name, End::Back))), "Is ZRANGE BYLEX REV.";
     "zrangestore" -5 SortedSet Write FirstTwo "BYSCORE BYLEX REV LIMIT" store_range, "Stores a range of members.";
     "zremrangebyrank" 4 SortedSet Write First "" |words| remove_range(words, By::Rank), "Removes the members between two ranks.";
     "zremrangebyscore" 4 SortedSet Write First "" |words| remove_range(words, By::Score), "Removes the members between two scores.";
     "zremrangebylex" 4 SortedSet Write First "" |words| remove_range(words, By::Name), "Removes the members between two names.";
-    "zpopmin" -2 SortedSet Write First "" |words| pop(words, End::Min), "Takes the members with the lowest scores.";
-    "zpopmax" -2 SortedSet Write First "" |words| pop(words, End::Max), "Takes the members with the highest scores.";
-    "bzpopmin" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Min), "Takes the lowest member, or waits for one.";
-    "bzpopmax" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Max), "Takes the highest member, or waits for one.";
+    "zpopmin" -2 SortedSet Write First "" |words| pop(words, End::Front), "Takes the members with the lowest scores.";
+    "zpopmax" -2 SortedSet Write First "" |words| pop(words, End::Back), "Takes the members with the highest scores.";
+    "bzpopmin" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Front), "Takes the lowest member, or waits for one.";
+    "bzpopmax" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Back), "Takes the highest member, or waits for one.";
     "zmpop" -4 SortedSet Write Counted "MIN MAX COUNT" pop_many::<false>, "Takes members from the first key that has any.";
     "bzmpop" -5 SortedSet Write Counted "MIN MAX COUNT" pop_many::<true>, "Takes members from the first key that has any, or waits.";
     "zunion" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES"
@@ -174,15 +174,15 @@ fn interval<'a>(by: By, min: &'a [u8], max: &'a [u8]) -> Checked<Interval<'a>> {
             last: signed(max)?,
         });
     }
-    let min = cut(by, min, End::Min)?;
-    let max = cut(by, max, End::Max)?;
+    let min = cut(by, min, End::Front)?;
+    let max = cut(by, max, End::Back)?;
     Ok(Interval::Between { min, max })
 }
 
 /// Parses one `end` of a range of scores or names. A leading `(` makes it exclusive.
 fn cut(by: By, word: &[u8], end: End) -> Checked<Cut<'_>> {
     // An exclusive minimum and an inclusive maximum both cut after the members that they name.
-    let is_behind = word.starts_with(b"(") == (end == End::Min);
+    let is_behind = word.starts_with(b"(") == (end == End::Front);
     match (by, word) {
         (By::Score, [b'(', number @ ..] | number) => Score::parse_leniently(number)
             .map(|score| Cut::Score { score, is_behind })
@@ -224,7 +224,7 @@ fn selection(
         match option.to_ascii_uppercase().as_slice() {
             b"WITHSCORES" if allowed == Shown::Both => shown = Shown::Both,
             b"LIMIT" if words.rest().len() >= 2 => limit = [words.integer()?, words.integer()?],
-            b"REV" if from.is_none() => from = Some(End::Max),
+            b"REV" if from.is_none() => from = Some(End::Back),
             b"BYSCORE" if by.is_none() => by = Some(By::Score),
             b"BYLEX" if by.is_none() => by = Some(By::Name),
             _ => return Err(CommandError::Syntax),
@@ -232,7 +232,7 @@ fn selection(
     }
 
     let by = by.unwrap_or(By::Rank);
-    let from = from.unwrap_or(End::Min);
+    let from = from.unwrap_or(End::Front);
     if by == By::Rank {
         refuse_if(
             limit[1] != -1,
@@ -248,10 +248,10 @@ fn selection(
 
     // A reversed range names its upper end first.
     let mut interval = match from {
-        End::Min => interval(by, start, stop)?,
-        End::Max => interval(by, stop, start)?,
+        End::Front => interval(by, start, stop)?,
+        End::Back => interval(by, stop, start)?,
     };
-    if let (End::Max, Interval::Ranks { first, last }) = (from, &mut interval) {
+    if let (End::Back, Interval::Ranks { first, last }) = (from, &mut interval) {
         // Rank `n` from the top is rank `-n - 1` from the bottom, which is `!n`.
         *first = !*first;
         *last = !*last;
@@ -304,7 +304,8 @@ fn pop_or_wait(mut words: Words<'_>, from: End) -> Parsed<'_> {
 fn pop_many<const WAITS: bool>(mut words: Words<'_>) -> Parsed<'_> {
     // The timeout comes first, but an error in the other arguments takes precedence.
     let timeout = WAITS.then(|| words.timeout());
-    let (key, others, from, count) = words.counted_pop(&[("MIN", End::Min), ("MAX", End::Max)])?;
+    let (key, others, from, count) =
+        words.counted_pop(&[("MIN", End::Front), ("MAX", End::Back)])?;
     let change = Change::Pop {
         others,
         from,

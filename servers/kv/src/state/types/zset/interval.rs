@@ -6,7 +6,7 @@
 
 use core::ops::Range;
 
-use super::{Score, SortedSet};
+use super::{End, Score, SortedSet};
 use crate::state::operation::{DecodeError, Layout, layout};
 use crate::state::types::ranks_between;
 
@@ -32,19 +32,12 @@ pub enum Interval<'a> {
     Between { min: Cut<'a>, max: Cut<'a> },
 }
 
-/// One end of a sorted set: that of the lowest scores, or that of the highest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    Min,
-    Max,
-}
-
 /// The members that `ZRANGE` selects: up to `count` of an interval, after skipping `offset` from
 /// one end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Selection<'a> {
     pub(super) interval: Interval<'a>,
-    /// The end at which counting begins: `Max` for a reversed range.
+    /// The end at which counting begins: `Back` for a reversed range.
     pub(super) from: End,
     pub(super) offset: u64,
     /// The most members to select. A client's negative count becomes a huge one, and so means no
@@ -63,10 +56,6 @@ layout!(enum Cut<'a> {
 layout!(enum Interval<'a> {
     1 Ranks { first, last }
     2 Between { min, max }
-});
-layout!(enum End {
-    1 Min {}
-    2 Max {}
 });
 layout!(struct Selection<'a> { interval, from, offset, count });
 
@@ -115,29 +104,6 @@ impl Interval<'_> {
                 start..start.max(max.rank(set))
             }
         }
-    }
-}
-
-impl End {
-    /// The subrange of at most `count` ranks that begins `offset` away from this end of `ranks`.
-    pub(super) fn part(self, ranks: Range<usize>, offset: u64, count: u64) -> Range<usize> {
-        let [near, far] = [offset, offset.saturating_add(count)]
-            .map(|distance| distance.min(ranks.len() as u64) as usize);
-        match self {
-            Self::Min => ranks.start + near..ranks.start + far,
-            Self::Max => ranks.end - far..ranks.end - near,
-        }
-    }
-
-    /// Iterates over ascending `items` from this end: forwards for `Min`, and backwards for `Max`.
-    pub(super) fn walk<T>(
-        self,
-        mut items: impl DoubleEndedIterator<Item = T>,
-    ) -> impl Iterator<Item = T> {
-        core::iter::from_fn(move || match self {
-            Self::Min => items.next(),
-            Self::Max => items.next_back(),
-        })
     }
 }
 

@@ -3,10 +3,10 @@
 //! The parsers in `command` build a [`SortedSetChange`], the log entry adds the first key, and
 //! `changes` applies it on every replica.
 
-use super::Score;
 use super::combine::Combination;
-use super::interval::{End, Interval, Selection};
+use super::interval::{Interval, Selection};
 use super::sort::Sort;
+use super::{End, Score};
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 
 /// A change to a sorted set. A missing key counts as an empty set, and an empty set is removed.

@@ -8,8 +8,7 @@ use core::iter::repeat_n;
 
 use resp::encode::Encoder;
 
-use super::interval::End;
-use super::{Score, Size, SortedSet, SortedSetChange, SortedSetRead};
+use super::{End, Score, Size, SortedSet, SortedSetChange, SortedSetRead};
 use crate::state::answer::{bulks, limited};
 use crate::state::command::{CommandError, Parsed, Words};
 use crate::state::operation::{DecodeError, Layout, layout};
@@ -28,7 +27,7 @@ pub struct Sort {
     is_alphabetic: bool,
     /// `BY` with a pattern that has no `*`, such as `BY nosort`: the items are not sorted.
     keeps_order: bool,
-    /// `Min` for `ASC`, and `Max` for `DESC`.
+    /// `Front` for `ASC`, and `Back` for `DESC`.
     from: End,
     /// The number of items that `LIMIT` skips.
     offset: u64,
@@ -47,7 +46,7 @@ pub(super) fn parse<const MAY_STORE: bool>(mut words: Words<'_>) -> Parsed<'_> {
     let mut sort = Sort {
         is_alphabetic: false,
         keeps_order: false,
-        from: End::Min,
+        from: End::Front,
         offset: 0,
         count: u64::MAX,
         gets: 0,
@@ -55,8 +54,8 @@ pub(super) fn parse<const MAY_STORE: bool>(mut words: Words<'_>) -> Parsed<'_> {
 
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
-            b"ASC" => sort.from = End::Min,
-            b"DESC" => sort.from = End::Max,
+            b"ASC" => sort.from = End::Front,
+            b"DESC" => sort.from = End::Back,
             b"ALPHA" => sort.is_alphabetic = true,
             b"LIMIT" if words.rest().len() >= 2 => {
                 // A negative offset counts as 0, and a negative count means no limit.
