@@ -21,9 +21,9 @@ use std::rc::Rc;
 use crate::base::budget::{EXCEEDED, REPLY_DROPPED, STEPS_MAX, VISIT};
 use crate::base::glob;
 use crate::base::timestamp::{Now, Timestamp};
-use crate::state::command::{self, Command, Read};
+use crate::state::command::{self, Command, Read, Unit};
 use crate::state::operation::{Draft, Operation};
-use crate::state::store::{Lifetime, Outcome, Store, Value, WrongType};
+use crate::state::store::{Outcome, Store, Value, WrongType};
 use crate::state::types::stream::{Following, answer as stream};
 use hashring::handoff::Access;
 use resp::Protocol;
@@ -298,8 +298,6 @@ fn read_served(
     // milliseconds.
     let Now { time: now, ahead } = now;
     let type_of = |key: &[u8]| store.held(key, now).map_or("none", Value::type_name);
-    // Redis rounds to the nearest second, so a TTL that was just set reads back unchanged.
-    let seconds = |millis: u64| millis.saturating_add(500) / 1000;
 
     match *read {
         Read::Get(key) => encoder.bulk_or_null(store.string(key, now)?),
@@ -324,10 +322,7 @@ fn read_served(
         Read::Dump(key) => store.dump(key, now, encoder),
         Read::Inspect(key, aspect) => aspect.answer(store, key, now, encoder),
         Read::Follow(ref follow, _) => Following::new(follow).answer(store, now, encoder),
-        Read::LifetimeSeconds(key) => lifetime(store.lifetime(key, now), encoder, seconds),
-        Read::LifetimeMillis(key) => lifetime(store.lifetime(key, now), encoder, |millis| millis),
-        Read::ExpirySeconds(key) => expiry(store.expiry(key, now), ahead, encoder, seconds),
-        Read::ExpiryMillis(key) => expiry(store.expiry(key, now), ahead, encoder, |millis| millis),
+        Read::Expiry(key, unit) => encoder.integer(expiry(store, key, unit, now, ahead)),
         Read::Size => encoder.count(store.len()),
         Read::RandomKey => {
             let key = store.random_key(now, |_| true, |steps| encoder.spend(steps));
@@ -433,31 +428,28 @@ pub(crate) fn bulks(strings: &[&[u8]], encoder: &mut Encoder<'_>) {
     strings.iter().for_each(|string| encoder.bulk(string));
 }
 
-/// Answers `EXPIRETIME` or `PEXPIRETIME`: -2 for a missing key (`None`), and -1 for a key without
-/// an expiry (`Some(None)`).
+/// The reply to `TTL` and its relatives: when a key expires, in `unit`. It is -2 for a missing key,
+/// and -1 for a key without an expiry.
 ///
 /// Clients expect wall clock time, and the clock that keys expire by is `ahead` of it by that many
-/// milliseconds. `unit` converts from milliseconds to the unit of the reply.
-fn expiry(
-    expiry: Option<Option<Timestamp>>,
-    ahead: i64,
-    encoder: &mut Encoder<'_>,
-    unit: impl Fn(u64) -> u64,
-) {
-    encoder.integer(match expiry {
-        None => -2,
-        Some(None) => -1,
-        Some(Some(at)) => i64::try_from(unit(at.saturating_add(-ahead).0)).unwrap_or(i64::MAX),
-    });
-}
-
-/// Answers `TTL` or `PTTL`, with the same special values and `unit` as [`expiry`].
-fn lifetime(lifetime: Lifetime, encoder: &mut Encoder<'_>, unit: impl Fn(u64) -> u64) {
-    encoder.integer(match lifetime {
-        Lifetime::Absent => -2,
-        Lifetime::Persistent => -1,
-        Lifetime::Millis(millis) => i64::try_from(unit(millis)).unwrap_or(i64::MAX),
-    });
+/// milliseconds.
+fn expiry(store: &Store, key: &[u8], unit: Unit, now: Timestamp, ahead: i64) -> i64 {
+    let at = match store.expiry(key, now) {
+        None => return -2,
+        Some(None) => return -1,
+        Some(Some(at)) => at,
+    };
+    let left = at.millis_since(now.max(store.clock()));
+    let unix = at.saturating_add(-ahead).0;
+    // Redis rounds to the nearest second, so a TTL that was just set reads back unchanged.
+    let seconds = |millis: u64| millis.saturating_add(500) / 1000;
+    let amount = match unit {
+        Unit::Seconds => seconds(left),
+        Unit::Millis => left,
+        Unit::UnixSeconds => seconds(unix),
+        Unit::UnixMillis => unix,
+    };
+    i64::try_from(amount).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

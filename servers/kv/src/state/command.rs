@@ -38,7 +38,7 @@ pub use crate::state::operation::integer;
 pub use client::Selection;
 pub use error::CommandError;
 pub use inspect::{Aspect, SlowLog};
-pub use keys::Scan;
+pub use keys::{Scan, Unit};
 pub use pubsub::{PubSub, SubscriptionKind};
 pub use read::Read;
 pub use script::{Call, Script, Source};

@@ -93,17 +93,6 @@ use watch::Watches;
 /// The maximum number of expired keys that one operation removes from memory.
 pub const SWEEP_MAX: usize = 16;
 
-/// A key's remaining time to live.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lifetime {
-    /// There is no such key.
-    Absent,
-    /// The key has no expiry.
-    Persistent,
-    /// The key expires this many milliseconds after the given `now`.
-    Millis(u64),
-}
-
 /// The replicated state: the key-value map, and the addresses of the group's nodes.
 ///
 /// ```

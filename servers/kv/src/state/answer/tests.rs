@@ -34,10 +34,10 @@ fn reads_are_answered_as_redis_does() {
     assert_eq!(answered(Read::Length(b"soon")), ":5\r\n");
     assert_eq!(answered(Read::Type(b"soon")), "+string\r\n");
     assert_eq!(answered(Read::Type(b"none")), "+none\r\n");
-    assert_eq!(answered(Read::LifetimeSeconds(b"soon")), ":2\r\n");
-    assert_eq!(answered(Read::LifetimeMillis(b"soon")), ":1600\r\n");
-    assert_eq!(answered(Read::LifetimeMillis(b"forever")), ":-1\r\n");
-    assert_eq!(answered(Read::LifetimeSeconds(b"none")), ":-2\r\n");
+    assert_eq!(answered(Read::Expiry(b"soon", Unit::Seconds)), ":2\r\n");
+    assert_eq!(answered(Read::Expiry(b"soon", Unit::Millis)), ":1600\r\n");
+    assert_eq!(answered(Read::Expiry(b"forever", Unit::Millis)), ":-1\r\n");
+    assert_eq!(answered(Read::Expiry(b"none", Unit::Seconds)), ":-2\r\n");
 }
 
 #[test]

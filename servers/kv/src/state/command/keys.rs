@@ -19,11 +19,15 @@ const MILLIS_MAX: i64 = i64::MAX - (1 << 43);
 const SCAN_COUNT: usize = 10;
 
 /// The unit in which a client gives a time, counted from now or from 1970.
-#[derive(Clone, Copy)]
-pub(super) enum Unit {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    /// Seconds from now.
     Seconds,
+    /// Milliseconds from now.
     Millis,
+    /// Seconds since 1970.
     UnixSeconds,
+    /// Milliseconds since 1970.
     UnixMillis,
 }
 

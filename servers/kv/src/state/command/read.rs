@@ -4,7 +4,7 @@
 //! [`answer::read`](crate::state::answer::read) executes it. A read does not enter the log. Its
 //! arguments are borrowed from the connection's buffer.
 
-use super::{Args, Aspect, Block, Scan};
+use super::{Args, Aspect, Block, Scan, Unit};
 use crate::state::bits::BitRead;
 use crate::state::types::TypedRead;
 use crate::state::types::stream::Follow;
@@ -31,14 +31,8 @@ pub enum Read<'a> {
     Inspect(&'a [u8], Aspect),
     /// A read of a bitmap or a HyperLogLog, with its first key.
     Bits(&'a [u8], BitRead<'a>),
-    /// `TTL`.
-    LifetimeSeconds(&'a [u8]),
-    /// `PTTL`.
-    LifetimeMillis(&'a [u8]),
-    /// `EXPIRETIME`.
-    ExpirySeconds(&'a [u8]),
-    /// `PEXPIRETIME`.
-    ExpiryMillis(&'a [u8]),
+    /// `TTL`, `PTTL`, `EXPIRETIME`, `PEXPIRETIME`.
+    Expiry(&'a [u8], Unit),
     /// `DBSIZE`.
     Size,
     /// `RANDOMKEY`.
@@ -78,10 +72,7 @@ impl<'a> Read<'a> {
             | Self::Length(key)
             | Self::Type(key)
             | Self::Range(key, ..)
-            | Self::LifetimeSeconds(key)
-            | Self::LifetimeMillis(key)
-            | Self::ExpirySeconds(key)
-            | Self::ExpiryMillis(key)
+            | Self::Expiry(key, _)
             | Self::Typed(key, _)
             | Self::Bits(key, _)
             | Self::Inspect(key, _)

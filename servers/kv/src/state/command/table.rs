@@ -303,8 +303,8 @@ static GENERAL: &[Specification] = rows! {
     "expireat" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::UnixSeconds, "expireat"), "Lets a key go away at a Unix time in seconds.";
     "pexpireat" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::UnixMillis, "pexpireat"), "Lets a key go away at a Unix time in milliseconds.";
     "persist" 2 Generic Write First "" |mut words| untimed(Change::Persist { key: words.word()? }), "Lets a key stay.";
-    "ttl" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::LifetimeSeconds(words.word()?))), "Returns how many seconds a key stays.";
-    "pttl" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::LifetimeMillis(words.word()?))), "Returns how many milliseconds a key stays.";
+    "ttl" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Expiry(words.word()?, Unit::Seconds))), "Returns how many seconds a key stays.";
+    "pttl" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Expiry(words.word()?, Unit::Millis))), "Returns how many milliseconds a key stays.";
     "decr" 2 String Write First "" |words| keys::add(words, -1), "Subtracts one from the number a key holds.";
     "incrby" 3 String Write First "" keys::increment_by, "Adds to the number a key holds.";
     "decrby" 3 String Write First "" keys::decrement_by, "Subtracts from the number a key holds.";
@@ -321,8 +321,8 @@ static GENERAL: &[Specification] = rows! {
     "unlink" -2 Generic Write All "" keys::delete, "Removes keys.";
     "strlen" 2 String ReadOnly First "" |mut words| Ok(Command::Read(Read::Length(words.word()?))), "Returns how long the value of a key is.";
     "type" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Type(words.word()?))), "Returns the type of what a key holds.";
-    "expiretime" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::ExpirySeconds(words.word()?))), "Returns at which Unix time in seconds a key goes away.";
-    "pexpiretime" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::ExpiryMillis(words.word()?))), "Returns at which Unix time in milliseconds a key goes away.";
+    "expiretime" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Expiry(words.word()?, Unit::UnixSeconds))), "Returns at which Unix time in seconds a key goes away.";
+    "pexpiretime" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Expiry(words.word()?, Unit::UnixMillis))), "Returns at which Unix time in milliseconds a key goes away.";
     "incrbyfloat" 3 String Write First "" value::add_decimal, "Adds to the decimal number a key holds.";
     "getrange" 4 String ReadOnly First "" value::range, "Returns a part of the value of a key.";
     "setrange" 4 String Write First "" value::overwrite, "Overwrites a part of the value of a key.";

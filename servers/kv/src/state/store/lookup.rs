@@ -5,7 +5,7 @@
 //! removes a key, because reads are not replicated. A key that has not expired is *live*.
 
 use super::entry::Entry;
-use super::{Address, Lifetime, Store, Value};
+use super::{Address, Store, Value};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 
@@ -49,15 +49,6 @@ impl Store {
         let entry = self.live(key, now)?;
         let expiry = entry.expiry().unwrap_or_default();
         Some(entry.value().fingerprint(expiry.0))
-    }
-
-    /// A key's time to live at `now`.
-    pub fn lifetime(&self, key: &[u8], now: Timestamp) -> Lifetime {
-        match self.live(key, now).map(Entry::expiry) {
-            None => Lifetime::Absent,
-            Some(None) => Lifetime::Persistent,
-            Some(Some(expiry)) => Lifetime::Millis(expiry.millis_since(now.max(self.clock))),
-        }
     }
 
     /// The number of keys in memory, including expired ones that have not been removed yet.

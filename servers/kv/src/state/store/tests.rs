@@ -107,7 +107,7 @@ fn values_grow_up_to_the_longest_one() {
     let append = |value| at(11, Change::Append { key: KEY, value });
     assert_eq!(store.apply(&append(b"er")), Outcome::Integer(5));
     assert_eq!(store.value(KEY, Timestamp(11)), Some(&b"older"[..]));
-    assert_eq!(store.lifetime(KEY, Timestamp(11)), Lifetime::Millis(39));
+    assert_eq!(store.expiry(KEY, Timestamp(11)), Some(Some(Timestamp(50))));
     let long = vec![b'x'; VALUE_BYTES_MAX - 4];
     assert_eq!(
         store.apply(&append(&long)),
@@ -133,9 +133,9 @@ fn set_answers_the_previous_value_met_or_not() {
 fn set_drops_or_keeps_the_expiry() {
     let mut store = store_with(Expiry::At(Timestamp(50)));
     store.apply(&at(11, set(KEY, b"kept", Expiry::Keep)));
-    assert_eq!(store.lifetime(KEY, Timestamp(20)), Lifetime::Millis(30));
+    assert_eq!(store.expiry(KEY, Timestamp(20)), Some(Some(Timestamp(50))));
     store.apply(&at(12, set(KEY, b"dropped", Expiry::Never)));
-    assert_eq!(store.lifetime(KEY, Timestamp(20)), Lifetime::Persistent);
+    assert_eq!(store.expiry(KEY, Timestamp(20)), Some(None));
     assert_eq!(store.expiring_len(), 0);
 }
 
@@ -146,7 +146,7 @@ fn reads_hide_what_expired_and_change_nothing() {
     assert_eq!(store.value(KEY, Timestamp(49)), Some(&b"old"[..]));
     assert_eq!(store.value(KEY, Timestamp(50)), None);
     assert!(!store.contains(KEY, Timestamp(51)));
-    assert_eq!(store.lifetime(KEY, Timestamp(51)), Lifetime::Absent);
+    assert_eq!(store.expiry(KEY, Timestamp(51)), None);
     assert_eq!(store, before);
 }
 
@@ -190,7 +190,7 @@ fn add_counts_and_keeps_the_expiry() {
     store.apply(&at(1, set(KEY, b"-5", Expiry::At(Timestamp(50)))));
     let add = |by| at(2, Change::Add { key: KEY, by });
     assert_eq!(store.apply(&add(3)), Outcome::Integer(-2));
-    assert_eq!(store.lifetime(KEY, Timestamp(10)), Lifetime::Millis(40));
+    assert_eq!(store.expiry(KEY, Timestamp(10)), Some(Some(Timestamp(50))));
     assert_eq!(store.apply(&add(i64::MIN)), Outcome::Overflow);
     assert_eq!(store.value(KEY, Timestamp(2)), Some(&b"-2"[..]));
     store.apply(&at(3, set(KEY, b"12a", Expiry::Never)));
@@ -220,7 +220,7 @@ fn persist_makes_a_key_stay() {
     let persist = Change::Persist { key: KEY };
     assert_eq!(store.apply(&at(11, persist)), Outcome::Integer(1));
     assert_eq!(store.apply(&at(12, persist)), Outcome::Integer(0));
-    assert_eq!(store.lifetime(KEY, Timestamp(99)), Lifetime::Persistent);
+    assert_eq!(store.expiry(KEY, Timestamp(99)), Some(None));
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn a_transaction_applies_only_if_its_watched_keys_are_unchanged() {
     let exec = |stamp| at(stamp, Change::Transaction(draft.transaction()));
     assert_eq!(store.apply(&exec(20)), Outcome::Done);
     assert_eq!(store.value(b"n", Timestamp(20)), Some(&b"1"[..]));
-    assert_eq!(store.lifetime(KEY, Timestamp(99)), Lifetime::Persistent);
+    assert_eq!(store.expiry(KEY, Timestamp(99)), Some(None));
     assert_eq!(store.version(), Version::SECOND);
     assert_eq!(store.apply(&exec(20)), Outcome::Refused);
     // The key has expired by the time of the entry.
