@@ -17,7 +17,7 @@ use super::{
 };
 use super::{admin, client, inspect, keys, pubsub, script, sentinel, value};
 use crate::base::timestamp::Now;
-use crate::state::answer::bulks;
+use crate::state::answer::{bulks, clamped};
 use crate::state::operation::{Answer, Change, Condition};
 use crate::state::{bits, types};
 use resp::decode::Args;
@@ -197,16 +197,10 @@ impl Specification {
 
     /// The keys among the arguments of a request for this command.
     pub fn keys_of<'a>(&self, args: Args<'a>) -> Vec<&'a [u8]> {
-        let after_name = args.iter().skip(1);
+        let (first, last, step) = self.keys.positions();
         match self.keys {
             Keys::None => Vec::new(),
-            Keys::First => after_name.take(1).collect(),
-            Keys::Second => after_name.skip(1).take(1).collect(),
-            Keys::FirstTwo => after_name.take(2).collect(),
-            Keys::All => after_name.collect(),
-            Keys::AllButFirst => after_name.skip(1).collect(),
-            Keys::EveryOther => after_name.step_by(2).collect(),
-            Keys::AllButLast => after_name.take(args.len().saturating_sub(2)).collect(),
+
             Keys::Streams | Keys::Counted => {
                 // The keys have no fixed positions, so only the parser can find them.
                 let mut keys = Vec::new();
@@ -220,6 +214,11 @@ impl Specification {
                     _ => {}
                 }
                 keys
+            }
+            _ => {
+                let span = clamped(first, last, args.len());
+                let keys = args.first(span.end).skip(span.start);
+                keys.iter().step_by(step as usize).collect()
             }
         }
     }
@@ -475,12 +474,11 @@ fn describe_some(names: Args<'_>, encoder: &mut Encoder<'_>) {
 
 /// Answers `COMMAND DOCS`, for all commands if none is named. Unknown names are left out.
 fn document(names: Args<'_>, encoder: &mut Encoder<'_>) {
-    if names.is_empty() {
-        encoder.map(commands().len());
-        commands().iter().for_each(|row| row.document(encoder));
-        return;
-    }
-    let found = names.iter().filter_map(find);
-    encoder.map(found.clone().count());
-    found.for_each(|row| row.document(encoder));
+    let rows = if names.is_empty() {
+        commands().to_vec()
+    } else {
+        names.iter().filter_map(find).collect()
+    };
+    encoder.map(rows.len());
+    rows.iter().for_each(|row| row.document(encoder));
 }
