@@ -47,7 +47,7 @@ pub use shard::{Shard, SlotList};
 pub use words::Block;
 pub(crate) use words::Words;
 pub(crate) use write::untimed;
-pub use write::{SetExpiry, When, Write};
+pub use write::{When, Write};
 
 /// The result of parsing a request.
 pub(crate) type Parsed<'a> = Result<Command<'a>, CommandError>;

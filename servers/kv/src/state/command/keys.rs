@@ -5,11 +5,11 @@
 //! and passes `Words`, a cursor over the arguments after the command's name.
 
 use crate::state::answer::{SCAN_MAX, limited};
-use crate::state::operation::{Answer, Change, Comparison, Condition, ExpireCondition, Strings};
-
-use super::{
-    Command, CommandError, Parsed, Read, SetExpiry, When, Words, Write, is, unsigned, untimed,
+use crate::state::operation::{
+    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Strings,
 };
+
+use super::{Command, CommandError, Parsed, Read, When, Words, Write, is, unsigned, untimed};
 
 /// The longest relative expiry. Added to a Unix time below 2^43 milliseconds (the year 2248), it
 /// still fits an `i64`.
@@ -66,7 +66,7 @@ pub(super) fn set(mut words: Words<'_>) -> Parsed<'_> {
                 choose(&mut condition, "IFNE", Condition::If(value))?;
             }
             b"GET" => answer = Answer::Previous,
-            b"KEEPTTL" => choose(&mut expiry, "KEEPTTL", SetExpiry::Keep)?,
+            b"KEEPTTL" => choose(&mut expiry, "KEEPTTL", Expiry::Keep)?,
             _ => parse_expiry(&option, &mut words, &mut expiry, "set")?,
         }
     }
@@ -100,7 +100,7 @@ fn chosen<T: Default>(choice: Choice<T>) -> T {
 fn parse_expiry(
     option: &[u8],
     words: &mut Words<'_>,
-    expiry: &mut Choice<SetExpiry>,
+    expiry: &mut Choice<Expiry<When>>,
     command: &str,
 ) -> Result<(), CommandError> {
     let (name, unit) = match option {
@@ -120,10 +120,10 @@ fn parse_expiry_amount(
     words: &mut Words<'_>,
     unit: Unit,
     name: &str,
-) -> Result<SetExpiry, CommandError> {
+) -> Result<Expiry<When>, CommandError> {
     let amount = words.integer()?;
     let when = unit.when(amount).filter(|_| amount > 0);
-    when.map(SetExpiry::At)
+    when.map(Expiry::At)
         .ok_or_else(|| CommandError::expire_time(name))
 }
 
@@ -137,7 +137,7 @@ pub(super) fn set_with<'a>(
         key: words.word()?,
         value: words.word()?,
         condition,
-        expiry: SetExpiry::Never,
+        expiry: Expiry::Never,
         answer,
     }))
 }
@@ -175,7 +175,7 @@ pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {
     while let Some(option) = words.next() {
         let option = option.to_ascii_uppercase();
         match option.as_slice() {
-            b"PERSIST" => choose(&mut expiry, "PERSIST", SetExpiry::Never)?,
+            b"PERSIST" => choose(&mut expiry, "PERSIST", Expiry::Never)?,
             _ => parse_expiry(&option, &mut words, &mut expiry, "getex")?,
         }
     }
@@ -183,7 +183,7 @@ pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {
     // Without an option, `GETEX` is a plain read, and does not enter the log.
     let at = match expiry {
         None => return Ok(Command::Read(Read::Get(key))),
-        Some((_, SetExpiry::At(at))) => Some(at),
+        Some((_, Expiry::At(at))) => Some(at),
         Some(_) => None,
     };
     Ok(Command::Write(Write::GetAndExpire { key, at }))

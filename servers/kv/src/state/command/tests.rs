@@ -1,7 +1,9 @@
 use super::table::Group;
 use super::*;
 use crate::base::timestamp::{Now, Timestamp};
-use crate::state::operation::{Answer, Change, Comparison, Condition, ExpireCondition, Operation};
+use crate::state::operation::{
+    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation,
+};
 use resp::decode::{Decoder, Limits};
 use resp::encode::{self, Encoder};
 
@@ -27,7 +29,7 @@ fn fails(line: &str, expected: &str) {
     });
 }
 
-fn set<'a>(condition: Condition<'a>, expiry: SetExpiry, answer: Answer) -> Command<'a> {
+fn set<'a>(condition: Condition<'a>, expiry: Expiry<When>, answer: Answer) -> Command<'a> {
     Command::Write(Write::Set {
         key: b"k",
         value: b"v",
@@ -39,10 +41,10 @@ fn set<'a>(condition: Condition<'a>, expiry: SetExpiry, answer: Answer) -> Comma
 
 #[test]
 fn set_takes_its_options_in_any_order_and_case() {
-    let plain = set(Condition::Always, SetExpiry::Never, Answer::Status);
+    let plain = set(Condition::Always, Expiry::Never, Answer::Status);
     ok("SET k v", plain);
     ok("set k v", plain);
-    let expiry = SetExpiry::At(When::In(10_000));
+    let expiry = Expiry::At(When::In(10_000));
     ok(
         "SET k v ex 10 nx",
         set(Condition::IfAbsent, expiry, Answer::Status),
@@ -57,15 +59,12 @@ fn set_takes_its_options_in_any_order_and_case() {
         set(Condition::Always, expiry, Answer::Status),
     );
     let equal = Condition::If(Comparison::Equal(b"w"));
-    ok(
-        "SET k v IFEQ w",
-        set(equal, SetExpiry::Never, Answer::Status),
-    );
+    ok("SET k v IFEQ w", set(equal, Expiry::Never, Answer::Status));
     ok(
         "SETEX k 10 v",
         set(Condition::Always, expiry, Answer::Status),
     );
-    let expiry = SetExpiry::At(When::In(7));
+    let expiry = Expiry::At(When::In(7));
     ok(
         "SET k v PX 7",
         set(Condition::Always, expiry, Answer::Status),
@@ -74,22 +73,22 @@ fn set_takes_its_options_in_any_order_and_case() {
         "PSETEX k 7 v",
         set(Condition::Always, expiry, Answer::Status),
     );
-    let expiry = SetExpiry::At(When::At(7));
+    let expiry = Expiry::At(When::At(7));
     ok(
         "SET k v PXAT 7",
         set(Condition::Always, expiry, Answer::Status),
     );
     ok(
         "SET k v KEEPTTL",
-        set(Condition::Always, SetExpiry::Keep, Answer::Status),
+        set(Condition::Always, Expiry::Keep, Answer::Status),
     );
     ok(
         "SETNX k v",
-        set(Condition::IfAbsent, SetExpiry::Never, Answer::Count),
+        set(Condition::IfAbsent, Expiry::Never, Answer::Count),
     );
     ok(
         "GETSET k v",
-        set(Condition::Always, SetExpiry::Never, Answer::Previous),
+        set(Condition::Always, Expiry::Never, Answer::Previous),
     );
 }
 

@@ -29,7 +29,7 @@ pub enum Write<'a> {
         /// `NX`, `XX`, `IFEQ`, `IFNE`.
         condition: Condition<'a>,
         /// `EX`, `PX`, `EXAT`, `PXAT`, `KEEPTTL`.
-        expiry: SetExpiry,
+        expiry: Expiry<When>,
         /// `GET`.
         answer: Answer,
     },
@@ -85,18 +85,6 @@ pub enum Write<'a> {
     Transaction(Transaction<'a>),
     /// Any other write. It has no time in it, and so enters the log as it is.
     Untimed(Change<'a>),
-}
-
-/// The expiry option of `SET`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum SetExpiry {
-    /// The key does not expire.
-    #[default]
-    Never,
-    /// The key keeps its current expiry (`KEEPTTL`).
-    Keep,
-    /// The key expires at this time.
-    At(When),
 }
 
 /// A time as a client gives it, relative or absolute, in milliseconds.
@@ -165,9 +153,9 @@ impl<'a> Write<'a> {
                 value,
                 condition,
                 expiry: match expiry {
-                    SetExpiry::Never => Expiry::Never,
-                    SetExpiry::Keep => Expiry::Keep,
-                    SetExpiry::At(when) => Expiry::At(when.since(now)),
+                    Expiry::Never => Expiry::Never,
+                    Expiry::Keep => Expiry::Keep,
+                    Expiry::At(when) => Expiry::At(when.since(now)),
                 },
                 answer,
             },
@@ -210,7 +198,7 @@ impl<'a> Write<'a> {
     pub fn when(&self) -> Option<When> {
         match *self {
             Self::Set {
-                expiry: SetExpiry::At(when),
+                expiry: Expiry::At(when),
                 ..
             } => Some(when),
             Self::Expire { at, .. } => Some(at),

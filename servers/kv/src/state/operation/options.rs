@@ -57,16 +57,16 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// The expiry of a `Set`.
+/// The expiry of a `Set`. A parsed command has the `Time` as the client gave it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Expiry {
+pub enum Expiry<Time = Timestamp> {
     /// The key does not expire.
     #[default]
     Never,
     /// The key keeps its current expiry (`KEEPTTL`).
     Keep,
     /// The key expires at this time.
-    At(Timestamp),
+    At(Time),
 }
 
 /// The reply that the client of a `Set` expects.
