@@ -120,7 +120,7 @@ impl<'a> BitChange<'a> {
     pub(crate) fn sources(&self) -> Strings<'a> {
         match *self {
             Self::Combine { sources, .. } | Self::Merge { sources } => sources,
-            Self::Set { .. } | Self::Fields { .. } | Self::Observe { .. } => Strings::from(&[][..]),
+            Self::Set { .. } | Self::Fields { .. } | Self::Observe { .. } => Strings::EMPTY,
         }
     }
 

@@ -191,7 +191,7 @@ pub(super) fn raft_backup(words: Words<'_>) -> Parsed<'_> {
 
 /// `RAFT.NOOP` deletes no keys: a write that goes through the log and changes nothing.
 pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Write(super::Write::Delete(Strings::from(&[][..]))))
+    Ok(Command::Write(super::Write::Delete(Strings::EMPTY)))
 }
 
 /// `RAFT.UPGRADE` commits an entry that raises the log's version, and with it the size limits.

@@ -22,7 +22,7 @@ impl<'a> Change<'a> {
     /// The keys that the change names directly. This leaves out the keys inside a transaction, and
     /// all but the first key of a change to a collection.
     pub(crate) fn own_keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        let none = Strings::from(&[][..]);
+        let none = Strings::EMPTY;
         // A change names a single key, a list of keys, or both. A step of 2 skips the values in a
         // list of alternating keys and values.
         let (key, strings, step) = match *self {

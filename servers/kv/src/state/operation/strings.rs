@@ -40,6 +40,9 @@ impl<'a> From<&'a [&'a [u8]]> for Strings<'a> {
 }
 
 impl<'a> Strings<'a> {
+    /// No strings.
+    pub const EMPTY: Self = Self(Source::Slices(&[]));
+
     /// The number of strings.
     pub fn len(&self) -> usize {
         match self.0 {
@@ -55,11 +58,20 @@ impl<'a> Strings<'a> {
     }
 
     /// Iterates over the strings in order.
-    pub fn iter(&self) -> Iter<'a> {
-        Iter {
-            source: self.0,
-            next: 0,
-        }
+    pub fn iter(&self) -> impl Iterator<Item = &'a [u8]> + Clone + use<'a> {
+        let mut rest = self.0;
+        core::iter::from_fn(move || match &mut rest {
+            Source::Args(args) => {
+                let first = args.at(0);
+                *args = args.skip(1);
+                first
+            }
+            Source::Slices(slices) => slices.split_off_first().copied(),
+            Source::Encoded { count, bytes } => {
+                *count = count.checked_sub(1)?;
+                Layout::take(bytes).ok()
+            }
+        })
     }
 
     /// Iterates over the strings two at a time. An odd last string is left out.
@@ -153,37 +165,6 @@ impl OwnedStrings {
         let count = self.count;
         let bytes = &*self.bytes;
         Strings(Source::Encoded { count, bytes })
-    }
-}
-
-/// Iterates over [`Strings`].
-#[derive(Clone)]
-pub struct Iter<'a> {
-    source: Source<'a>,
-    /// The index of the next string. An encoded source advances itself instead.
-    next: usize,
-}
-
-impl<'a> Iterator for Iter<'a> {
-    type Item = &'a [u8];
-
-    fn next(&mut self) -> Option<&'a [u8]> {
-        match &mut self.source {
-            Source::Args(args) => {
-                let string = args.at(self.next)?;
-                self.next += 1;
-                Some(string)
-            }
-            Source::Slices(slices) => {
-                let string = slices.get(self.next)?;
-                self.next += 1;
-                Some(string)
-            }
-            Source::Encoded { count, bytes } => {
-                *count = count.checked_sub(1)?;
-                Layout::take(bytes).ok()
-            }
-        }
     }
 }
 

@@ -97,7 +97,7 @@ impl Fields {
 
     /// The fields and their values, alternating.
     pub fn strings(&self) -> Strings<'_> {
-        Strings::take(&mut &*self.0).unwrap_or_else(|_| (&[][..]).into())
+        Strings::take(&mut &*self.0).unwrap_or(Strings::EMPTY)
     }
 }
 

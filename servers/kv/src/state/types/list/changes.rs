@@ -85,14 +85,14 @@ impl<'a> CollectionChange<'a> for ListChange<'a> {
     fn demand(&self) -> Option<(Strings<'a>, u64)> {
         match *self {
             Self::PopFirst { others, count, .. } => Some((others, count.unwrap_or(1))),
-            Self::Move { .. } => Some((Strings::from(&[][..]), 1)),
+            Self::Move { .. } => Some((Strings::EMPTY, 1)),
             _ => None,
         }
     }
 
     fn drop_other_sources(&mut self) {
         if let Self::PopFirst { others, .. } = self {
-            *others = Strings::from(&[][..]);
+            *others = Strings::EMPTY;
         }
     }
 }

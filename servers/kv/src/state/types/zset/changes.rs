@@ -180,7 +180,7 @@ impl<'a> CollectionChange<'a> for SortedSetChange<'a> {
 
     fn drop_other_sources(&mut self) {
         if let Self::Pop { others, .. } = self {
-            *others = Strings::from(&[][..]);
+            *others = Strings::EMPTY;
         }
     }
 }
