@@ -73,7 +73,7 @@ fn set(mut words: Words<'_>) -> Parsed<'_> {
 fn count(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     // Unlike `BITPOS`, `BITCOUNT` does not accept a start without an end.
-    if words.rest().len() == 1 {
+    if words.len() == 1 {
         return Err(CommandError::Syntax);
     }
     read(key, BitRead::Count(span(words)?))
@@ -95,7 +95,7 @@ fn combine(mut words: Words<'_>) -> Parsed<'_> {
         b"AND" => Operator::And,
         b"OR" => Operator::Or,
         b"XOR" => Operator::Xor,
-        b"NOT" if words.rest().len() == 1 => Operator::Not,
+        b"NOT" if words.len() == 1 => Operator::Not,
         b"NOT" => {
             return Err("BITOP NOT must be called with a single source key.".into());
         }

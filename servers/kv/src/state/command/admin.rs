@@ -102,7 +102,7 @@ pub(super) fn describe(mut words: Words<'_>) -> Parsed<'_> {
             b"LIST" => Describe::List,
             b"INFO" => Describe::Some(words.rest()),
             b"DOCS" => Describe::Docs(words.rest()),
-            b"GETKEYS" if words.rest().is_empty() => {
+            b"GETKEYS" if words.is_empty() => {
                 return Err(CommandError::arity_of("command", word));
             }
             b"GETKEYS" => Describe::Keys(words.rest()),
@@ -115,7 +115,7 @@ pub(super) fn describe(mut words: Words<'_>) -> Parsed<'_> {
 pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     match word.to_ascii_uppercase().as_slice() {
-        b"GET" if words.rest().is_empty() => Err(CommandError::arity_of("config", word)),
+        b"GET" if words.is_empty() => Err(CommandError::arity_of("config", word)),
         b"GET" => Ok(Command::ConfigGet(words.rest())),
         // Applications enable keyspace notifications at startup. Here they are always enabled.
         b"SET" => match (words.next(), words.next(), words.next()) {

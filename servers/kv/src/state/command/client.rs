@@ -78,7 +78,7 @@ pub(super) fn client(mut words: Words<'_>) -> Parsed<'_> {
                 _ => return Err(CommandError::option("Unrecognized option", attribute)),
             }
         }
-        b"no-evict" | b"no-touch" if words.rest().is_empty() => return Err(arity()),
+        b"no-evict" | b"no-touch" if words.is_empty() => return Err(arity()),
         b"no-evict" | b"no-touch" => {
             words.one_of(&[("ON", Session::Ignored), ("OFF", Session::Ignored)])?
         }
@@ -103,7 +103,7 @@ fn list(mut words: Words<'_>) -> Parsed<'_> {
                 selection.choose_kind(words.word()?)?;
                 words.end()?;
             }
-            b"id" if !words.rest().is_empty() => {
+            b"id" if !words.is_empty() => {
                 let ids = words.rest();
                 if !ids.iter().all(|id| unsigned(id).is_ok()) {
                     return Err("Invalid client ID".into());
@@ -121,7 +121,7 @@ fn list(mut words: Words<'_>) -> Parsed<'_> {
 fn kill<'a>(mut words: Words<'a>, arity: impl Fn() -> CommandError) -> Parsed<'a> {
     let mut selection = Selection::ALL;
     // The old form of the command has only an address, and no filters.
-    if words.rest().len() <= 1 {
+    if words.len() <= 1 {
         selection.address = Some(words.next().ok_or_else(arity)?);
         return Ok(Command::Client(Client::KillOne(selection)));
     }

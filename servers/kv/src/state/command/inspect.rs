@@ -114,7 +114,7 @@ pub(super) fn memory(mut words: Words<'_>) -> Parsed<'_> {
 pub(super) fn slow_log(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     Ok(Command::SlowLog(
-        match (word.to_ascii_uppercase().as_slice(), words.rest().len()) {
+        match (word.to_ascii_uppercase().as_slice(), words.len()) {
             // Redis's default count.
             (b"GET", 0) => SlowLog::Get(10),
             (b"GET", 1) => match integer(words.word()?) {

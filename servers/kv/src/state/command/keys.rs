@@ -52,8 +52,7 @@ pub(super) fn set(mut words: Words<'_>) -> Parsed<'_> {
     let mut expiry = None;
     let mut answer = Answer::Status;
 
-    while let Some(option) = words.next() {
-        let option = option.to_ascii_uppercase();
+    while let Some(option) = words.option() {
         match option.as_slice() {
             b"NX" => choose(&mut condition, "NX", Condition::IfAbsent)?,
             b"XX" => choose(&mut condition, "XX", Condition::IfPresent)?,
@@ -172,8 +171,7 @@ pub(super) fn append(mut words: Words<'_>) -> Parsed<'_> {
 pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let mut expiry = None;
-    while let Some(option) = words.next() {
-        let option = option.to_ascii_uppercase();
+    while let Some(option) = words.option() {
         match option.as_slice() {
             b"PERSIST" => choose(&mut expiry, "PERSIST", Expiry::Never)?,
             _ => parse_expiry(&option, &mut words, &mut expiry, "getex")?,
@@ -197,7 +195,7 @@ pub(super) fn delete_if(mut words: Words<'_>) -> Parsed<'_> {
     let Some(option) = words.next() else {
         return Ok(Command::Write(Write::Delete(keys.into())));
     };
-    let value = words.next().filter(|_| words.rest().is_empty());
+    let value = words.next().filter(|_| words.is_empty());
     let value = value.ok_or_else(|| CommandError::arity("delex"))?;
     let comparison = match option.to_ascii_uppercase().as_slice() {
         b"IFEQ" => Comparison::Equal(value),
@@ -318,8 +316,8 @@ impl<'a> Scan<'a> {
             type_name: None,
             omits_values: false,
         };
-        while let Some(option) = words.next() {
-            match option.to_ascii_uppercase().as_slice() {
+        while let Some(option) = words.option() {
+            match option.as_slice() {
                 b"COUNT" => match words.integer()? {
                     count @ 1.. => scan.count = limited(count.unsigned_abs(), SCAN_MAX),
                     _ => return Err(CommandError::Syntax),

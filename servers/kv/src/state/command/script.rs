@@ -68,7 +68,7 @@ pub(super) fn script(mut words: Words<'_>) -> Parsed<'_> {
     let arity = || CommandError::arity_of("script", word);
     let command = match word.to_ascii_uppercase().as_slice() {
         b"LOAD" => Script::Load(words.next().ok_or_else(arity)?),
-        b"EXISTS" if words.rest().is_empty() => return Err(arity()),
+        b"EXISTS" if words.is_empty() => return Err(arity()),
         b"EXISTS" => return Ok(Command::Script(Script::Exist(words.rest()))),
         b"FLUSH" => {
             keys::flush_mode(&mut words)?;

@@ -53,8 +53,8 @@ pub(super) fn copy(mut words: Words<'_>) -> Parsed<'_> {
     const ONE_DATABASE: &str = "Copying to another database is not allowed in cluster mode";
     let [key, to] = words.array()?;
     let mut replaces = false;
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"REPLACE" => replaces = true,
             b"DB" if words.integer()? == 0 => {}
             b"DB" => return Err(ONE_DATABASE.into()),
@@ -72,8 +72,8 @@ pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {
     let payload = words.word()?;
     let mut when = When::In(millis);
     let mut replaces = false;
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"REPLACE" => replaces = true,
             b"ABSTTL" => when = When::At(millis),
             // These options concern eviction, which kv does not have.

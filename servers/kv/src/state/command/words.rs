@@ -40,6 +40,11 @@ impl<'a> Words<'a> {
         Some(word)
     }
 
+    /// The next word in upper case, to be matched against the names of options.
+    pub(crate) fn option(&mut self) -> Option<Vec<u8>> {
+        self.next().map(<[u8]>::to_ascii_uppercase)
+    }
+
     /// The next word. A missing one is a syntax error.
     pub(crate) fn word(&mut self) -> Result<&'a [u8], CommandError> {
         self.next().ok_or(CommandError::Syntax)
@@ -95,7 +100,7 @@ impl<'a> Words<'a> {
 
     /// Parses the optional last word of a pop: the number of items.
     pub(crate) fn pop_count(mut self) -> Result<Option<u64>, CommandError> {
-        match self.rest().len() {
+        match self.len() {
             0 => Ok(None),
             1 => self
                 .at_least(0, "value is out of range, must be positive")
@@ -162,6 +167,15 @@ impl<'a> Words<'a> {
         taken
     }
 
+    /// The number of words that are left.
+    pub(crate) fn len(self) -> usize {
+        self.rest().len()
+    }
+
+    pub(crate) fn is_empty(self) -> bool {
+        self.len() == 0
+    }
+
     /// All words that are left.
     pub(crate) fn rest(self) -> Args<'a> {
         self.args.skip(self.next)
@@ -169,7 +183,7 @@ impl<'a> Words<'a> {
 
     /// Fails with a syntax error if any word is left.
     pub(crate) fn end(self) -> Result<(), CommandError> {
-        if self.rest().is_empty() {
+        if self.is_empty() {
             Ok(())
         } else {
             Err(CommandError::Syntax)

@@ -111,7 +111,7 @@ fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
 /// `HRANDFIELD key [count [WITHVALUES]]`.
 fn sample(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    if words.rest().is_empty() {
+    if words.is_empty() {
         return Hash::read(key, HashRead::Any);
     }
 

@@ -53,7 +53,7 @@ fn push<const CREATES: bool>(mut words: Words<'_>, end: End) -> Parsed<'_> {
 
 /// `LPOP` and `RPOP`: a key, and an optional count.
 fn pop(mut words: Words<'_>, end: End) -> Parsed<'_> {
-    if words.rest().len() > 2 {
+    if words.len() > 2 {
         // The error names the command, which has the same name as its event.
         return Err(CommandError::arity(end.pop_event()));
     }
@@ -65,7 +65,7 @@ fn pop(mut words: Words<'_>, end: End) -> Parsed<'_> {
 /// `BLPOP` and `BRPOP`: keys, and then a timeout.
 fn pop_waiting(mut words: Words<'_>, end: End) -> Parsed<'_> {
     let key = words.word()?;
-    let others = words.take(words.rest().len().saturating_sub(1)).into();
+    let others = words.take(words.len().saturating_sub(1)).into();
     let change = ListChange::PopFirst {
         others,
         end,
@@ -101,7 +101,7 @@ fn move_item(mut words: Words<'_>, ends: Option<(End, End)>) -> Parsed<'_> {
     let change = ListChange::Move { to, from, onto };
 
     // The arity has been checked, so only the blocking forms have a word left: the timeout.
-    if words.rest().is_empty() {
+    if words.is_empty() {
         List::write(key, change)
     } else {
         List::blocking(key, change, words.timeout()?)
@@ -125,8 +125,8 @@ fn search(mut words: Words<'_>) -> Parsed<'_> {
         len_max: 0,
     };
 
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"RANK" => search.rank = words.integer()?,
             b"COUNT" => search.count = Some(words.at_least(0, "COUNT can't be negative")?),
             b"MAXLEN" => search.len_max = words.at_least(0, "MAXLEN can't be negative")?,

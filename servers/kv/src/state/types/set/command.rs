@@ -65,7 +65,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     const RANGE: &str =
         "value is out of range, value must between -9223372036854775807 and 9223372036854775807";
     let key = words.word()?;
-    match words.rest().len() {
+    match words.len() {
         0 => Set::read(key, SetRead::Sample(None)),
         1 => match words.integer()? {
             i64::MIN => Err(RANGE.into()),

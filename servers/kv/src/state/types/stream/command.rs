@@ -180,7 +180,7 @@ impl TrimOptions {
         }
 
         // `~` or `=` counts as a modifier only if another word follows it.
-        if let Some(sign @ (b"~" | b"=")) = words.rest().at(0).filter(|_| words.rest().len() > 1) {
+        if let Some(sign @ (b"~" | b"=")) = words.rest().at(0).filter(|_| words.len() > 1) {
             self.is_approximate = sign == b"~";
             words.next();
         }
@@ -281,8 +281,8 @@ fn set_id(mut words: Words<'_>) -> Parsed<'_> {
     let last = id(words.word()?)?;
     let mut added = None;
     let mut deleted = Id::ZERO;
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"ENTRIESADDED" => {
                 added = Some(not_negative(&mut words, "entries_added must be positive")?)
             }
@@ -351,7 +351,7 @@ fn read_options<'a>(
             b"BLOCK" => block = Some(words.timeout_millis()?),
             b"GROUP" => member = Some((words.word()?, words.word()?)),
             b"NOACK" => is_tracked = false,
-            b"STREAMS" if !words.rest().is_empty() => break,
+            b"STREAMS" if !words.is_empty() => break,
             _ => return Err(CommandError::Syntax),
         }
     }

@@ -26,7 +26,7 @@ pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
     let name = word.to_ascii_uppercase();
 
     // Check the subcommand and its number of arguments first, so that the rest can rely on both.
-    match (name.as_slice(), words.rest().len()) {
+    match (name.as_slice(), words.len()) {
         (b"CREATE" | b"SETID", 3..) | (b"DESTROY", 2) | (b"CREATECONSUMER" | b"DELCONSUMER", 3) => {
         }
         (b"HELP", 1..)
@@ -55,10 +55,10 @@ pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
     let is_create = name == b"CREATE";
     let mut read = None;
     let mut creates = false;
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"MKSTREAM" if is_create => creates = true,
-            b"ENTRIESREAD" if !words.rest().is_empty() => read = entries_read(&mut words)?,
+            b"ENTRIESREAD" if !words.is_empty() => read = entries_read(&mut words)?,
             _ => return Err(CommandError::suboption("XGROUP", word)),
         }
     }
@@ -128,7 +128,7 @@ pub(super) fn claim(mut words: Words<'_>) -> Parsed<'_> {
     let mut is_forced = false;
     let mut last = Id::ZERO;
     while let Some(option) = words.next() {
-        let has_more = !words.rest().is_empty();
+        let has_more = !words.is_empty();
         match option.to_ascii_uppercase().as_slice() {
             b"FORCE" => is_forced = true,
             b"JUSTID" => claim.is_id_only = true,
@@ -176,8 +176,8 @@ pub(super) fn claim_next(mut words: Words<'_>) -> Parsed<'_> {
 
     let start = command::start(words.word()?)?;
     let mut count = CLAIM_COUNT;
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"JUSTID" => claim.is_id_only = true,
             b"COUNT" => {
                 let wanted =
@@ -230,7 +230,7 @@ pub(super) fn pending(mut words: Words<'_>) -> Parsed<'_> {
 /// `XINFO` with its subcommands.
 pub(super) fn info(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
-    match (word.to_ascii_uppercase().as_slice(), words.rest().len()) {
+    match (word.to_ascii_uppercase().as_slice(), words.len()) {
         (b"GROUPS", 1) => Stream::read(words.word()?, StreamRead::Groups),
         (b"CONSUMERS", 2) => Stream::read(words.word()?, StreamRead::Consumers(words.word()?)),
         (b"STREAM", 1) => Stream::read(words.word()?, StreamRead::Info),
@@ -239,7 +239,7 @@ pub(super) fn info(mut words: Words<'_>) -> Parsed<'_> {
             let is_full = is(words.word()?, "FULL");
             let count = match words.next() {
                 None if is_full => INFO_COUNT,
-                Some(option) if is_full && is(option, "COUNT") && words.rest().len() == 1 => {
+                Some(option) if is_full && is(option, "COUNT") && words.len() == 1 => {
                     // A negative count means the default, and 0 means no limit.
                     words.integer()?.try_into().map_or(INFO_COUNT, or_all)
                 }

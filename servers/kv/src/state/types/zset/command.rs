@@ -220,10 +220,10 @@ fn selection(
     let mut shown = Shown::Member;
     // The offset and the count of `LIMIT`. A count of -1 means no limit.
     let mut limit = [0, -1];
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"WITHSCORES" if allowed == Shown::Both => shown = Shown::Both,
-            b"LIMIT" if words.rest().len() >= 2 => limit = [words.integer()?, words.integer()?],
+            b"LIMIT" if words.len() >= 2 => limit = [words.integer()?, words.integer()?],
             b"REV" if from.is_none() => from = Some(End::Back),
             b"BYSCORE" if by.is_none() => by = Some(By::Score),
             b"BYLEX" if by.is_none() => by = Some(By::Name),
@@ -290,7 +290,7 @@ fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
 /// `BZPOPMIN` and `BZPOPMAX`: keys, and then a timeout.
 fn pop_or_wait(mut words: Words<'_>, from: End) -> Parsed<'_> {
     let key = words.word()?;
-    let others = words.take(words.rest().len().saturating_sub(1)).into();
+    let others = words.take(words.len().saturating_sub(1)).into();
     let change = Change::Pop {
         others,
         from,
@@ -381,7 +381,7 @@ fn score_option<'a>(
 ) -> Checked<()> {
     match option.to_ascii_uppercase().as_slice() {
         _ if combination.operator == Operator::Difference => Err(CommandError::Syntax),
-        b"WEIGHTS" if words.rest().len() >= combination.keys.len() => {
+        b"WEIGHTS" if words.len() >= combination.keys.len() => {
             combination.weights = words.take(combination.keys.len()).into();
             let is_wrong = combination.weights.iter().any(|word| float(word).is_err());
             refuse_if(is_wrong, "weight value is not a float")
@@ -401,7 +401,7 @@ fn score_option<'a>(
 /// `ZRANDMEMBER key [count [WITHSCORES]]`.
 fn sample(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    if words.rest().is_empty() {
+    if words.is_empty() {
         return SortedSet::read(key, Read::Any);
     }
 

@@ -52,12 +52,12 @@ pub(super) fn parse<const MAY_STORE: bool>(mut words: Words<'_>) -> Parsed<'_> {
         gets: 0,
     };
 
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"ASC" => sort.from = End::Front,
             b"DESC" => sort.from = End::Back,
             b"ALPHA" => sort.is_alphabetic = true,
-            b"LIMIT" if words.rest().len() >= 2 => {
+            b"LIMIT" if words.len() >= 2 => {
                 // A negative offset counts as 0, and a negative count means no limit.
                 sort.offset = words.integer()?.try_into().unwrap_or(0);
                 sort.count = words.integer()?.try_into().unwrap_or(u64::MAX);

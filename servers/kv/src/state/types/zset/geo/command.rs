@@ -99,8 +99,8 @@ fn search(mut words: Words<'_>) -> Parsed<'_> {
 pub(super) fn options(args: Args<'_>) -> Checked<Search<'_>> {
     let mut words = Words::after_name(args);
     let mut search = Search::default();
-    while let Some(word) = words.next() {
-        match word.to_ascii_uppercase().as_slice() {
+    while let Some(option) = words.option() {
+        match option.as_slice() {
             b"FROMMEMBER" if search.center.is_none() => search.member = Some(words.word()?),
             b"FROMLONLAT" if search.member.is_none() => {
                 search.center = Some(point(words.word()?, words.word()?)?);
