@@ -21,34 +21,42 @@ pub(crate) trait Layout<'a>: Sized {
 /// decoding cannot disagree. The list defines the stored format.
 macro_rules! layout {
     (struct $type:ty { $($field:ident),* }) => {
-        impl<'a> Layout<'a> for $type {
-            fn put(&self, out: &mut Vec<u8>) {
-                $(self.$field.put(out);)*
-            }
+        const _: () = {
+            use $crate::state::operation::{DecodeError, Layout};
 
-            fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
-                Ok(Self { $($field: Layout::take(rest)?),* })
+            impl<'a> Layout<'a> for $type {
+                fn put(&self, out: &mut Vec<u8>) {
+                    $(self.$field.put(out);)*
+                }
+
+                fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+                    Ok(Self { $($field: Layout::take(rest)?),* })
+                }
             }
-        }
+        };
     };
     (enum $type:ty { $($number:literal $variant:ident { $($field:ident),* })* }) => {
-        impl<'a> Layout<'a> for $type {
-            fn put(&self, out: &mut Vec<u8>) {
-                match self {
-                    $(Self::$variant { $($field),* } => {
-                        out.push($number);
-                        $($field.put(out);)*
-                    })*
-                }
-            }
+        const _: () = {
+            use $crate::state::operation::{DecodeError, Layout};
 
-            fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
-                match <u8 as Layout>::take(rest)? {
-                    $($number => Ok(Self::$variant { $($field: Layout::take(rest)?),* }),)*
-                    unknown => Err(DecodeError::Flags(unknown)),
+            impl<'a> Layout<'a> for $type {
+                fn put(&self, out: &mut Vec<u8>) {
+                    match self {
+                        $(Self::$variant { $($field),* } => {
+                            out.push($number);
+                            $($field.put(out);)*
+                        })*
+                    }
+                }
+
+                fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+                    match <u8 as Layout>::take(rest)? {
+                        $($number => Ok(Self::$variant { $($field: Layout::take(rest)?),* }),)*
+                        unknown => Err(DecodeError::Flags(unknown)),
+                    }
                 }
             }
-        }
+        };
     };
 }
 pub(crate) use layout;

@@ -6,8 +6,8 @@
 
 use hashring::hash::xx64;
 
-use super::layout::{Layout, layout};
-use super::{Change, Comparison, Condition, DecodeError, ValueChange};
+use super::layout::layout;
+use super::{Change, Comparison, Condition, ValueChange};
 
 /// A slice of an encoded operation. The operation is applied together with its last part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

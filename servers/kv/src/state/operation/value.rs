@@ -3,8 +3,7 @@
 //! A [`ValueChange`] is the payload of `Change::Value`, which also names the key to edit, rename or
 //! copy. `Store::change_value` applies it.
 
-use super::DecodeError;
-use super::layout::{Layout, layout};
+use super::layout::layout;
 
 /// A change that is based on a key's current value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

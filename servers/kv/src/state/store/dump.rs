@@ -20,7 +20,7 @@ use resp::encode::Encoder;
 use super::entry::Entry;
 use super::{Estimate, Footprint, Input, Outcome, Store, VALUE_BYTES_MAX};
 use crate::base::timestamp::Timestamp;
-use crate::state::operation::{DecodeError, Layout, layout};
+use crate::state::operation::{Layout, layout};
 use crate::state::types::{Collection, Value};
 
 /// The magic and the version byte.

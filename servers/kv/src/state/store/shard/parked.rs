@@ -15,7 +15,7 @@ use hashring::handoff::{Claim, Move, Phase, StepError};
 
 use super::{Shard, View, is_planted};
 use crate::base::timestamp::Timestamp;
-use crate::state::operation::{DecodeError, Layout, ShardChange, layout};
+use crate::state::operation::{ShardChange, layout};
 
 /// A move that the source has committed or aborted, and that the target has yet to confirm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

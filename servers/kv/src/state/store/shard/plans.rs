@@ -10,7 +10,7 @@ use hashring::handoff::{Move, Slots};
 
 use super::Machine;
 use crate::base::timestamp::Timestamp;
-use crate::state::operation::{DecodeError, Layout, Plan, ShardChange, layout};
+use crate::state::operation::{Plan, ShardChange, layout};
 use crate::state::store::Store;
 
 /// A slot with more bytes moves only if its plan allows that, because writes to it wait for the

@@ -3,7 +3,7 @@
 //! The parsers in `command` build a [`HashChange`], the log entry adds the key, and `Hash::change`
 //! applies it on every replica.
 
-use crate::state::operation::{DecodeError, Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 
 /// A change to a hash. A missing key counts as an empty hash, and an empty hash is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

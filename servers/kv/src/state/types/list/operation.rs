@@ -4,7 +4,7 @@
 //! applies it on every replica.
 
 use super::End;
-use crate::state::operation::{DecodeError, Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 
 impl End {
     /// The end at which a search begins: the right one if its count or rank is negative.

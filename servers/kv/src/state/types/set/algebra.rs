@@ -8,7 +8,7 @@
 use super::{Set, Size};
 use crate::base::budget::{ITEM, scan};
 use crate::base::timestamp::Timestamp;
-use crate::state::operation::{DecodeError, Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 use crate::state::store::member::Hashed;
 use crate::state::store::{Footprint, Store, WrongType};
 

@@ -11,7 +11,7 @@ use super::algebra::operands;
 use super::{OVERHEAD, Operator, Set, Size};
 use crate::base::budget::ITEM;
 use crate::state::answer::limited;
-use crate::state::operation::{DecodeError, Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 use crate::state::store::member::Hashed;
 use crate::state::store::{Effect, Estimate, Outcome, Store, WrongType, count, total_len};
 use crate::state::types::{CollectionChange, Context};

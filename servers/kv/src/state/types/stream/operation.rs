@@ -8,7 +8,7 @@
 use core::fmt;
 
 use crate::base::timestamp::Timestamp;
-use crate::state::operation::{DecodeError, Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 
 /// The id of an entry in a stream, `MILLIS-SEQUENCE`. Ids grow from entry to entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use super::members::Pair;
 use super::{Score, Size};
 use crate::base::timestamp::Timestamp;
-use crate::state::operation::{DecodeError, Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 use crate::state::store::{Store, Value, WrongType};
 use crate::state::types::set::Operator;
 

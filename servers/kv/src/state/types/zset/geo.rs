@@ -23,7 +23,7 @@ use super::operation::Rule;
 use super::score::encode_double;
 use super::{Score, Size, SortedSet, changes, cost};
 use crate::base::budget::ITEM;
-use crate::state::operation::{DecodeError, Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 use crate::state::store::{Estimate, Outcome, Store, total_len};
 pub(crate) use command::COMMANDS;
 

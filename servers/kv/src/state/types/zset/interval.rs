@@ -7,7 +7,7 @@
 use core::ops::Range;
 
 use super::{End, Score, SortedSet};
-use crate::state::operation::{DecodeError, Layout, layout};
+use crate::state::operation::layout;
 use crate::state::types::ranks_between;
 
 /// A boundary between neighbouring members: one end of a range of scores or names.

@@ -7,7 +7,7 @@ use super::combine::Combination;
 use super::interval::{Interval, Selection};
 use super::sort::Sort;
 use super::{End, Score};
-use crate::state::operation::{DecodeError, Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 
 /// A change to a sorted set. A missing key counts as an empty set, and an empty set is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use resp::encode::Encoder;
 use super::{End, Score, Size, SortedSet, SortedSetChange, SortedSetRead};
 use crate::state::answer::{bulks, limited};
 use crate::state::command::{CommandError, Parsed, Words};
-use crate::state::operation::{DecodeError, Layout, layout};
+use crate::state::operation::layout;
 use crate::state::store::{Outcome, Store, Value, WrongType};
 use crate::state::types::Registered;
 use crate::state::types::list::List;
