@@ -117,6 +117,15 @@ struct Size {
 }
 
 impl Size {
+    /// A bound on the members that earlier changes of the entry added to a key.
+    fn added(estimate: &Estimate<'_>, key: &[u8]) -> Self {
+        let added = estimate.added(key);
+        Self {
+            len: added.items,
+            bytes: added.bytes,
+        }
+    }
+
     fn plus(self, other: Self) -> Self {
         Self {
             len: self.len.saturating_add(other.len),

@@ -14,10 +14,10 @@ use crate::state::store::member::Member;
 /// The approximate bytes of members per exported command. A single member may be longer.
 const BATCH_BYTES_MAX: usize = 16 * 1024;
 
-/// Appends the number of members (8 bytes), and then each member with a length prefix. It calls
-/// `flush` after each member, so that `out` never holds the whole collection.
+/// Appends the number of members (8 bytes), and then each member, with its score if it has one. It
+/// calls `flush` after each member, so that `out` never holds the whole collection.
 pub(super) fn save<'a>(
-    members: impl ExactSizeIterator<Item = &'a [u8]>,
+    members: impl ExactSizeIterator<Item = impl Layout<'a>>,
     out: &mut Vec<u8>,
     flush: &mut Flush<'_>,
 ) {

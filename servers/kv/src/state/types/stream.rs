@@ -194,8 +194,7 @@ impl ValueType for Stream {
                 deleted: input.take()?,
                 added: input.take()?,
             },
-            groups: BTreeMap::new(),
-            groups_footprint: 0,
+            ..Self::default()
         };
 
         for _ in 0..input.take::<u64>()? {
@@ -238,19 +237,11 @@ impl Entries {
         self.by_id.get(&id)
     }
 
-    /// The entries with ids of at least `id`, oldest first.
-    pub fn up_from(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
-        self.by_id.up_from(id)
-    }
-
-    /// The entries with ids of at most `id`, newest first.
-    pub fn down_from(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
-        self.by_id.down_from(id)
-    }
-
     /// The entries with ids above `id`, oldest first.
     pub fn after(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
-        self.up_from(id).skip_while(move |(other, _)| *other == id)
+        self.by_id
+            .up_from(id)
+            .skip_while(move |(other, _)| *other == id)
     }
 
     /// The entries that one read returns: up to `count` with ids above `after`, within the limits

@@ -48,11 +48,7 @@ impl ValueType for SortedSet {
     }
 
     fn save(&self, out: &mut Vec<u8>, flush: &mut Flush<'_>) {
-        (self.len() as u64).put(out);
-        for pair in self.iter() {
-            pair.put(out);
-            flush(out);
-        }
+        super::members::save(self.iter(), out, flush);
     }
 
     fn load(input: &mut Input<'_>) -> Result<Self, DecodeError> {

@@ -95,11 +95,7 @@ impl<'a> CollectionChange<'a> for SetChange<'a> {
         // added.
         let size = |key| {
             let held = estimate.held(key).map(Set::size).unwrap_or_default();
-            let added = estimate.added(key);
-            Size {
-                len: held.len + added.items,
-                bytes: held.bytes + added.bytes,
-            }
+            held.plus(Size::added(estimate, key))
         };
 
         match *self {

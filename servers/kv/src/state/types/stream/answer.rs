@@ -92,7 +92,7 @@ impl Following {
 
             let entries = stream.map_or(&empty, Stream::entries);
             // Resolve `$` and `+`, and remember the id for retries.
-            let before_newest = || entries.down_from(Id::MAX).next()?.0.previous();
+            let before_newest = || entries.by_id.last()?.0.previous();
             let after = match start.get() {
                 Start::After(id) => id,
                 Start::End => entries.last,
@@ -133,10 +133,10 @@ impl CollectionRead<'_> for StreamRead<'_> {
             (Self::Size, _) => encoder.count(stream.map_or(0, |stream| stream.entries().len())),
             (Self::Range(_) | Self::Reversed(_), None) => encoder.array(0),
             (Self::Range(span), Some(stream)) => {
-                range(&mut stream.entries().up_from(span.start), span, encoder)
+                range(&mut stream.entries.by_id.up_from(span.start), span, encoder)
             }
             (Self::Reversed(span), Some(stream)) => {
-                range(&mut stream.entries().down_from(span.end), span, encoder)
+                range(&mut stream.entries.by_id.down_from(span.end), span, encoder)
             }
             (Self::PendingSummary(name), _) => match group(name) {
                 Some(group) => pending_summary(group, encoder),

@@ -29,7 +29,7 @@ pub(super) fn rebuild_stream(
     removed.dedup();
 
     // `XADD` needs ascending ids, so the placeholders are merged with the real entries.
-    let present = entries.up_from(Id::ZERO).map(|(id, _)| *id);
+    let present = entries.by_id.iter().map(|(id, _)| *id);
     let mut ids: Vec<Id> = present.chain(removed.iter().copied()).collect();
     ids.sort();
     // Create an empty stream by adding an entry and trimming it at once.

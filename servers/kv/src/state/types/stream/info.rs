@@ -57,8 +57,8 @@ pub(super) fn stream(stream: &Stream, encoder: &mut Encoder<'_>) {
     common_fields(entries, encoder);
     named("groups", encoder).count(stream.groups().len());
 
-    let first = ("first-entry", entries.up_from(Id::ZERO).next());
-    let last = ("last-entry", entries.down_from(Id::MAX).next());
+    let first = ("first-entry", entries.by_id.first());
+    let last = ("last-entry", entries.by_id.last());
     for (name, found) in [first, last] {
         match found {
             Some((id, fields)) => entry(*id, Some(fields), named(name, encoder)),
@@ -106,7 +106,7 @@ pub(super) fn full(stream: &Stream, count: usize, encoder: &mut Encoder<'_>) {
     common_fields(entries, encoder);
 
     named("entries", encoder).array(entries.len().min(count));
-    for (id, fields) in entries.up_from(Id::ZERO).take(count) {
+    for (id, fields) in entries.by_id.iter().take(count) {
         entry(*id, Some(fields), encoder);
     }
 

@@ -52,7 +52,7 @@ pub(super) fn add<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Sorted
             // The set either removes the members inside the range, or is rebuilt from those outside
             // it, whichever is cheaper.
             let removing = inside.plus(inherited(estimate, key)).removal_steps();
-            let rebuilding = outside.plus(added(estimate, key)).insertion_steps();
+            let rebuilding = outside.plus(Size::added(estimate, key)).insertion_steps();
             let steps = estimate.deletion(key, removing.min(rebuilding), DELETED_MAX * ITEM);
             estimate.spend_on_key(steps.saturating_add(SEARCH));
         }
@@ -67,7 +67,7 @@ pub(super) fn add<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Sorted
         SortedSetChange::StoreRange { source, selection } => {
             let [inside, _] = split(estimate, source, selection.interval);
             let held = longest(estimate, source, limited(selection.count, inside));
-            let result = held.plus(added(estimate, source));
+            let result = held.plus(Size::added(estimate, source));
             store(estimate, key, (SEARCH, result));
         }
         SortedSetChange::StoreCombined { combination } => {
@@ -156,23 +156,14 @@ fn longest(estimate: &Estimate<'_>, key: &[u8], len: usize) -> Size {
     set.map(|set| set.lengths.longest(len)).unwrap_or_default()
 }
 
-/// A bound on the members that earlier changes of the entry added to a key.
-fn added(estimate: &Estimate<'_>, key: &[u8]) -> Size {
-    let added = estimate.added(key);
-    Size {
-        len: added.items,
-        bytes: added.bytes,
-    }
-}
-
 /// A bound on the members that a key got from `RENAME` or `COPY`, which do not pay in advance for
 /// their removal.
 fn inherited(estimate: &Estimate<'_>, key: &[u8]) -> Size {
     // The factor is 1 if the value may have been replaced, and otherwise 0.
-    added(estimate, key).times(estimate.added(key).is_rewritten.into())
+    Size::added(estimate, key).times(estimate.added(key).is_rewritten.into())
 }
 
 /// A bound on the size of a key's value, including the members that earlier changes added.
 fn total_size(estimate: &Estimate<'_>, key: &[u8]) -> Size {
-    Size::of(estimate.store.held(key, estimate.now)).plus(added(estimate, key))
+    Size::of(estimate.store.held(key, estimate.now)).plus(Size::added(estimate, key))
 }

@@ -72,7 +72,7 @@ impl SortedSet {
         self.order.nth(rank).map(|(key, ())| pair(key))
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = Pair<'_>> {
         self.range(0..self.len())
     }
 
