@@ -20,7 +20,7 @@ use harness::certificates::{Authority, Files};
 use kv::access::Access;
 use kv::protection::{Password, Protection};
 use kv::stream::Stream;
-use kv::tls::{address_name, client};
+use kv::tls::client;
 use kv::transport::handshake::{Hello, Welcome};
 use node_io::ClusterId;
 use node_io::peer::tokio::{Listener, dial};
@@ -171,7 +171,7 @@ fn nodes_of_one_authority_agree_and_clients_see_who_they_are() {
     assert_says(&told, "\r\n\r\nthis port takes only TLS");
     let live = block_on(async {
         let connector = client(&ours.certificate()).unwrap();
-        let name = address_name(metrics.ip());
+        let name = metrics.ip().into();
         let secure = Some((&connector, name));
         let mut stream = Stream::connect(&metrics.to_string(), secure).await.unwrap();
         let request = b"GET /livez HTTP/1.1\r\nHost: kv\r\n\r\n";
@@ -190,7 +190,7 @@ fn read_slowly(address: SocketAddr, authority: &Authority, times: usize, expecte
     let auth = format!("AUTH \"{PASSWORD}\"\r\n");
     let request = format!("MGET{}\r\n", " b".repeat(times));
     block_on(async {
-        let secure = Some((&connector, address_name(address.ip())));
+        let secure = Some((&connector, address.ip().into()));
         let mut stream = Stream::connect(&address.to_string(), secure).await.unwrap();
         let requests = [auth, request].concat();
         stream.write_all(requests.as_bytes()).await.unwrap();
@@ -311,7 +311,7 @@ fn greet(node: &Node, stand_in: &Peers) -> Result<Welcome, String> {
 
 /// Why a TLS client gets no byte from the peer port.
 fn failure(node: &Node, connector: &TlsConnector) -> String {
-    let secure = Some((connector, address_name(node.peer.ip())));
+    let secure = Some((connector, node.peer.ip().into()));
     let read = block_on(async {
         let mut stream = Stream::connect(&node.peer.to_string(), secure).await?;
         stream.read_u8().await

@@ -10,8 +10,6 @@ use core::str::FromStr;
 use server_kit::parse::{self, ADDRESS_ADVICE, Address};
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::base::tls::address_name;
-
 /// The length of the longest address that can be sent to other nodes.
 const BYTES_MAX: usize = 200;
 
@@ -50,7 +48,7 @@ impl Endpoint {
     /// No certificate can name this host.
     pub fn server_name(&self) -> std::io::Result<ServerName<'static>> {
         match self.address {
-            Some(address) => Ok(address_name(address.ip())),
+            Some(address) => Ok(address.ip().into()),
             None => ServerName::try_from(self.host().to_owned()).map_err(std::io::Error::other),
         }
     }

@@ -3,7 +3,6 @@
 //! A node presents the same certificate to clients and peers, so it must name both the address that
 //! clients use and `node-N.kv`. Clients authenticate by password, and may use TLS 1.2.
 
-use core::net::IpAddr;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,7 +12,6 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, Error};
 
 /// The paths of a node's PEM files.
@@ -67,11 +65,6 @@ pub fn client_as(
         }
     };
     Ok(Arc::new(config).into())
-}
-
-/// The name that a server's certificate must have if the client knows only its IP address.
-pub fn address_name(address: IpAddr) -> ServerName<'static> {
-    ServerName::from(address)
 }
 
 /// Describes a handshake error for the log.

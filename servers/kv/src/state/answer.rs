@@ -23,7 +23,7 @@ use crate::base::glob;
 use crate::base::timestamp::{Now, Timestamp};
 use crate::state::command::{self, Command, Read, Unit};
 use crate::state::operation::{Draft, Operation};
-use crate::state::store::{Outcome, Store, Value, WrongType};
+use crate::state::store::{Outcome, Store, Value, WrongType, count};
 use crate::state::types::stream::{Following, answer as stream};
 use hashring::handoff::Access;
 use resp::Protocol;
@@ -128,9 +128,9 @@ impl Reply {
                     _ => AppliedReply::Each(Some(replies)),
                 }
             }
-            Self::Count(count) => AppliedReply::Outcome(match store.apply(operation) {
+            Self::Count(len) => AppliedReply::Outcome(match store.apply(operation) {
                 diverted @ Outcome::Diverted(_) => diverted,
-                _ => Outcome::Integer(i64::try_from(*count).unwrap_or(i64::MAX)),
+                _ => count(*len),
             }),
             Self::Precomputed(precomputed) => match store.apply(operation) {
                 Outcome::Refused => AppliedReply::Retry(precomputed),

@@ -112,13 +112,8 @@ impl TransactionReplies {
     }
 
     /// The number of commands.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.changes + self.steps().len()
-    }
-
-    /// Whether the transaction has no commands.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 
     /// The bytes of memory that its requests, steps and stored replies hold.

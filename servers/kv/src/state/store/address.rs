@@ -15,17 +15,13 @@ pub struct Address {
 }
 
 impl Address {
-    /// The client address, split at its last colon as `CLUSTER SLOTS` needs it.
+    /// The client address, split at its last colon as `CLUSTER SLOTS` needs it. An IPv6 host loses
+    /// its brackets, and a missing or invalid port is 0.
     pub fn client_host_and_port(&self) -> (&str, u16) {
-        split_host(&self.client)
+        let (host, port) = self.client.rsplit_once(':').unwrap_or((&self.client, ""));
+        let bare = host
+            .strip_prefix('[')
+            .and_then(|host| host.strip_suffix(']'));
+        (bare.unwrap_or(host), port.parse().unwrap_or(0))
     }
-}
-
-/// Splits `host:port`, and strips the brackets of an IPv6 host. A missing or invalid port is 0.
-fn split_host(address: &str) -> (&str, u16) {
-    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-    let bare = host
-        .strip_prefix('[')
-        .and_then(|host| host.strip_suffix(']'));
-    (bare.unwrap_or(host), port.parse().unwrap_or(0))
 }

@@ -65,7 +65,7 @@ impl Store {
             Answer::Status if is_met => Outcome::Done,
             Answer::Status => Outcome::Refused,
             Answer::Previous => previous_value(current, audience),
-            Answer::Count => Outcome::Integer(i64::from(is_met)),
+            Answer::Count => count(is_met.into()),
         };
 
         let sets_expiry = matches!(expiry, Expiry::At(_));
@@ -291,7 +291,7 @@ impl Store {
         } else if is_met {
             self.change_expiry(key, Some(at));
         }
-        Outcome::Integer(i64::from(is_met))
+        count(is_met.into())
     }
 
     /// Applies `PERSIST`. The outcome is 1 if the key had an expiry, or else 0.
@@ -301,7 +301,7 @@ impl Store {
         if is_met {
             self.change_expiry(key, None);
         }
-        Outcome::Integer(i64::from(is_met))
+        count(is_met.into())
     }
 }
 

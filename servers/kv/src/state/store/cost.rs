@@ -434,7 +434,7 @@ impl<'a> Estimate<'a> {
     }
 
     /// Records that `key` may get the value of `from`.
-    pub(crate) fn inherit(&mut self, key: &'a [u8], from: &[u8]) {
+    fn inherit(&mut self, key: &'a [u8], from: &[u8]) {
         let bytes = self.footprint(from);
         let string_len = self.string_len(from);
         self.cost.moved = self.cost.moved.saturating_add(bytes);

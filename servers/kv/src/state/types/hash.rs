@@ -81,7 +81,7 @@ impl Footprint for Hash {
 impl Hash {
     /// The most work that it takes to find a field, in the steps of the request
     /// [budget].
-    pub fn search_steps(&self) -> usize {
+    fn search_steps(&self) -> usize {
         match &self.0 {
             Form::Small(bytes) => bytes.len() / 2,
             Form::Large(_) => budget::ITEM,

@@ -86,7 +86,7 @@ impl Fields {
 
     /// The approximate work of putting the fields into a reply, in the steps of the request
     /// [budget](crate::base::budget).
-    pub fn reply_steps(&self) -> usize {
+    fn reply_steps(&self) -> usize {
         // The encoding begins with the number of strings, which takes one byte if it is below 128.
         let count = match self.0.first() {
             Some(count @ ..0x80) => usize::from(*count),
@@ -311,13 +311,13 @@ fn batch(items: impl Iterator<Item = Item>, count: u64) -> Vec<Item> {
 }
 
 /// The error for a missing stream or group.
-pub fn no_stream_or_group(key: &[u8], group: &[u8]) -> String {
+fn no_stream_or_group(key: &[u8], group: &[u8]) -> String {
     let [key, group] = [key, group].map(String::from_utf8_lossy);
     format!("NOGROUP No such key '{key}' or consumer group '{group}'")
 }
 
 /// The error for a missing group of a stream that exists.
-pub fn no_group(key: &[u8], group: &[u8]) -> String {
+fn no_group(key: &[u8], group: &[u8]) -> String {
     let [key, group] = [key, group].map(String::from_utf8_lossy);
     format!("NOGROUP No such consumer group '{group}' for key name '{key}'")
 }
