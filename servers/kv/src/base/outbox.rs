@@ -81,7 +81,7 @@ enum Slot {
 }
 
 /// The replies and requests that are buffered for a client.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
     /// The number of replies from the first pending one on. A run of immediate replies counts as
     /// one.

@@ -25,7 +25,7 @@ const DRIFT_SHARE: u64 = 1000;
 const EXTRAPOLATION_MAX: u64 = 100;
 
 /// A point in time, in milliseconds since the Unix epoch.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Timestamp(pub u64);
 
 /// The current time for expiry, and its offset from the wall clock.
@@ -65,7 +65,7 @@ impl Now {
 }
 
 /// A reading of both the wall clock and the monotonic clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 struct Reading {
     /// The result of the reading.
     now: Now,

@@ -106,7 +106,7 @@ pub const SWEEP_MAX: usize = 16;
 /// assert_eq!(store.apply(&Operation { stamp, change }), Outcome::Integer(2));
 /// assert_eq!(store.value(b"visits", stamp), Some(&b"2"[..]));
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Store {
     /// The keys with their values, including expired ones that are not swept yet.
     entries: Table,
@@ -131,7 +131,7 @@ pub struct Store {
 }
 
 /// Whether a client of this node waits for the outcome of an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Audience {
     /// A client waits, so the outcome must include the values for its reply.
     Client,

@@ -135,7 +135,7 @@ impl Size {
 }
 
 /// The inputs of a change besides the change itself.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(crate) struct Context {
     /// The time at which the leader accepted the change, if its type
     /// [is timed](ValueType::IS_TIMED). Otherwise it is zero.

@@ -21,7 +21,7 @@ const SLACK: usize = 1024;
 
 /// The kind of request that a reply answers. It decides which error replaces a reply that does not
 /// fit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Cause {
     /// A request that has changed nothing.
     Read,

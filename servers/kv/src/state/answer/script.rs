@@ -28,7 +28,7 @@ const ACCEPTED: Limits = Limits {
 };
 
 /// How to answer the commands of a transaction.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct TransactionReplies {
     /// The number of leading changes, each answered by its outcome. Most transactions have nothing
     /// else.
@@ -38,7 +38,7 @@ pub struct TransactionReplies {
 }
 
 /// The commands that follow the leading changes of a transaction.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 struct Rest {
     /// The encoded requests that have to be parsed again, concatenated.
     requests: Vec<u8>,
@@ -49,7 +49,7 @@ struct Rest {
 }
 
 /// How to answer one command of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 enum Step {
     /// With the outcome of the next change.
     Change,

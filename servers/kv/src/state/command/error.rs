@@ -14,7 +14,7 @@ const SHOWN_LEN_MAX: usize = 128;
 
 /// Why a request is invalid. It is always the client's fault: nothing changed, and the connection
 /// stays open.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum CommandError {
     /// No command has this name. Holds the name, and the beginning of the arguments.
     Unknown(Box<str>, Box<str>),

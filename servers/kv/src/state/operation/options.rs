@@ -82,10 +82,9 @@ pub enum Answer {
 }
 
 /// The condition under which an `Expire` sets the expiry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpireCondition {
     /// No condition.
-    #[default]
     Always,
     /// Only if the key has no expiry (`NX`).
     IfPersistent,

@@ -115,7 +115,7 @@ impl fmt::Debug for Strings<'_> {
 }
 
 /// An owned list of strings, which is built by appending and kept in encoded form.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct OwnedStrings {
     count: u32,
     /// The strings, each prefixed with its length.

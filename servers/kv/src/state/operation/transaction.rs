@@ -85,7 +85,7 @@ fn decode_change(bytes: &[u8]) -> Result<Change<'_>, DecodeError> {
 const INITIAL_CAPACITY: usize = 512;
 
 /// A builder for a [`Transaction`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Draft {
     watched: OwnedStrings,
     changes: OwnedStrings,
@@ -93,7 +93,7 @@ pub struct Draft {
 
 /// The byte offset in a [`Draft`] of a change's time: a key's expiry, or the time of a stream
 /// change. These times are known only at `EXEC`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub struct TimePlace(usize);
 
 impl Draft {

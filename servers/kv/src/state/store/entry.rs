@@ -24,7 +24,7 @@ const STATE_BITS: u8 = 2;
 const LONG_KEY: u8 = u8::MAX >> STATE_BITS;
 
 /// A key with its value and expiry. A string is packed as the module describes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) enum Entry {
     String(Box<[u8]>),
     Collection(Box<Keyed>),
@@ -34,7 +34,7 @@ pub(super) enum Entry {
 const _: () = assert!(size_of::<Entry>() == size_of::<Box<[u8]>>());
 
 /// A collection with its key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct Keyed {
     key: Box<[u8]>,
     expiry: Option<Timestamp>,

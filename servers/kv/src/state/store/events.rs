@@ -114,8 +114,6 @@ impl PartialEq for Events {
     }
 }
 
-impl Eq for Events {}
-
 impl Store {
     /// Whether the operations applied since [`begin_turn`](Self::begin_turn) have cost so much that
     /// the node should serve its peers before it applies more.

@@ -13,7 +13,7 @@ use crate::base::timestamp::Timestamp;
 pub(super) type Queue = BTreeSet<(Timestamp, Box<[u8]>)>;
 
 /// All keys with an expiry, in one queue for each section.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Expiring {
     /// The queues by section number. None of them is empty.
     queues: BTreeMap<u16, Queue>,

@@ -51,7 +51,7 @@ pub const SHARDS_MAX: usize = 64;
 type Machine = Handoff<{ ALL_SLOTS.count() }, SHARDS_MAX>;
 
 /// The replicated state of a shard, apart from its keys.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Shard {
     /// The id of the cluster.
     cluster: u64,

@@ -102,7 +102,7 @@ impl fmt::Display for LoadError {
 impl Error for LoadError {}
 
 /// A point-in-time copy of the map, which another thread can save while the map keeps changing.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Frozen(Store);
 
 impl Frozen {

@@ -265,5 +265,3 @@ impl<K: Item + Ord, V: Item + PartialEq> PartialEq for Sorted<K, V> {
         self.iter().eq(other.iter())
     }
 }
-
-impl<K: Item + Ord, V: Item + Eq> Eq for Sorted<K, V> {}

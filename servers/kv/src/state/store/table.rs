@@ -298,8 +298,6 @@ impl PartialEq for Table {
     }
 }
 
-impl Eq for Table {}
-
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc::{Sender, channel};

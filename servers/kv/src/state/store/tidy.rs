@@ -26,8 +26,6 @@ impl PartialEq for Untidy {
     }
 }
 
-impl Eq for Untidy {}
-
 impl Store {
     /// Queues `key` for cleanup if it holds a sorted set with deleted members to free.
     pub(crate) fn note_untidy(&mut self, key: &[u8]) {

@@ -118,5 +118,3 @@ impl PartialEq for Watches {
         true
     }
 }
-
-impl Eq for Watches {}

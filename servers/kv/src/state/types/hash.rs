@@ -35,10 +35,10 @@ pub use operation::HashChange;
 const SMALL_BYTES_MAX: usize = 2048;
 
 /// Fields with values.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Hash(Form);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 enum Form {
     /// Alternating fields and values, each prefixed with its length.
     Small(Box<[u8]>),
@@ -49,7 +49,7 @@ enum Form {
 type Bytes = Arc<[u8]>;
 
 /// A large hash, as two copy-on-write trees.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 struct Large {
     /// The sequence number of each field.
     numbers: Sorted<Bytes, u64>,

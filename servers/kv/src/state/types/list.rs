@@ -32,7 +32,7 @@ pub use operation::ListChange;
 const OVERHEAD: usize = 192;
 
 /// A sequence of items, which may repeat.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct List {
     /// The tree has no keys, so it is a plain sequence.
     items: Sorted<(), Member>,

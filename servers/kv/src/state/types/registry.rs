@@ -15,7 +15,7 @@
 macro_rules! value_types {
     ($($(#[$doc:meta])* $type:ident($stored:ty), $change:ident, $read:ident, kind $kind:literal, tag $tag:literal;)*) => {
         /// A borrowed view of the value of a key.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[derive(Clone, Copy, Debug, PartialEq)]
         pub enum Value<'a> {
             /// A string of arbitrary bytes.
             String(&'a [u8]),
@@ -23,7 +23,7 @@ macro_rules! value_types {
         }
 
         /// An owned value of any type other than a string.
-        #[derive(Clone, Debug, PartialEq, Eq)]
+        #[derive(Clone, Debug, PartialEq)]
         pub(crate) enum Collection {
             $($type($stored),)*
         }

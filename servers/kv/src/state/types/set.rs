@@ -30,7 +30,7 @@ pub(super) use command::COMMANDS;
 const OVERHEAD: usize = 192;
 
 /// A set of distinct members.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Set {
     members: Sorted<Hashed, ()>,
     /// The wrapping sum of the hashes of all members. It does not depend on the order of insertion,

@@ -45,7 +45,7 @@ pub const BATCH_LEN_MAX: usize = 10_000;
 const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Entries in order, and the groups that read them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Stream {
     entries: Entries,
     /// The consumer groups, by name.
@@ -57,7 +57,7 @@ pub struct Stream {
 }
 
 /// The entries of a stream, and the metadata that outlives their removal.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Entries {
     by_id: Sorted<Id, Fields>,
     /// The last id that was assigned. The id of the next entry must exceed it.

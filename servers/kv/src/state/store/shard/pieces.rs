@@ -191,8 +191,6 @@ impl PartialEq for Pieces {
     }
 }
 
-impl Eq for Pieces {}
-
 impl Decoder {
     /// Decodes the cargo, or waits for the thread that does. Returns `None` if the pieces are
     /// damaged, or if `is_wanted` became false before the end.

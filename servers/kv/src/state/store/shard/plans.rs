@@ -47,7 +47,7 @@ pub enum Step {
 }
 
 /// The plans of one shard.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Plans {
     /// The plans do not overlap, and the shard holds all their slots.
     pub(super) list: Vec<Plan>,

@@ -12,7 +12,7 @@ use crate::state::store::Item;
 use crate::state::store::events::Events;
 
 /// One shard's counts of the messages that it has published and received.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::state::store) struct Relays {
     /// How many messages this shard's clients have published, from version 7 of operations on.
     pub(in crate::state::store) published: u64,

@@ -19,7 +19,7 @@ use crate::state::store::{Footprint, Input, Outcome, Sorted};
 pub(super) const SCANNED_PER_CLAIM: usize = 10;
 
 /// A group of consumers that share the entries of a stream.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Group {
     /// The id of the last entry that was delivered to the group.
     pub last: Id,
@@ -35,7 +35,7 @@ pub struct Group {
 }
 
 /// The latest delivery of a pending entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Delivery {
     /// The consumer that received the entry.
     pub consumer: Arc<[u8]>,
@@ -46,7 +46,7 @@ pub struct Delivery {
 }
 
 /// A member of a group.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Consumer {
     /// When the consumer last tried to read or claim.
     pub seen: Timestamp,

@@ -277,8 +277,6 @@ impl PartialEq for SortedSet {
     }
 }
 
-impl Eq for SortedSet {}
-
 /// Borrows a key of the `order` tree as a pair.
 fn pair((score, member): &(Score, Member)) -> Pair<'_> {
     (*score, member)

@@ -67,7 +67,7 @@ impl Size {
 
 /// A histogram of the lengths of a set's members. It bounds the cost of a range without visiting
 /// its members.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Lengths {
     /// The number of members in each of the `CLASSES`.
     counts: [u32; CLASSES.len()],
