@@ -200,7 +200,6 @@ impl Specification {
         let (first, last, step) = self.keys.positions();
         match self.keys {
             Keys::None => Vec::new(),
-
             Keys::Streams | Keys::Counted => {
                 // The keys have no fixed positions, so only the parser can find them.
                 let mut keys = Vec::new();
@@ -269,31 +268,36 @@ impl Specification {
 /// Builds table rows. The columns are name, arity, group, access, keys, options, parser and
 /// summary. A parser of one expression stands in its row.
 macro_rules! rows {
-    ($($(#[$more:meta])* $name:literal $arity:literal $group:ident $access:ident $keys:ident $options:literal $parse:expr, $summary:literal;)*) => {
-        &[$($(#[$more])* $crate::state::command::table::Specification {
+    ($($(#[$more:meta])* $name:literal $arity:literal $group:ident $access:ident $keys:ident $options:literal $parse:expr, $summary:literal;)*) => {{
+        use $crate::state::command::table::{Access, Group, Keys, Specification};
+        &[$($(#[$more])* Specification {
             name: $name,
             arity: $arity,
-            group: $crate::state::command::table::Group::$group,
-            access: $crate::state::command::table::Access::$access,
-            keys: $crate::state::command::table::Keys::$keys,
+            group: Group::$group,
+            access: Access::$access,
+            keys: Keys::$keys,
             options: $options,
             summary: $summary,
             parse: $parse,
         }),*]
-    };
+    }};
 }
 pub(crate) use rows as commands;
 
+fn read(read: Read<'_>) -> Parsed<'_> {
+    Ok(Command::Read(read))
+}
+
 /// The commands that belong to no value type.
 static GENERAL: &[Specification] = rows! {
-    "get" 2 String ReadOnly First "" |mut words| Ok(Command::Read(Read::Get(words.word()?))), "Returns the value of a key.";
+    "get" 2 String ReadOnly First "" |mut words| read(Read::Get(words.word()?)), "Returns the value of a key.";
     "set" -3 String Write First "NX XX IFEQ IFNE GET EX PX EXAT PXAT KEEPTTL" keys::set, "Gives a key a value.";
     "incr" 2 String Write First "" |words| keys::add(words, 1), "Adds one to the number a key holds.";
     "evalsha" -3 Scripting Write Counted "" |mut words| script::call::<false>(Source::Digest(words.word()?), words), "Runs a script by its digest.";
     "multi" 1 Transactions Fast None "" |_| Ok(Command::Transaction(Transaction::Multi)), "Begins a transaction: what follows waits for EXEC.";
     "exec" 1 Transactions Fast None "" |_| Ok(Command::Transaction(Transaction::Exec)), "Lets the commands of a transaction take place, all or none.";
     "del" -2 Generic Write All "" keys::delete, "Removes keys.";
-    "mget" -2 String ReadOnly All "" |words| Ok(Command::Read(Read::GetMany(words.rest()))), "Returns the values of keys.";
+    "mget" -2 String ReadOnly All "" |words| read(Read::GetMany(words.rest())), "Returns the values of keys.";
     "mset" -3 String Write EveryOther "" |words| untimed(Change::SetMany(keys::pairs(words, "mset")?)), "Gives keys values, all at once.";
     "ping" -1 Connection Fast None "" admin::ping, "Answers PONG, or the argument.";
     "exists" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
@@ -302,8 +306,8 @@ static GENERAL: &[Specification] = rows! {
     "expireat" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::UnixSeconds, "expireat"), "Lets a key go away at a Unix time in seconds.";
     "pexpireat" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::UnixMillis, "pexpireat"), "Lets a key go away at a Unix time in milliseconds.";
     "persist" 2 Generic Write First "" |mut words| untimed(Change::Persist { key: words.word()? }), "Lets a key stay.";
-    "ttl" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Expiry(words.word()?, Unit::Seconds))), "Returns how many seconds a key stays.";
-    "pttl" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Expiry(words.word()?, Unit::Millis))), "Returns how many milliseconds a key stays.";
+    "ttl" 2 Generic ReadOnly First "" |mut words| read(Read::Expiry(words.word()?, Unit::Seconds)), "Returns how many seconds a key stays.";
+    "pttl" 2 Generic ReadOnly First "" |mut words| read(Read::Expiry(words.word()?, Unit::Millis)), "Returns how many milliseconds a key stays.";
     "decr" 2 String Write First "" |words| keys::add(words, -1), "Subtracts one from the number a key holds.";
     "incrby" 3 String Write First "" keys::increment_by, "Adds to the number a key holds.";
     "decrby" 3 String Write First "" keys::decrement_by, "Subtracts from the number a key holds.";
@@ -318,26 +322,26 @@ static GENERAL: &[Specification] = rows! {
     "delifeq" 3 String Write First "" keys::delete_if_equal, "Removes a key if its value is equal.";
     "getset" 3 String Write First "" |words| keys::set_with(words, Condition::Always, Answer::Previous), "Gives a key a value and returns the one before.";
     "unlink" -2 Generic Write All "" keys::delete, "Removes keys.";
-    "strlen" 2 String ReadOnly First "" |mut words| Ok(Command::Read(Read::Length(words.word()?))), "Returns how long the value of a key is.";
-    "type" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Type(words.word()?))), "Returns the type of what a key holds.";
-    "expiretime" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Expiry(words.word()?, Unit::UnixSeconds))), "Returns at which Unix time in seconds a key goes away.";
-    "pexpiretime" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Expiry(words.word()?, Unit::UnixMillis))), "Returns at which Unix time in milliseconds a key goes away.";
+    "strlen" 2 String ReadOnly First "" |mut words| read(Read::Length(words.word()?)), "Returns how long the value of a key is.";
+    "type" 2 Generic ReadOnly First "" |mut words| read(Read::Type(words.word()?)), "Returns the type of what a key holds.";
+    "expiretime" 2 Generic ReadOnly First "" |mut words| read(Read::Expiry(words.word()?, Unit::UnixSeconds)), "Returns at which Unix time in seconds a key goes away.";
+    "pexpiretime" 2 Generic ReadOnly First "" |mut words| read(Read::Expiry(words.word()?, Unit::UnixMillis)), "Returns at which Unix time in milliseconds a key goes away.";
     "incrbyfloat" 3 String Write First "" value::add_decimal, "Adds to the decimal number a key holds.";
     "getrange" 4 String ReadOnly First "" value::range, "Returns a part of the value of a key.";
     "setrange" 4 String Write First "" value::overwrite, "Overwrites a part of the value of a key.";
     "rename" 3 Generic Write FirstTwo "" value::rename::<true>, "Moves a value to another key.";
     "renamenx" 3 Generic Write FirstTwo "" value::rename::<false>, "Moves a value to another key unless that has one.";
     "copy" -3 Generic Write FirstTwo "DB REPLACE" value::copy, "Copies a value to another key.";
-    "dump" 2 Generic ReadOnly First "" |mut words| Ok(Command::Read(Read::Dump(words.word()?))), "Returns the value of a key, encoded for RESTORE.";
+    "dump" 2 Generic ReadOnly First "" |mut words| read(Read::Dump(words.word()?)), "Returns the value of a key, encoded for RESTORE.";
     "restore" -4 Generic Write First "REPLACE ABSTTL IDLETIME FREQ" value::restore, "Gives a key a value that DUMP returned.";
     "touch" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
     "object" -2 Generic ReadOnly Second "ENCODING FREQ IDLETIME REFCOUNT" inspect::object, "Describes the value of a key in the terms of Redis.";
     "memory" -2 Server ReadOnly Second "USAGE" inspect::memory, "Returns how many bytes a key takes.";
     "slowlog" -2 Server Admin None "GET LEN RESET" inspect::slow_log, "Lists what has kept this node busy for long.";
-    "dbsize" 1 Server ReadOnly None "" |_| Ok(Command::Read(Read::Size)), "Counts the keys.";
-    "randomkey" 1 Generic ReadOnly None "" |_| Ok(Command::Read(Read::RandomKey)), "Returns a random key.";
-    "keys" 2 Generic ReadOnly None "" |mut words| Ok(Command::Read(Read::Keys(words.word()?))), "Returns all keys that look like a pattern.";
-    "scan" -2 Generic ReadOnly None "MATCH COUNT TYPE" |words| Ok(Command::Read(Read::Scan(Scan::parse(words, Some("TYPE"))?))), "Returns some keys, and where to go on.";
+    "dbsize" 1 Server ReadOnly None "" |_| read(Read::Size), "Counts the keys.";
+    "randomkey" 1 Generic ReadOnly None "" |_| read(Read::RandomKey), "Returns a random key.";
+    "keys" 2 Generic ReadOnly None "" |mut words| read(Read::Keys(words.word()?)), "Returns all keys that look like a pattern.";
+    "scan" -2 Generic ReadOnly None "MATCH COUNT TYPE" |words| read(Read::Scan(Scan::parse(words, Some("TYPE"))?)), "Returns some keys, and where to go on.";
     "flushall" -1 Server Write None "ASYNC SYNC" keys::clear, "Removes every key.";
     "flushdb" -1 Server Write None "ASYNC SYNC" keys::clear, "Removes every key.";
     "discard" 1 Transactions Fast None "" |_| Ok(Command::Transaction(Transaction::Discard)), "Ends a transaction of which nothing takes place.";
