@@ -20,7 +20,7 @@ use resp::encode::Encoder;
 use crate::base::budget::{ITEM, scan};
 use crate::base::timestamp::Timestamp;
 use crate::state::answer::{self, clamped};
-use crate::state::operation::{Layout, Strings, layout};
+use crate::state::operation::{Strings, layout};
 use crate::state::store::{Estimate, Outcome, STRING_BYTES_MAX, Store, WrongType, count};
 pub(crate) use command::COMMANDS;
 

@@ -26,7 +26,7 @@ use resp::encode::Encoder;
 use crate::base::timestamp::Timestamp;
 use crate::state::command::table::Specification;
 use crate::state::command::{Block, Command, Parsed, Read, Write};
-use crate::state::operation::{DecodeError, Strings, layout};
+use crate::state::operation::{DecodeError, Layout, Strings, layout};
 use crate::state::store::{Audience, Estimate, Footprint, Input, Outcome, Store, WrongType};
 use hash::{Hash, HashChange, HashRead};
 use list::{List, ListChange, ListRead};

@@ -1,8 +1,8 @@
 //! Saving, loading and exporting for lists and sets, which are both stored as a sequence of
 //! members.
 //!
-//! Saving and loading use the snapshot format. Exporting turns a value into the Redis commands that
-//! rebuild it, for `kv export`.
+//! Saving and loading use the snapshot format, and sorted sets are saved in the same way. Exporting
+//! turns a value into the Redis commands that rebuild it, for `kv export`.
 
 use std::io;
 
@@ -14,8 +14,9 @@ use crate::state::store::member::Member;
 /// The approximate bytes of members per exported command. A single member may be longer.
 const BATCH_BYTES_MAX: usize = 16 * 1024;
 
-/// Appends the number of members (8 bytes), and then each member, with its score if it has one. It
-/// calls `flush` after each member, so that `out` never holds the whole collection.
+/// Appends the number of members (8 bytes), and then each member with a length prefix, after its
+/// score if it has one. It calls `flush` after each member, so that `out` never holds the whole
+/// collection.
 pub(super) fn save<'a>(
     members: impl ExactSizeIterator<Item = impl Layout<'a>>,
     out: &mut Vec<u8>,
