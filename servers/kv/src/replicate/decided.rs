@@ -38,7 +38,7 @@ use super::common::Common;
 use crate::io::storage::history::DECIDED;
 use crate::io::storage::{Index, Job, Storage};
 use crate::io::transport::{Link, Links};
-use crate::state::operation::{DecodeError, Layout, layout};
+use crate::state::operation::{Layout, layout};
 
 /// The first bytes of a frame with a history. No frame of Raft or Paxos, and no health report,
 /// begins like this.

@@ -28,7 +28,7 @@ use super::replica::Replica;
 use super::soundness::Soundness;
 use crate::base::version::Version;
 use crate::io::slots::Health;
-use crate::state::operation::{DecodeError, Layout, layout};
+use crate::state::operation::{Layout, layout};
 
 /// The first bytes of a report. No frame of Raft or Paxos begins like this. Nodes before
 /// [`Version::SEVENTH`] are sent no reports.

@@ -112,7 +112,7 @@ impl Group {
 }
 
 /// The positions of the keys among a command's arguments. The command's name is argument 0.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Keys {
     /// The command has no keys.
     None,

@@ -93,7 +93,7 @@ pub struct Draft {
 
 /// The byte offset in a [`Draft`] of a change's time: a key's expiry, or the time of a stream
 /// change. These times are known only at `EXEC`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimePlace(usize);
 
 impl Draft {
