@@ -25,7 +25,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::answer::{Answer, Answers};
-use crate::command::{self, Command, CommandError, Peer, Server, Session, table};
+use crate::command::{self, Command, Parsed, Peer, Server, Session, table};
 use crate::info;
 use crate::members::Members;
 use crate::node::Node;
@@ -50,7 +50,7 @@ const REDIS_VERSION: &str = "7.0.0";
 struct Connection {
     node: Rc<Node>,
     /// The id that `CLIENT ID` and `HELLO` report.
-    number: u64,
+    number: i64,
     /// The remote address.
     from: SocketAddr,
     /// `Some` until the first valid command arrives. Until then the connection may be evicted, and
@@ -76,7 +76,7 @@ struct Connection {
 pub async fn run(
     node: Rc<Node>,
     mut stream: TcpStream,
-    number: u64,
+    number: i64,
     unproven: Unproven,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
@@ -220,7 +220,7 @@ impl Connection {
                 Err(error) => {
                     // After a protocol error, the start of the next request is unknown.
                     self.is_closing = true;
-                    error_reply(&error.to_string())
+                    error_reply(format!("ERR {error}"))
                 }
             };
             self.waiting.push_back(Waiting {
@@ -253,12 +253,12 @@ impl Connection {
         self.is_closing = admitted.is_err();
         match admitted {
             Ok(()) => Answers::One(Answer::Now(Outcome::Ok)),
-            Err(text) => error_reply(&text),
+            Err(text) => error_reply(text),
         }
     }
 
     /// Starts one parsed request, and returns the answers that make up its reply.
-    fn start(&mut self, command: Result<Command<'_>, CommandError>) -> Answers {
+    fn start(&mut self, command: Parsed<'_>) -> Answers {
         if command.is_ok() {
             self.unproven = None;
         }
@@ -273,12 +273,12 @@ impl Connection {
             }
             Ok(Command::Peer(request)) => Answers::One(self.node.serve(request)),
             Ok(Command::Server(command)) => self.server_command(command),
-            Ok(Command::JoinNamed(name)) => self.join(name.to_owned()),
+            Ok(Command::Join(name)) => self.join(name.to_owned()),
             Ok(Command::Session(command)) => self.session_command(command),
             Ok(Command::Describe(question)) => {
                 self.encode(|encoder| table::answer(question, encoder))
             }
-            Err(error) => error_reply(&error.to_string()),
+            Err(text) => error_reply(text),
         }
     }
 
@@ -314,16 +314,15 @@ impl Connection {
         match command {
             Server::Info => self.encode(|encoder| encoder.text(&info::text(node))),
             Server::Nodes => self.encode(|encoder| encoder.text(&info::nodes(node))),
-            Server::DbSize => self.after_earlier(|node| {
-                Answer::Now(Outcome::Integer(node.len().try_into().unwrap_or(i64::MAX)))
-            }),
+            Server::DbSize => {
+                self.after_earlier(|node| Answer::Now(Outcome::Integer(node.store().len() as i64)))
+            }
             Server::FlushAll => self.after_earlier(Node::flush),
-            Server::Join(address) => self.join(address.to_string()),
             Server::Leave(id) => {
-                if node.remove_member(id.unwrap_or(node.settings().id)) {
+                if node.remove_member(id.unwrap_or(node.settings.id)) {
                     Answers::One(Answer::Now(Outcome::Ok))
                 } else {
-                    error_reply("no such node takes part, or it is the last one")
+                    error_reply("ERR no such node takes part, or it is the last one")
                 }
             }
         }
@@ -338,14 +337,10 @@ impl Connection {
             Session::Ignored => self.encode(|encoder| encoder.ok()),
             Session::Nothing => self.encode(|encoder| encoder.map(0)),
             Session::Null => self.encode(|encoder| encoder.null()),
-            Session::Id => {
-                let number = i64::try_from(self.number).unwrap_or(i64::MAX);
-                self.encode(|encoder| encoder.integer(number))
-            }
+            Session::Id => self.encode(|encoder| encoder.integer(self.number)),
             Session::Hello(protocol) => {
                 self.protocol = protocol.unwrap_or(self.protocol);
-                let number = i64::try_from(self.number).unwrap_or(i64::MAX);
-                self.encode(|encoder| hello(encoder, number))
+                self.encode(|encoder| hello(encoder, self.number))
             }
             Session::Quit => {
                 self.is_closing = true;
@@ -355,17 +350,9 @@ impl Connection {
     }
 }
 
-/// An error reply. `ERR` is prepended unless `text` begins with an upper-case error code.
-fn error_reply(text: &str) -> Answers {
-    let has_code = text.split(' ').next().is_some_and(|word| {
-        word.len() > 2 && word.bytes().all(|letter| letter.is_ascii_uppercase())
-    });
-    let text = if has_code {
-        text.into()
-    } else {
-        format!("ERR {text}").into()
-    };
-    Answers::One(Answer::Now(Outcome::Error(text)))
+/// An error reply. `text` begins with its code.
+fn error_reply(text: impl Into<Box<str>>) -> Answers {
+    Answers::One(Answer::Now(Outcome::Error(text.into())))
 }
 
 /// Writes the reply to `HELLO`, which presents this node as a standalone Redis.

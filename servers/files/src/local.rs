@@ -71,10 +71,7 @@ impl Cluster {
     pub async fn start(program: &Path, servers: u64, flags: &str) -> Result<Self> {
         let mut cluster = Self {
             servers: BTreeMap::new(),
-            key: Key {
-                id: String::new(),
-                secret: String::new(),
-            },
+            key: Key::default(),
             root: tempfile::Builder::new().prefix("files-").tempdir()?,
             program: program.to_owned(),
             flags: flags.to_owned(),
@@ -95,6 +92,11 @@ impl Cluster {
         self.servers
             .values()
             .filter(|server| server.process.is_started())
+    }
+
+    /// The running server with the lowest id.
+    pub fn first_running(&self) -> Result<&Server> {
+        self.running().next().context("no server runs")
     }
 
     /// Runs `files` with the arguments in `line`, and returns its standard output. The command runs
@@ -201,7 +203,7 @@ impl Cluster {
 
     /// Asks the first running server for the status, and retries until it answers.
     pub async fn status(&self) -> Result<Status> {
-        let server = self.running().next().context("no server runs")?;
+        let server = self.first_running()?;
         self.until(async || server.client.order(&AdminRequest::Status).await)
             .await
     }

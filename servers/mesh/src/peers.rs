@@ -47,7 +47,6 @@ const JOINING_TIME_MAX: Duration = Duration::from_secs(30);
 const EARLY_BYTES_MAX: usize = 1 << 20;
 
 /// The connections of a node.
-#[derive(Debug)]
 pub struct Peers {
     /// The state that `node-io` shares between all connections.
     shared: peer::Peers,
@@ -57,7 +56,6 @@ pub struct Peers {
 }
 
 /// The handle of the task that keeps one peer connected.
-#[derive(Debug)]
 struct Task {
     /// Passes on the connections that the peer has dialled.
     accepted: mpsc::Sender<Link>,
@@ -290,7 +288,7 @@ async fn check_hello(server: &Server, link: &Link) -> Result<Id, Refusal> {
     // The certificate proves only the id in the handshake, so the hello must name the same one.
     if frame
         .sender()
-        .is_some_and(|sender| u64::from(sender.number()) != greeting.node().value())
+        .is_some_and(|sender| sender.node_id() != greeting.node())
     {
         return Err(damaged());
     }
@@ -336,8 +334,8 @@ pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Resul
             // The peer is expelled and has to stop, but a refusal in the handshake is only text, on
             // which no node stops. So accept the connection, and answer with `Expelled` in place of
             // a hello.
-            Err(refusal) if refusal.is_final() && protocol(&link) == Protocol::Current => {
-                link.accept(&refusal.frame(Protocol::Current));
+            Err(refusal) if refusal.is_final && protocol(&link) == Protocol::Current => {
+                link.accept(&refusal.frame());
                 spawn_local(async move { drop(timeout(HANDSHAKE_WAIT_MAX, link.receive()).await) });
             }
             Err(refusal) => link.refuse(&refusal.why).await,
@@ -360,10 +358,7 @@ async fn keep_connected(
     task: Rc<Task>,
     mut accepted: mpsc::Receiver<Link>,
 ) {
-    let mut dialer = Dialer::new(
-        &server.peers.shared,
-        Some(NodeId::new(peer.number().into())),
-    );
+    let mut dialer = Dialer::new(&server.peers.shared, Some(peer.node_id()));
     // A connection that the peer has dialled, and that is not paired yet.
     let mut incoming = None;
     let mut pause = Duration::ZERO;
@@ -380,7 +375,7 @@ async fn keep_connected(
         let closed =
             match connect_both_ways(dialing, incoming.take(), &mut accepted, &peer_dialled).await {
                 Ok(pair) => {
-                    info!("node {} is reached", peer.number());
+                    info!("node {peer} is reached");
                     // A new connection from the peer means that it has given up the current pair.
                     let closed = select! {
                         biased;
@@ -389,7 +384,7 @@ async fn keep_connected(
                     };
                     server.node.borrow_mut().disconnect(peer);
                     server.advance();
-                    info!("node {} is lost: {closed}", peer.number());
+                    info!("node {peer} is lost: {closed}");
                     closed
                 }
                 Err(closed) => closed,

@@ -18,7 +18,6 @@ use std::time::Instant;
 
 use hashring::Key;
 use hashring::hot::HotKeys;
-use resp::encode;
 use tokio::time::sleep_until;
 
 use super::{Node, count};
@@ -40,14 +39,12 @@ const LEASED_BYTES_MAX: usize = 16 * 1024;
 const LEASES_MAX: usize = 256;
 
 /// A lease that this node holds, with the latest record that it knows of the key.
-#[derive(Debug)]
 struct Lease {
     record: Record,
     end: Instant,
 }
 
 /// The leases that this node holds and has granted.
-#[derive(Debug)]
 pub(super) struct Leases {
     /// Estimates how often this node's clients read the 64 most popular keys.
     hot_keys: HotKeys<64>,
@@ -135,10 +132,8 @@ impl Node {
     pub(super) async fn request_lease(&self, owner: u16, name: &[u8]) -> Option<Bytes> {
         // The lease is timed from before the request, so it ends here before it ends at the owner.
         let end = Instant::now() + LEASE_TIME;
-        let mut request = Vec::new();
         let id = self.settings.id.to_string();
-        let args = [b"CACHE.BORROW", name, id.as_bytes()];
-        encode::request(&mut request, args.into_iter());
+        let request = wire::request(&[b"CACHE.BORROW", name, id.as_bytes()]);
 
         let view = self.view();
         let outcome = link::answer(self.ask(owner, &request)).await.ok()?;
@@ -195,11 +190,7 @@ impl Node {
             .filter(|(_, end)| **end > now);
         let end = holders.clone().map(|(_, end)| *end).max()?;
 
-        let header = wire::header(record, 0);
-        let value = record.value.as_deref().unwrap_or_default();
-        let mut request = Vec::new();
-        let args = [b"CACHE.LEND", name, header.as_bytes(), value];
-        encode::request(&mut request, args.into_iter());
+        let request = wire::record_request(b"CACHE.LEND", name, record);
         let answers = holders.map(|(id, _)| self.ask(*id, &request)).collect();
         Some(LeaseUpdates { answers, end })
     }

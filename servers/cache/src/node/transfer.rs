@@ -14,7 +14,6 @@ use std::rc::Rc;
 
 use clocks::WallTime;
 use clocks::hybrid::Time;
-use resp::encode;
 use tokio::time::sleep;
 use tracing::info;
 
@@ -38,7 +37,7 @@ const AGREED_AFTER_MICROS: u64 = 1_000_000;
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Ranges that have to be fetched, and the nodes to fetch them from.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Transfer {
     /// The time by which all nodes know that this node owns the ranges. The fetch starts then, and
     /// a local record from then on is up to date.
@@ -53,9 +52,7 @@ impl Node {
     /// updated its view.
     pub fn is_moving(&self) -> bool {
         !self.transfers.borrow().is_empty()
-            || !self
-                .view()
-                .is_current(&self.members.borrow(), |id| self.is_up(id))
+            || !self.view().is_current(&self.members(), |id| self.is_up(id))
     }
 
     /// Fetches all of this node's ranges again, because it may have missed a write.
@@ -108,8 +105,7 @@ impl Node {
         let mut moved = Vec::new();
         let mut bytes = 0;
         let next = self
-            .store
-            .borrow()
+            .store()
             .scan(cursor, BATCH_SLOTS, |name, record, used_at| {
                 if ranges.contains(hashring::Key::of(name)) && !record.is_expired(now) {
                     bytes += crate::store::size(name, record);
@@ -128,10 +124,7 @@ impl Node {
         let ranges = ranges.to_bytes();
         let mut cursor = 0;
         loop {
-            let mut request = Vec::new();
-            let cursor_text = cursor.to_string();
-            let args = [b"CACHE.PULL", cursor_text.as_bytes(), &ranges];
-            encode::request(&mut request, args.into_iter());
+            let request = wire::request(&[b"CACHE.PULL", cursor.to_string().as_bytes(), &ranges]);
             let Ok(outcome) = link::answer(self.ask(source, &request)).await else {
                 return false;
             };
@@ -159,8 +152,8 @@ impl Node {
             cursor = next;
 
             // Pause for as long as this batch takes at the configured transfer rate.
-            let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-            let micros = bytes.saturating_mul(1_000_000) / self.settings.transfer_rate.max(1);
+            let rate = self.settings.transfer_rate.max(1) as u64;
+            let micros = (bytes as u64).saturating_mul(1_000_000) / rate;
             sleep(Duration::from_micros(micros)).await;
         }
     }

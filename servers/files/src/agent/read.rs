@@ -14,8 +14,8 @@ use futures::stream::FuturesUnordered;
 
 use super::Agent;
 use crate::chunk::{BLOCK_BYTES, ChunkId, ServerId};
-use crate::metadata::{LOCATED_MAX, Located, Query, QueryResult};
-use crate::wire::{Request, take};
+use crate::metadata::{LOCATED_MAX, Located};
+use crate::wire::Request;
 use crate::{Error, Result};
 
 /// The most bytes that one step of a reader returns.
@@ -104,7 +104,7 @@ impl Reader {
             .take(LOCATED_MAX)
             .map(|(id, _)| *id)
             .collect();
-        self.located = take!(QueryResult::Chunks, agent.query(Query::Chunks(ids)).await?);
+        self.located = agent.locate(ids).await?;
         Ok(())
     }
 
@@ -120,13 +120,9 @@ impl Reader {
         let zone = |id| view.servers.get(&id).map(|server| &server.profile.zone);
         chunk.copies.sort_by_key(|copy| {
             let server = copy.server;
-            let is_silent = view
-                .servers
-                .get(&server)
-                .is_none_or(|known| !known.answers());
             let distance = (
                 server != agent.id,
-                is_silent,
+                !view.answers(server),
                 zone(server) != zone(agent.id),
             );
             // The last term is an arbitrary tie-breaker that varies with the chunk's number. It

@@ -107,11 +107,7 @@ async fn follow_view(node: &Node, mut contacts: Contacts) {
             node.io
                 .network
                 .forget_non_members(|id| view.servers.contains_key(&id));
-            let all: Vec<_> = view
-                .servers
-                .values()
-                .map(|server| server.profile.clone())
-                .collect();
+            let all = view.profiles();
             if all != contacts.all || !is_saved {
                 contacts.all = all;
                 node.io.set_servers(&contacts.to_dial());
@@ -191,12 +187,8 @@ async fn evict(node: &Node) -> Result<bool> {
             .map(|space| space.shortage())
             .unwrap_or_default()
     };
-    let is_leaving = view
-        .servers
-        .get(&agent.id)
-        .is_none_or(|server| server.is_draining);
     // In these cases dropping trash would free no space here, or the space is not needed.
-    let is_useless = view.is_restored || is_leaving || !disk.can_delete();
+    let is_useless = view.is_restored || view.is_leaving(agent.id) || !disk.can_delete();
     if is_useless || agent.oldest_trash(shortage(), |_| true).await?.is_empty() {
         return Ok(false);
     }
@@ -267,7 +259,7 @@ async fn sweep(node: &Node) -> Result<u64> {
         while files.len() >= PAGE_MAX || (folder == FOLDERS && !files.is_empty()) {
             let page = files.split_off(files.len().saturating_sub(PAGE_MAX));
             seen += page.len() as u64;
-            disk.delete(node.agent.sweep(page).await?).await?;
+            disk.delete(node.agent.sweep(page).await?).await;
         }
     }
 

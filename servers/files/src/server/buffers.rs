@@ -45,7 +45,6 @@ impl Pool {
 }
 
 /// The pools of one server.
-#[derive(Clone)]
 pub(crate) struct Buffers {
     /// The bodies of S3 writes above `s3::bodies::SMALL_BYTES`.
     pub(crate) large_writes: Pool,
@@ -90,14 +89,14 @@ impl Buffers {
     }
 }
 
-/// Attaches a permit to `bytes`. The permit returns to its pool when the last clone or slice of the
-/// result is dropped.
-pub(crate) fn with_permit(bytes: impl Into<Bytes>, permit: Permit) -> Bytes {
-    struct Charged {
+/// Attaches a permit, or another guard, to `bytes`. It is dropped with the last clone or slice of
+/// the result.
+pub(crate) fn with_permit(bytes: impl Into<Bytes>, permit: impl Send + 'static) -> Bytes {
+    struct Charged<T> {
         bytes: Bytes,
-        _permit: Permit,
+        _permit: T,
     }
-    impl AsRef<[u8]> for Charged {
+    impl<T> AsRef<[u8]> for Charged<T> {
         fn as_ref(&self) -> &[u8] {
             &self.bytes
         }

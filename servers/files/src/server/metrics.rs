@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode, Uri};
@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::space::Space;
 use super::{Node, ok_to_stop};
-use crate::chunk::SessionId;
+use crate::chunk::{ServerId, SessionId};
 use crate::lock;
-use crate::metadata::{COPIES_MIN, Health, Server, Servers};
+use crate::metadata::{COPIES_MIN, Server};
 use crate::plan::Census;
 
 /// The statistics that the other tasks of a server update.
@@ -83,6 +83,12 @@ impl Report {
             release: Some(server_kit::RELEASE),
         }
     }
+
+    /// Pings another server. Returns `None` if it sends no report within `time`.
+    pub(super) async fn ask(node: &Node, id: ServerId, time: Duration) -> Option<Self> {
+        let (_, data) = node.io.ping(id, time).await.ok()?;
+        serde_json::from_slice(&data).ok()
+    }
 }
 
 /// Answers a request at the monitoring port.
@@ -116,14 +122,6 @@ async fn ask_ok_to_stop(node: &Node, query: Option<&str>) -> Result<(), String> 
     answer.map_err(|error| error.to_string())
 }
 
-/// Whether enough servers are writable for a write to succeed.
-fn takes_chunks(servers: &Servers) -> bool {
-    let writable = servers
-        .values()
-        .filter(|server| server.health == Health::Up && !server.is_draining);
-    writable.count() >= COPIES_MIN
-}
-
 /// The reason why this server is not ready for clients, if there is one.
 fn why_not_ready(node: &Node) -> Option<String> {
     if let Some(waiting) = node.io.raft().and_then(|raft| raft.status().waiting) {
@@ -132,14 +130,10 @@ fn why_not_ready(node: &Node) -> Option<String> {
     let Some(view) = node.recent_view() else {
         return Some("it cannot read the names".into());
     };
-    if view
-        .servers
-        .get(&node.agent.id)
-        .is_none_or(|server| server.is_draining)
-    {
+    if view.is_leaving(node.agent.id) {
         return Some("it is being drained".into());
     }
-    (!takes_chunks(&view.servers)).then(|| format!("fewer than {COPIES_MIN} servers take chunks"))
+    (!view.takes_chunks()).then(|| format!("fewer than {COPIES_MIN} servers take chunks"))
 }
 
 /// Renders all metrics in the text format of Prometheus.
@@ -149,7 +143,7 @@ fn metrics(node: &Node) -> String {
     // the group as healthy.
     if let Some(status) = status
         .as_mut()
-        .filter(|_| !takes_chunks(&node.agent.view().servers))
+        .filter(|_| !node.agent.view().takes_chunks())
     {
         status.health = Default::default();
     }
@@ -230,72 +224,72 @@ fn metrics(node: &Node) -> String {
     let age = |since: Option<Instant>| since.map_or(0, |since| since.elapsed().as_secs());
     let space = report.space;
     let plan_summary = counters.plan_summary;
-    // A gauge whose value is unknown has no sample.
-    let mut gauge = |name, help, value: Option<u64>| {
+    let bytes = space.map(|space| space.bytes);
+    let inodes = space.and_then(|space| space.inodes);
+    let security = &node.io.network.peers.settings().security;
+    let seconds = |at: SystemTime| Some(at.duration_since(UNIX_EPOCH).ok()?.as_secs());
+
+    // The gauges that have no sample while their value is unknown.
+    for (name, help, value) in [
+        (
+            "disk_bytes",
+            "The size of this disk.",
+            bytes.map(|supply| supply.total),
+        ),
+        (
+            "disk_free_bytes",
+            "What is free of it.",
+            bytes.map(|supply| supply.free),
+        ),
+        (
+            "disk_inodes",
+            "Its inodes, if limited.",
+            inodes.map(|supply| supply.total),
+        ),
+        (
+            "disk_free_inodes",
+            "Its free inodes.",
+            inodes.map(|supply| supply.free),
+        ),
+        (
+            "scrub_age_seconds",
+            "Since the last pass ended.",
+            Some(report.scrub_age_seconds),
+        ),
+        (
+            "sweep_age_seconds",
+            "Since the last sweep ended.",
+            Some(age(counters.swept)),
+        ),
+        (
+            "repair_age_seconds",
+            "At the leader: the longest wait.",
+            plan_summary.map(|summary| age(summary.oldest_step)),
+        ),
+        (
+            "trash_bytes",
+            "At the leader: the size of the trash.",
+            plan_summary.map(|summary| summary.trash_bytes),
+        ),
+        (
+            "certificate_expiry_timestamp_seconds",
+            "When the first certificate in use expires.",
+            security.certificate_expiry().and_then(seconds),
+        ),
+        (
+            "s3_certificate_expiry_timestamp_seconds",
+            "When the certificate of the S3 port expires.",
+            node.certificate
+                .as_ref()
+                .and_then(|certificate| seconds(certificate.expiry())),
+        ),
+    ] {
         add(
             name,
             help,
             Vec::from_iter(value.map(|value| (String::new(), value))),
         );
-    };
-    let bytes = space.map(|space| space.bytes);
-    let inodes = space.and_then(|space| space.inodes);
-    gauge(
-        "disk_bytes",
-        "The size of this disk.",
-        bytes.map(|supply| supply.total),
-    );
-    gauge(
-        "disk_free_bytes",
-        "What is free of it.",
-        bytes.map(|supply| supply.free),
-    );
-    gauge(
-        "disk_inodes",
-        "Its inodes, if limited.",
-        inodes.map(|supply| supply.total),
-    );
-    gauge(
-        "disk_free_inodes",
-        "Its free inodes.",
-        inodes.map(|supply| supply.free),
-    );
-    let scrub = Some(report.scrub_age_seconds);
-    let sweep = Some(age(counters.swept));
-    gauge("scrub_age_seconds", "Since the last pass ended.", scrub);
-    gauge("sweep_age_seconds", "Since the last sweep ended.", sweep);
-    let (repair, trash) = plan_summary
-        .map(|summary| (age(summary.oldest_step), summary.trash_bytes))
-        .unzip();
-    gauge(
-        "repair_age_seconds",
-        "At the leader: the longest wait.",
-        repair,
-    );
-    gauge(
-        "trash_bytes",
-        "At the leader: the size of the trash.",
-        trash,
-    );
-
-    let security = &node.io.network.peers.settings().security;
-    let expiry = security
-        .certificate_expiry()
-        .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-    add(
-        "certificate_expiry_timestamp_seconds",
-        "When the first certificate in use expires.",
-        Vec::from_iter(expiry.map(|at| (String::new(), at.as_secs()))),
-    );
-    let expiry = node
-        .certificate
-        .iter()
-        .flat_map(|certificate| certificate.expiry().duration_since(UNIX_EPOCH));
-    add(
-        "s3_certificate_expiry_timestamp_seconds",
-        "When the certificate of the S3 port expires.",
-        expiry.map(|at| (String::new(), at.as_secs())).collect(),
-    );
+    }
 
     // The metrics with labels.
     let label = |name: &str, value: u64| format!("{{{name}=\"{value}\"}}");

@@ -31,7 +31,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const READ_BYTES_GUESS: usize = 16 << 10;
 
 /// The answer to an operation, or the channel on which another node's answer will arrive.
-#[derive(Debug)]
 pub enum Outcome {
     /// The local answer. Send it only when the node is [synced](Node::is_dirty).
     Here(Answer),
@@ -54,7 +53,6 @@ impl Outcome {
 }
 
 /// The operations that are in flight at other nodes.
-#[derive(Debug)]
 pub(super) struct Forwards {
     /// The unanswered operations, by request number.
     pending: BTreeMap<u64, Pending>,
@@ -65,23 +63,13 @@ pub(super) struct Forwards {
 }
 
 /// An operation that was forwarded to `node`.
-#[derive(Debug)]
-struct Pending {
-    node: Id,
+pub(super) struct Pending {
+    pub(super) node: Id,
     /// Takes the answer to the task of the client's connection.
     client: oneshot::Sender<Answer>,
     /// The frame of a read or a scan, kept so that a read can be repeated at another node. `None`
     /// for a write.
     read: Option<Vec<u8>>,
-}
-
-/// What happens to the writes that were forwarded to a node that does not answer.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Writes {
-    /// They keep waiting, because the node is still connected.
-    Await,
-    /// They fail with an uncertain outcome.
-    Abandon,
 }
 
 /// How well a node can answer for a key, from best to worst.
@@ -160,10 +148,7 @@ impl<D: Directory> Node<D> {
         // The earlier release does not know `Message::Scan`.
         let is_old = |(_, link): &(_, &Link)| link.protocol == Protocol::Released;
         if let Some((peer, _)) = self.links.iter().find(is_old) {
-            return Err(format!(
-                "ERR node {} is to be upgraded first",
-                peer.number()
-            ));
+            return Err(format!("ERR node {peer} is to be upgraded first"));
         }
 
         let peers: Vec<Id> = self
@@ -172,23 +157,15 @@ impl<D: Directory> Node<D> {
             .copied()
             .filter(|peer| self.reaches(*peer))
             .collect();
-        let asked: MemberSet = peers
-            .iter()
-            .chain([&self.id])
-            .map(|peer| peer.member())
-            .collect();
+        let nodes = peers.iter().chain([&self.id]);
+        let asked: MemberSet = nodes.clone().map(|node| node.member()).collect();
 
         // A new node has not received its keys yet, so it cannot stand in for other owners.
         let is_new = |node: &&Id| {
             let (settled, _) = self.progress_of(**node);
             settled.is_empty()
         };
-        let new_nodes: MemberSet = peers
-            .iter()
-            .chain([&self.id])
-            .filter(is_new)
-            .map(|node| node.member())
-            .collect();
+        let new_nodes: MemberSet = nodes.filter(is_new).map(|node| node.member()).collect();
         let members = self.view().members - new_nodes;
 
         // As long as fewer members are missing than a key has owners, every key has an owner among
@@ -208,8 +185,7 @@ impl<D: Directory> Node<D> {
         for node in peers {
             let number = self.forwards.next_number();
             let (client, receiver) = oneshot::channel();
-            let mut frame = Vec::new();
-            Message::Scan(number, scan).write(&mut frame);
+            let frame = Message::Scan(number, scan).to_frame();
             if let Some(link) = self.links.get_mut(&node) {
                 link.outbox.extend_from_slice(&frame);
             }
@@ -252,30 +228,23 @@ impl<D: Directory> Node<D> {
         let silent: MemberSet = silent.map(|peer| peer.member()).collect();
         // A new node may have no other node to ask, so it waits until the connection ends.
         if !self.is_new() {
-            self.retry_forwards(|node| silent.contains(node.member()), Writes::Await);
+            // Writes keep waiting, because their node is still connected.
+            self.retry_forwards(|pending| {
+                pending.read.is_some() && silent.contains(pending.node.member())
+            });
         }
     }
 
-    /// Reroutes the reads that were forwarded to the nodes for which `is_lost` holds. `writes` says
-    /// whether the writes at those nodes are abandoned.
-    pub(super) fn retry_forwards(&mut self, is_lost: impl Fn(Id) -> bool, writes: Writes) {
-        let is_affected = |pending: &Pending| {
-            is_lost(pending.node) && (pending.read.is_some() || writes == Writes::Abandon)
-        };
-        let affected = self
+    /// Reroutes the reads for which `is_lost` holds, and abandons such writes.
+    pub(super) fn retry_forwards(&mut self, is_lost: impl Fn(&Pending) -> bool) {
+        let lost = self
             .forwards
             .pending
-            .iter()
-            .filter(|(_, pending)| is_affected(pending));
-        for number in Vec::from_iter(affected.map(|(number, _)| *number)) {
+            .extract_if(.., |_, pending| is_lost(pending));
+        for (_, Pending { client, read, .. }) in Vec::from_iter(lost) {
             // A write is only removed. That drops its sender, which tells the client that the
             // outcome is uncertain.
-            let Some(Pending {
-                client,
-                read: Some(frame),
-                ..
-            }) = self.forwards.pending.remove(&number)
-            else {
+            let Some(frame) = read else {
                 continue;
             };
             // A part of a scan is not repeated, because the other parts depend on which nodes were
@@ -319,7 +288,7 @@ impl<D: Directory> Node<D> {
     /// Executes an operation on this node's own records.
     fn perform_here(&mut self, hash: Key, key: &[u8], operation: &Operation<'_>) -> Answer {
         if self.storage.is_full() && operation.may_grow() {
-            let id = self.id.number();
+            let id = self.id;
             return Answer::Error(format!(
                 "OOM the disk of node {id} is full; free some space"
             ));
@@ -370,8 +339,7 @@ impl<D: Directory> Node<D> {
         let number = self.forwards.next_number();
         let is_write = operation.is_write();
         let message = Message::Forward(number, Bytes(key), operation);
-        let mut frame = Vec::new();
-        message.write(&mut frame);
+        let frame = message.to_frame();
 
         let link = self.links.get_mut(&node).expect("it was reached");
         if link.repair.rounds > 0 {
