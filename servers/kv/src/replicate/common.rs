@@ -9,14 +9,13 @@
 //! `Instant`.
 
 use std::rc::Rc;
-use std::time::Instant as Clock;
+use std::time::{Duration, Instant as Clock};
 
 use anyhow::Context;
 use clocks::Instant;
 use node_io::journal::Position;
 use quorum::NodeId;
-use raft_core::{GroupId, LogIndex, Snapshot};
-use resp::encode::Encoder;
+use raft_core::{LogIndex, Snapshot};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::info;
 
@@ -36,10 +35,9 @@ use super::metrics::Metrics;
 use super::pacing::Pacing;
 use crate::base::watch::Watch;
 use crate::io::settings::Settings;
+use crate::io::slots::Node;
 use crate::io::storage::{Done, Failure, Opened, Storage, Trouble};
 use crate::io::transport::Links;
-use crate::state::archive::Origin;
-use crate::state::command::Backup;
 use crate::state::store::Store;
 
 /// The reply to a read while the map is being loaded or replaced.
@@ -64,7 +62,7 @@ pub struct Common {
     pub(super) log: Log,
     /// When to compact the window.
     pub(super) cuts: Cuts,
-    backups: Backups,
+    pub(super) backups: Backups,
     /// The failure of the last journal write, if it failed.
     pub(super) trouble: Trouble,
     /// When the journal write in flight began, if there is one.
@@ -272,12 +270,6 @@ impl Common {
             }
     }
 
-    pub(super) fn is_connected(&self, node: NodeId) -> bool {
-        self.links
-            .find(node)
-            .is_some_and(|link| link.is_connected())
-    }
-
     /// The time by which the next turn must run, or `None` if nothing is scheduled.
     pub(super) fn deadline(&self) -> Option<Clock> {
         let deadlines = [
@@ -289,28 +281,11 @@ impl Common {
         deadlines.into_iter().flatten().min()
     }
 
-    /// Answers a request of a client that makes a backup.
-    pub(super) fn back_up(
-        &mut self,
-        request: Backup,
-        group: GroupId,
-        applied: LogIndex,
-        encoder: &mut Encoder<'_>,
-    ) {
-        let latest = Origin {
-            group: group.value(),
-            snapshot: self.log.latest(),
-        };
-        self.backups
-            .answer(request, applied, latest, &self.storage, encoder);
-    }
-
     /// Returns the reason if writes do not reach the disk: the last one failed, or the one in
     /// flight hangs.
     pub(super) fn storage_trouble(&self) -> Option<String> {
         self.trouble.text().map(str::to_owned).or_else(|| {
-            let busy_for = self.watch.now().saturating_since(self.storing?);
-            let busy_for = core::time::Duration::from_micros(busy_for.as_micros());
+            let busy_for = Duration::from(self.watch.now().saturating_since(self.storing?));
             (busy_for > STORING_TIME_MAX)
                 .then(|| format!("the disk has been busy for {} s", busy_for.as_secs()))
         })
@@ -326,7 +301,7 @@ impl Common {
             commands: self.metrics.commands.get(),
             keys: self.store.len(),
             keys_expiring: self.store.expiring_len(),
-            bytes_on_disk: self.storage.bytes_on_disk(),
+            bytes_on_disk: self.storage.snapshots().bytes_on_disk(),
             write_error: refusal.or_else(|| self.storage_trouble()),
             health: self.health.group(),
             is_loading: self.is_loading || self.may_lack_data(),
@@ -334,23 +309,46 @@ impl Common {
         }
     }
 
+    /// The part of the replication state that does not depend on the protocol.
+    pub(super) fn raft_facts(&self) -> RaftFacts {
+        let snapshot = self.log.latest();
+        RaftFacts {
+            id: self.settings.id,
+            snapshot: snapshot.last.index.value(),
+            snapshot_len: snapshot.size,
+            version: self.links.version(),
+            health: self.health.of(self.settings.id),
+            ..RaftFacts::default()
+        }
+    }
+
+    /// A member as clients see it, or `None` if its address is not in the map yet.
+    pub(super) fn node(&self, member: NodeId) -> Option<Node> {
+        let id = member.value();
+        let (host, port) = self.store.address(id)?.client_host_and_port();
+        Some(Node {
+            id,
+            host: host.to_owned(),
+            port,
+            health: self.health.of(id),
+        })
+    }
+
     /// The status of another member, without its voting right and progress, which the engine adds.
     pub(super) fn peer_facts(&self, node: NodeId) -> PeerFacts {
-        let link = self.links.find(node);
+        // A member without a link is reported like one that was never connected.
+        let link = self.links.find(node).cloned().unwrap_or_default();
         PeerFacts {
             id: node.value(),
-            client: self.store.address(node.value()).map(|known| {
-                let (host, port) = known.client_host_and_port();
-                (host.into(), port)
-            }),
-            is_connected: link.is_some_and(|link| link.is_connected()),
+            client: self.node(node).map(|known| (known.host.into(), known.port)),
+            is_connected: link.is_connected(),
             health: self.health.of(node.value()),
-            connected: link.and_then(|link| link.connected()),
-            connections: link.map_or(0, |link| link.connections()),
-            failures: link.map_or(0, |link| link.failures()),
-            queued: link.map_or(0, |link| link.queued()),
-            contact: link.and_then(|link| link.contact()),
-            reads: link.and_then(|link| link.reads()),
+            connected: link.connected(),
+            connections: link.connections(),
+            failures: link.failures(),
+            queued: link.queued(),
+            contact: link.contact(),
+            reads: link.reads(),
             ..PeerFacts::default()
         }
     }

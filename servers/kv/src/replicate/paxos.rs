@@ -16,7 +16,7 @@
 //! - `receive`, `turn`, `send`: input, processing and output.
 //! - `failover`: replacing a leader that is down without waiting for a timeout.
 //! - `amnesia`: members that have lost acknowledged slots.
-//! - `admin`, `changes`, `requests`, `status`: operator and client requests.
+//! - `admin`, `changes`, `requests`: operator and client requests, and status reports.
 //!
 //! A write is identified by the ballot and slot in which it was first proposed, so it is
 //! acknowledged whichever leader completed it, and never by mistake. In its [`EntryId`], the term
@@ -39,7 +39,6 @@ mod requests;
 mod send;
 pub mod setup;
 mod state;
-mod status;
 mod transfer;
 mod turn;
 
@@ -57,7 +56,7 @@ use crate::io::settings::Timing;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::Common;
 use crate::replicate::engine::reads::Reads;
-use admin::AdminRequests;
+use crate::replicate::orders::{Order, Waiting};
 use amnesia::Suspects;
 use batch::{Batch, BatchBuilder};
 use catch_up::LogReads;
@@ -128,8 +127,10 @@ pub struct Engine {
     /// The heartbeat round in flight that confirms the leadership for waiting reads.
     read_ticket: Option<ReadTicket>,
     timing: Timing,
-    /// The operators' requests to change the members or the leader.
-    admin: AdminRequests,
+    /// The operators' orders to change the members or the leader. Each transfer names its target.
+    orders: Waiting<Order>,
+    /// The slot of the latest address change that this leader has batched.
+    address_slot: Option<Slot>,
     /// This leader has proposed a stop, or found one in its log, so it can propose nothing more.
     is_stopping: bool,
     /// Once a stop is applied: the next members, and until when a leader delays entering their
@@ -195,7 +196,8 @@ impl Engine {
             reads: Reads::default(),
             read_ticket: None,
             timing: restored.timing,
-            admin: AdminRequests::default(),
+            orders: Waiting::default(),
+            address_slot: None,
             is_stopping: false,
             next_epoch: None,
             changed_at: None,
@@ -241,7 +243,7 @@ impl Engine {
             Role::Follower => {
                 let node = self.state.members.node_at(self.machine.leader()?)?;
                 let contact = self.common.links.find(node)?.contact()?;
-                let extra = Duration::from_micros(self.timing.extra_wait().as_micros());
+                let extra = Duration::from(self.timing.extra_wait());
                 (contact < SILENCE_MAX + extra).then_some(node)
             }
         }
@@ -292,7 +294,7 @@ impl Engine {
         self.next_batch.clear();
         self.proposed.clear();
         self.withdrawals += 1;
-        self.admin.forget_address_change();
+        self.address_slot = None;
     }
 
     /// The id of write `number` in the batch that this leader is building.
@@ -302,9 +304,7 @@ impl Engine {
     }
 
     fn is_voter(&self) -> bool {
-        // The machine identifies a member by its rank in id order.
-        let rank = self.state.members.rank_of(self.own.node);
-        rank.is_some_and(|rank| self.state.members.voters().contains(rank))
+        self.state.members.is_voter(self.own.node)
     }
 
     /// Whether `members` includes this incarnation of the node.
@@ -315,14 +315,8 @@ impl Engine {
 
     /// The other voters that are connected, and so could take over the leadership.
     fn candidates(&self) -> impl Iterator<Item = NodeId> {
-        let members = self.state.members.iter();
-        let others = members.filter(|member| member.node != self.own.node);
-        let connected_voters = others.filter(|member| {
-            let link = self.common.links.find(member.node);
-            member.standing == state::Standing::Voter
-                && link.is_some_and(|link| link.is_connected())
-        });
-        connected_voters.map(|member| member.node)
+        let voters = self.state.members.voter_ids();
+        voters.filter(|node| *node != self.own.node && self.common.links.is_connected(*node))
     }
 
     /// The candidate with the most decided slots. The lowest id breaks a tie.

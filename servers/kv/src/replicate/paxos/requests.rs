@@ -8,33 +8,81 @@
 //! The *machine* is `paxos-core`'s state machine, whose `window().end` is the slot of the next
 //! batch. A client's replies go to its *outbox*. Requests are *deferred* while the members or the
 //! leader change, and while a write that spans several entries (`common.long`) is in progress.
+//!
+//! Both engines have the same status reports, so these use Raft's terms: slots count as entries,
+//! and the term combines the *epoch* (the number of the membership) with the ballot's round.
 
 use std::rc::Rc;
-use std::time::Instant as Clock;
+use std::time::{Duration, Instant as Clock};
 
+use paxos_core::multi::Role;
 use quorum::NodeId;
-use raft_core::{GroupId, Identity, LogIndex};
+use raft_core::{CatchingUp, GroupId, Identity, LogIndex, MemberProgress};
 
+use super::admin::identity;
 use super::batch::{AddError, BATCH_BYTES_MAX, Operations};
 use super::machine::{self, write_index};
+use super::state::{MemberInfo, Standing};
 use super::{Engine, VACANCY_TIME_MAX};
 use crate::base::outbox::{Outbox, ReplyHandle};
+use crate::base::protocol;
 use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
-use crate::replicate::info::RaftFacts;
-use crate::replicate::replica::{Outlook, Replica, Taken};
+use crate::replicate::engine::readiness::Conditions;
+use crate::replicate::info::{PeerFacts, RaftFacts};
+use crate::replicate::orders::{NO_SUCCESSOR, Order};
+use crate::replicate::replica::{Outlook, Replica, Taken, refuse};
 use crate::state::answer::{PendingRead, Reply};
-use crate::state::command::{Raft, Write};
+use crate::state::command::Write;
 use resp::Protocol;
-use resp::encode::Encoder;
 
 impl Engine {
     /// Defers a request. Its client retries after a turn has reported that there is room.
     fn defer(&mut self) -> Taken {
         self.has_deferred = true;
         Taken::NoRoom
+    }
+
+    /// The state of each other member. Only a leader includes their replication progress.
+    fn peers(&self) -> Vec<PeerFacts> {
+        let others = self.state.members.iter();
+        let others = others.filter(|member| member.node != self.own.node);
+        let peer = |member: &MemberInfo| PeerFacts {
+            is_voter: member.standing == Standing::Voter,
+            progress: self
+                .leadership
+                .and_then(|_| self.member_progress(member.node)),
+            ..self.common.peer_facts(member.node)
+        };
+        others.map(peer).collect()
+    }
+
+    /// Translates a member's latest reported progress into Raft's form, or returns `None` if it has
+    /// reported none. Fields without a counterpart in Paxos get placeholder values.
+    fn member_progress(&self, node: NodeId) -> Option<MemberProgress> {
+        let peer = self.peer_progress.get(&node)?;
+        let rank = self.state.members.rank_of(node)?;
+        let index = LogIndex::new(peer.decided);
+        let is_behind_journal =
+            self.machine.lagging().contains(rank) && !self.common.log.reaches(peer.decided);
+        let needs_snapshot = is_behind_journal || peer.epoch < self.state.members.epoch();
+        let snapshot = self.common.log.latest().last.index;
+        Some(MemberProgress {
+            matched: index,
+            next: index.next(),
+            room: 0,
+            catching_up: if needs_snapshot {
+                CatchingUp::Snapshot {
+                    index: snapshot,
+                    stored: 0,
+                }
+            } else {
+                CatchingUp::Replicating
+            },
+            contact: self.now(),
+        })
     }
 }
 
@@ -63,6 +111,17 @@ impl Replica for Engine {
             .collect()
     }
 
+    fn standings(&self) -> Vec<(Identity, String)> {
+        let name = |standing| match standing {
+            Standing::Voter => "Voter",
+            Standing::Newcomer | Standing::Learner => "Learner",
+        };
+        let members = self.state.members.iter();
+        members
+            .map(|member| (identity(member), name(member.standing).to_owned()))
+            .collect()
+    }
+
     fn applied(&self) -> LogIndex {
         write_index(self.applied, 0)
     }
@@ -83,7 +142,7 @@ impl Replica for Engine {
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        let refuse = |text: &str| outbox.reply(|out| Encoder::new(out, protocol).error(text));
+        let refuse = |text: &str| refuse(outbox, protocol, text);
         self.update_leadership();
         if self.is_in_transition() || self.common.long.is_busy() {
             return self.defer();
@@ -95,21 +154,18 @@ impl Replica for Engine {
         if let Some(trouble) = self.common.trouble.refuses(write, &self.common.storage)
             && (self.leadership.is_some() || is_stalled_without_leader)
         {
-            refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
-            return Taken::Yes;
+            return refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
         }
 
         let Some(leadership) = self.leadership else {
-            outbox.reply(|out| self.redirect(write.first_key(), out, protocol));
-            return Taken::Yes;
+            return self.redirect(write.first_key(), outbox, protocol);
         };
 
         // A transaction or a script has fixed its timestamp already. Other writes get the current
         // time.
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
         if let Some(objection) = self.objection(operation.change.version()) {
-            refuse(&objection);
-            return Taken::Yes;
+            return refuse(&objection);
         }
 
         match self.next_batch.add(&operation) {
@@ -118,13 +174,13 @@ impl Replica for Engine {
                 self.common
                     .pending
                     .push(self.write_id(leadership, number), reply_to, reply);
+                Taken::Yes
             }
-            Err(AddError::BatchFull) => return self.defer(),
+            Err(AddError::BatchFull) => self.defer(),
             Err(AddError::TooLarge) => refuse(&format!(
                 "ERR the write is too large: it may have at most {BATCH_BYTES_MAX} bytes"
             )),
         }
-        Taken::Yes
     }
 
     fn read(
@@ -139,8 +195,7 @@ impl Replica for Engine {
             return self.defer();
         }
         if self.leadership.is_none() {
-            outbox.reply(|out| self.redirect(key, out, protocol));
-            return Taken::Yes;
+            return self.redirect(key, outbox, protocol);
         }
 
         // The read must see every write that was accepted before it, even those not proposed yet.
@@ -211,23 +266,101 @@ impl Replica for Engine {
     }
 
     fn term_number(&self) -> u64 {
-        machine::term(&self.state.members, &self.machine)
+        machine::term_at(&self.state.members, self.machine.ballot())
     }
 
-    fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol) {
-        self.take_command(command, outbox, protocol);
+    fn take_order(&mut self, mut order: Order, reply_to: ReplyHandle) {
+        match &mut order {
+            Order::Change(request) => {
+                // Each membership change is followed by an election. A further change may wait for
+                // its result.
+                if self.leadership.is_none() && !self.is_in_transition() {
+                    return reply_to.refuse(&self.redirection(None));
+                }
+                if let Some(text) = self.objection_to(request) {
+                    return reply_to.refuse(&text);
+                }
+            }
+            Order::Transfer(target) => {
+                *target = target.or_else(|| self.best_successor());
+                let Some(to) = *target else {
+                    return reply_to.refuse(NO_SUCCESSOR);
+                };
+                if self.leadership.is_none() {
+                    return reply_to.refuse(&self.redirection(None));
+                }
+                if !self.state.members.is_voter(to) {
+                    return reply_to.refuse(&format!("ERR node {to} has no vote"));
+                }
+                if to == self.own.node {
+                    return reply_to.refuse(&format!("ERR node {to} leads already"));
+                }
+                self.hand_over_to(to);
+            }
+        }
+
+        self.orders.push(order, reply_to);
     }
 
     fn topology(&self) -> Topology {
-        self.describe_group()
+        let members = self.state.members.iter();
+        let nodes = members.filter_map(|member| self.common.node(member.node));
+        Topology {
+            group: self.group.value(),
+            own_id: self.common.settings.id,
+            leader: self.leader().map(NodeId::value),
+            last_leader: self
+                .machine
+                .leader()
+                .and_then(|leader| self.state.members.node_at(leader))
+                .map(NodeId::value),
+            term: self.term_number(),
+            nodes: nodes.collect(),
+        }
     }
 
     fn raft_facts(&self) -> RaftFacts {
-        self.describe_node()
+        let decided = self.machine.chosen().number();
+        RaftFacts {
+            protocol: protocol::Protocol::Paxos,
+            group: self.group.value(),
+            role: match self.machine.role() {
+                Role::Follower => "follower",
+                Role::Candidate => "candidate",
+                Role::Leader => "leader",
+            },
+            term: self.term_number(),
+            leader: self.leader().map(NodeId::value),
+            commit: decided,
+            applied: self.applied.number(),
+            last: self.machine.window().end.number(),
+            // While a disk write is in flight, the slots decided since it began are not stored.
+            durable: self
+                .common
+                .storing
+                .map_or(decided, |_| self.decided_before_write),
+            members: self.state.members.len(),
+            is_voter: self.is_voter(),
+            window_used: self.window_used,
+            window_len: self.common.log.window_bytes(),
+            peers: self.peers(),
+            ..self.common.raft_facts()
+        }
     }
 
     fn obstacle(&self) -> Option<String> {
-        self.find_obstacle()
+        let leader = self.leader();
+        let link = leader.and_then(|leader| self.common.links.find(leader));
+        self.common.readiness.obstacle(Conditions {
+            own: self.own.node,
+            is_member: self.state.members.find(self.own.node).is_some(),
+            leader,
+            silence: link
+                .and_then(|link| link.contact())
+                .or(Some(Duration::ZERO)),
+            trouble: self.common.storage_trouble(),
+            applied: self.applied(),
+        })
     }
 
     fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {
@@ -244,7 +377,10 @@ impl Replica for Engine {
     }
 
     fn peer_down(&mut self, peer: NodeId) {
-        self.handle_peer_down(peer);
+        if let Some(rank) = self.state.members.rank_of(peer) {
+            self.machine
+                .handle_peer_down(self.now(), rank, self.waivers.received);
+        }
     }
 
     fn report(&mut self, done: Done) -> anyhow::Result<()> {
@@ -254,7 +390,7 @@ impl Replica for Engine {
     fn deadline(&self) -> Option<Clock> {
         let timeout = self.machine.poll_timeout().max(self.timeouts_from());
         let machine = Some(self.common.watch.when(timeout));
-        let deadlines = [machine, self.common.deadline(), self.admin.deadline()];
+        let deadlines = [machine, self.common.deadline(), self.orders.deadline()];
         deadlines.into_iter().flatten().min()
     }
 
@@ -273,10 +409,8 @@ impl Replica for Engine {
     }
 
     fn give_up(&mut self) {
-        self.common
-            .pending
-            .give_up_from(write_index(paxos_core::multi::Slot::ZERO, 0));
-        self.admin.give_up();
+        self.common.pending.give_up_from(LogIndex::ZERO);
+        self.orders.give_up();
         self.reads.refuse("TRYAGAIN this node is ending");
     }
 
