@@ -117,9 +117,7 @@ async fn copy(
     let mut missing = BTreeSet::new();
     loop {
         // Ask before every step, because a node may become unreachable during the backup.
-        let nodes = node
-            .call(&[b"MESH.NODES"], |reply| reply.to_string())
-            .await?;
+        let nodes = node.ask(&["MESH.NODES"]).await?;
         ensure!(!nodes.starts_with('-'), "the node answers {nodes:?}");
         // Each line of the reply has a node's id first, and its state after the address.
         let is_away = |line: &&str| line.ends_with("unreachable") || line.ends_with("suspected");

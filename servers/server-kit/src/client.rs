@@ -159,6 +159,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.receive(read_reply).await
     }
 
+    /// As [`call`](Self::call), with the request and the reply as text. As in RESP, an error begins
+    /// with `-`, a status with `+` and an integer with `:`.
+    ///
+    /// # Errors
+    /// As for sending and receiving.
+    pub async fn ask(&mut self, words: &[&str]) -> Result<String, Lost> {
+        let args = Vec::from_iter(words.iter().map(|word| word.as_bytes()));
+        self.call(&args, |reply| reply.to_string()).await
+    }
+
     /// Discards the parsed input, and waits for more.
     async fn fill(&mut self) -> Result<(), Lost> {
         self.arrived.drain(..self.parsed);

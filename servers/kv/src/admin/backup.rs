@@ -18,7 +18,7 @@ use anyhow::{Context, anyhow, bail};
 use crc32fast::Hasher;
 use tokio::time::sleep;
 
-use super::cluster::shard::{Shard, call};
+use super::cluster::shard::Shard;
 use super::cluster::status::Status;
 use crate::base::endpoint::Endpoint;
 use crate::io::access::Access;
@@ -63,7 +63,7 @@ pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Re
 /// Whether the node's group is one shard of a cluster. Earlier releases answer with an error, which
 /// means no.
 async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
-    let status = call(node, &["SHARD", "STATUS"]).await?.parse();
+    let status = node.ask(&["SHARD", "STATUS"]).await?.parse();
     Ok(status.is_ok_and(|status: Status| status.identity.is_some()))
 }
 

@@ -215,9 +215,8 @@ impl Cluster {
 
     /// Sends a command to a node, and returns the reply as text.
     pub async fn ask(&self, index: usize, args: &[&str]) -> anyhow::Result<String> {
-        let args: Vec<_> = args.iter().map(|word| word.as_bytes()).collect();
         let mut connection = Connection::open(self.address(index)).await?;
-        Ok(connection.call(&args, |reply| reply.to_string()).await?)
+        Ok(connection.ask(args).await?)
     }
 
     /// Repeats a command until its reply satisfies a condition.

@@ -39,9 +39,7 @@ impl Subject {
         for _ in 0..VOTE_POLLS_MAX {
             let leader = group.leader().await?;
             let mut connection = Connection::open(group.addresses()[leader]).await?;
-            let status = connection
-                .call(&[b"RAFT.STATUS"], |reply| reply.to_string())
-                .await?;
+            let status = connection.ask(&["RAFT.STATUS"]).await?;
             let all_vote = status.matches(" Voter ").count() == NODES;
             let has_applied_all = |view: &Option<View>| {
                 view.as_ref()

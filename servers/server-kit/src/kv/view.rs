@@ -26,8 +26,7 @@ impl View {
     /// The node does not answer, or its reply has no Raft state.
     pub async fn of(address: SocketAddr) -> Result<Self, Lost> {
         let mut connection = Connection::open(address).await?;
-        let view = connection.call(&[b"INFO", b"raft"], |reply| Self::parse(&reply.to_string()));
-        view.await?
+        Self::parse(&connection.ask(&["INFO", "raft"]).await?)
             .ok_or_else(|| Lost(format!("{address} does not tell its Raft state")))
     }
 

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
 
-use super::shard::call;
 use super::{Cluster, Survey, list};
 use crate::admin::overview;
 
@@ -67,7 +66,7 @@ impl Cluster<'_> {
                 "shard {number}: transferring leadership from {leader} to {address}"
             ));
             let (mut connection, _) = self.shard(*number)?.leader().await?;
-            let reply = call(&mut connection, &["RAFT.TRANSFER_LEADER", id]).await?;
+            let reply = connection.ask(&["RAFT.TRANSFER_LEADER", id]).await?;
             ensure!(
                 reply == "+OK",
                 "shard {number} answers {reply}: repeat the command"

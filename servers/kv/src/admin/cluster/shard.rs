@@ -115,7 +115,7 @@ impl Shard {
         if status.state == State::Serving {
             // A deposed leader may not know it yet. It answers a read only after a majority has
             // confirmed its leadership, so the status after the read is up to date.
-            let reply = call(&mut connection, &["DBSIZE"]).await?;
+            let reply = connection.ask(&["DBSIZE"]).await?;
             // `:` marks an integer reply.
             ensure!(reply.starts_with(':'), "{member} answers {reply}");
             status = self.leader_status(member, &mut connection).await?;
@@ -129,8 +129,9 @@ impl Shard {
         member: &Endpoint,
         connection: &mut Connection,
     ) -> anyhow::Result<Status> {
-        let text = call(connection, &["SHARD", "STATUS"]).await;
+        let text = connection.ask(&["SHARD", "STATUS"]).await;
         let status: Status = text
+            .map_err(anyhow::Error::from)
             .and_then(|text| text.parse())
             .with_context(|| member.clone())?;
         ensure!(status.leads, "{member} is not the leader");
@@ -162,7 +163,7 @@ impl Shard {
         let start = Instant::now();
         loop {
             let (mut leader, _) = self.leader().await?;
-            let reason = match call(&mut leader, words).await {
+            let reason = match leader.ask(words).await {
                 Ok(reply) => match reply.strip_prefix('-') {
                     None => return Ok(()),
                     Some(error) if TRANSIENT.iter().any(|code| error.starts_with(code)) => {
@@ -184,14 +185,4 @@ impl Shard {
             sleep(POLL_INTERVAL).await;
         }
     }
-}
-
-/// Sends a request, and returns its reply as text. As in RESP, an error begins with `-`, a status
-/// with `+` and an integer with `:`.
-///
-/// # Errors
-/// The connection broke.
-pub async fn call(connection: &mut Connection, words: &[&str]) -> anyhow::Result<String> {
-    let words = Vec::from_iter(words.iter().map(|word| word.as_bytes()));
-    Ok(connection.call(&words, |reply| reply.to_string()).await?)
 }

@@ -101,11 +101,8 @@ pub async fn read_back(
     mut progress: impl FnMut(usize),
 ) -> Result<Findings, Lost> {
     let mut connection = Connection::open(address).await?;
-    if mode == ReadMode::Local {
-        let is_ok = |reply: &Reply<'_>| *reply == Reply::Simple(b"OK");
-        if !connection.call(&[b"READONLY"], is_ok).await? {
-            return Err(Lost("READONLY was refused".into()));
-        }
+    if mode == ReadMode::Local && connection.ask(&["READONLY"]).await? != "+OK" {
+        return Err(Lost("READONLY was refused".into()));
     }
 
     let mut findings = Findings::default();

@@ -11,7 +11,6 @@ use anyhow::{Context, bail, ensure};
 use loopback::Wait;
 
 use crate::admin::cluster::backup::check_partition;
-use crate::admin::cluster::shard::call;
 use crate::admin::cluster::slots::SlotSet;
 use crate::admin::cluster::status::Status;
 use crate::io::client::Connection;
@@ -54,7 +53,7 @@ async fn observe(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<Ve
         // Read the keys before the status, because a leader that has answered a read is up to date.
         let mut redirects = Vec::new();
         for key in keys {
-            let reply = call(connection, &["EXISTS", key]).await?;
+            let reply = connection.ask(&["EXISTS", key]).await?;
             redirects.push(match Vec::from_iter(reply.split(' '))[..] {
                 ["-MOVED", _, address] => Some(address.parse()?),
                 [":0" | ":1"] => None,
@@ -64,9 +63,9 @@ async fn observe(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<Ve
 
         // `SHARD SIZES` lists the slots that hold keys. They can be compared with the owned slots
         // only if those did not change meanwhile, so read the status before and after.
-        let status: Status = call(connection, &["SHARD", "STATUS"]).await?.parse()?;
-        let sizes = call(connection, &["SHARD", "SIZES"]).await?;
-        let after: Status = call(connection, &["SHARD", "STATUS"]).await?.parse()?;
+        let status: Status = connection.ask(&["SHARD", "STATUS"]).await?.parse()?;
+        let sizes = connection.ask(&["SHARD", "SIZES"]).await?;
+        let after: Status = connection.ask(&["SHARD", "STATUS"]).await?.parse()?;
         ensure!(status.slots == after.slots, "slots still move at {address}");
 
         // The reply has three numbers for each slot with keys. The first is the slot.

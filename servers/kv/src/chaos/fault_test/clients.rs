@@ -302,7 +302,7 @@ impl Clients {
         let mut connection = Connection::open(self.nodes[follower]).await.ok()?;
 
         let asking = async {
-            connection.call(&[b"READONLY"], |_| ()).await.ok()?;
+            connection.ask(&["READONLY"]).await.ok()?;
             Some(ask(&mut connection, operation).await)
         };
         let Outcome::Executed(answers) = timeout(REQUEST_TIMEOUT, asking).await.ok()?? else {

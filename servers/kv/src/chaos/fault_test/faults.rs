@@ -20,7 +20,6 @@ use tokio::time::{sleep, timeout};
 use super::clients::Clients;
 use super::network::{LinkFault, Network, OTHER_SHARDS};
 use super::shards::home_key;
-use crate::admin::cluster::shard::call;
 use crate::base::watch::wall_clock;
 use crate::chaos::demo::catch_up;
 use crate::chaos::demo::group::{CommandFailed, Group, WAIT_TIME_MAX};
@@ -265,7 +264,7 @@ impl<'a> Faults<'a> {
         let address = self.group.nodes()[index].address;
         let asking = async {
             let mut connection = Connection::open(address).await.ok()?;
-            let reply = call(&mut connection, words).await.ok()?;
+            let reply = connection.ask(words).await.ok()?;
             Some(reply.trim_start_matches(['+', '-', ':']).into())
         };
         timeout(OPERATOR_TIMEOUT, asking).await.ok()?

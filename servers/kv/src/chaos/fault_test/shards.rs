@@ -29,7 +29,7 @@ use tokio::time::{sleep, timeout};
 
 use super::audit::audit;
 use super::clients::Clients;
-use crate::admin::cluster::shard::{Shard, call};
+use crate::admin::cluster::shard::Shard;
 use crate::admin::cluster::slots::SlotSet;
 use crate::chaos::demo::group::{Group, NODES};
 use crate::chaos::groups;
@@ -146,17 +146,9 @@ impl Shards {
             .map(slot_of)
             .collect();
         if !slots.is_empty() {
-            call(
-                &mut leader,
-                &[
-                    "SHARD",
-                    "MOVE",
-                    &(target + 1).to_string(),
-                    &slots.to_string(),
-                    "0",
-                ],
-            )
-            .await?;
+            let target = (target + 1).to_string();
+            let slots = slots.to_string();
+            leader.ask(&["SHARD", "MOVE", &target, &slots, "0"]).await?;
         }
         Ok(())
     }
