@@ -113,14 +113,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// The connection failed, or the reply timed out or was malformed.
     pub async fn receive<T>(
         &mut self,
-        read_reply: impl FnOnce(&Reply<'_>) -> T,
+        mut read_reply: impl FnMut(&Reply<'_>) -> T,
     ) -> Result<T, Lost> {
         loop {
-            let unparsed = self.arrived.get(self.parsed..).unwrap_or_default();
-            let parsed = reply::parse(unparsed).map_err(|error| Lost(error.to_string()))?;
-            if let Some((reply, len)) = parsed {
-                let result = read_reply(&reply);
-                self.parsed += len;
+            if let Some(result) = self.receive_arrived(&mut read_reply)? {
                 return Ok(result);
             }
             self.fill().await?;
@@ -152,7 +148,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub async fn call<T>(
         &mut self,
         args: &[&[u8]],
-        read_reply: impl FnOnce(&Reply<'_>) -> T,
+        read_reply: impl FnMut(&Reply<'_>) -> T,
     ) -> Result<T, Lost> {
         self.push(args.iter().copied());
         self.send().await?;

@@ -171,7 +171,7 @@ impl Side {
     async fn receive<T>(
         &self,
         (node, connection): (&Endpoint, &mut Connection),
-        handle: impl FnOnce(&Reply<'_>) -> T,
+        mut handle: impl FnMut(&Reply<'_>) -> T,
     ) -> Result<T> {
         let received =
             connection.receive(|reply| self.check_error(node, reply).map(|()| handle(reply)));
@@ -184,7 +184,7 @@ impl Side {
         &self,
         (node, connection): (&Endpoint, &mut Connection),
         words: &[&[u8]],
-        handle: impl FnOnce(&Reply<'_>) -> T,
+        mut handle: impl FnMut(&Reply<'_>) -> T,
     ) -> Result<T> {
         connection.push(words.iter().copied());
         let sent = connection.send().await;
@@ -398,7 +398,7 @@ impl Client {
         &mut self,
         master: usize,
         words: &[&[u8]],
-        handle: impl FnOnce(&Reply<'_>) -> T,
+        handle: impl FnMut(&Reply<'_>) -> T,
     ) -> Result<T> {
         let link = (&self.map.masters[master], &mut self.connections[master]);
         self.runtime.block_on(self.side.call(link, words, handle))
