@@ -122,12 +122,8 @@ async fn start(
     protocol: Protocol,
     screen: &Screen,
 ) -> anyhow::Result<(Vec<Network>, Option<Shards>)> {
-    let mut networks = Vec::new();
-    for group in &mut *groups {
-        let (network, addresses) = Network::between(&group.peer_addresses())?;
-        group.announce(&addresses);
-        networks.push(network);
-    }
+    let networks = groups.iter_mut().map(Group::add_network);
+    let networks = networks.collect::<Result<_, _>>()?;
 
     groups::bootstrap(groups, protocol).await?;
     if groups.len() == 1 {

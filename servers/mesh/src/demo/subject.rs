@@ -30,8 +30,7 @@ impl Subject {
 
     pub(super) async fn kv(program: &Path) -> anyhow::Result<Self> {
         let mut group = Group::prepare(std::path::absolute(program)?)?;
-        let (network, addresses) = Network::between(&group.peer_addresses())?;
-        group.announce(&addresses);
+        let network = group.add_network()?;
         group.bootstrap("raft").await?;
 
         // A node that joins becomes a voter a little later. Wait for that, or the two nodes could

@@ -17,6 +17,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::network::Network;
 use super::view::View;
 
 /// How many nodes there are.
@@ -105,18 +106,18 @@ impl Group {
         self.nodes.iter().map(|node| node.address).collect()
     }
 
-    /// Where the nodes listen for each other, by id.
-    pub fn peer_addresses(&self) -> Vec<(u64, SocketAddr)> {
-        let nodes = self.nodes.iter();
-        nodes.map(|node| (node.id, node.peer_address)).collect()
-    }
-
-    /// Sets the addresses that the nodes announce to each other. Call it before the group is
+    /// Makes the nodes reach each other through a new [`Network`]. Call it before the group is
     /// bootstrapped.
-    pub fn announce(&mut self, addresses: &[SocketAddr]) {
+    ///
+    /// # Errors
+    /// No local port is free.
+    pub fn add_network(&mut self) -> io::Result<Network> {
+        let nodes = self.nodes.iter().map(|node| (node.id, node.peer_address));
+        let (network, addresses) = Network::between(&Vec::from_iter(nodes))?;
         for (node, address) in self.nodes.iter_mut().zip(addresses) {
-            node.announced = Some(*address);
+            node.announced = Some(address);
         }
+        Ok(network)
     }
 
     /// Bootstraps the group on the first node, and joins the others one by one. The protocol is
