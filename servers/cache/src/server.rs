@@ -141,10 +141,10 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
     process::block_on(async {
         // Without a handler, SIGHUP would end the node.
         process::on_hangup(|| tracing::info!("SIGHUP: there is nothing to read again"))?;
-        let termination = process::termination()?;
+        let mut signals = process::Signals::new()?;
         tokio::select! {
             ended = run(options, listen, seed, nodes) => ended,
-            () = termination => Ok(()),
+            _ = signals.next() => Ok(()),
             () = input_ends(), if options.exit_with_stdin => Ok(()),
         }
     })

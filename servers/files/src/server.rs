@@ -401,7 +401,7 @@ fn connections_max() -> anyhow::Result<usize> {
 
 /// Runs a server until it gets a signal, has been drained, or fails.
 pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
-    let termination = process::termination()?;
+    let mut signals = process::Signals::new()?;
     // With a handler for SIGXFSZ, exceeding the file size limit fails one write instead of killing
     // the process.
     let _too_large = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
@@ -462,7 +462,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         failure = node.failure() => Err(failure),
         failure = rescue::run(&node, contacts.own) => Err(failure),
         failure = split::run(&node) => Err(failure),
-        () = termination => Ok(()),
+        _ = signals.next() => Ok(()),
     };
 
     // Tell all connections to close. After an orderly stop, let their requests finish first.

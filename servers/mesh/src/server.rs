@@ -216,7 +216,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         .as_deref()
         .map(Password::read)
         .transpose()?;
-    let termination = process::termination()?;
+    let mut signals = process::Signals::new()?;
 
     let clients_max = clients_max(options.max_clients);
     let client_port = Port::open(options.listen, "clients", clients_max, TOO_MANY_CLIENTS).await?;
@@ -287,7 +287,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         failed = server.tick() => failed,
         failed = serving => failed,
         failed = peers::accept(&server, peer_port) => failed,
-        () = termination => server.close(),
+        _ = signals.next() => server.close(),
     }
 }
 

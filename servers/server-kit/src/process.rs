@@ -4,7 +4,7 @@ use std::io;
 use std::process::ExitCode;
 
 use tokio::runtime::Builder;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::LocalSet;
 
 /// Runs `work` on a `LocalSet`, in a new runtime with one thread.
@@ -37,19 +37,31 @@ pub fn on_input_closed(action: impl FnOnce() + Send + 'static) {
     });
 }
 
-/// Catches SIGTERM and SIGINT from now on. The future completes when one of them has arrived.
-///
-/// # Errors
-/// A handler cannot be installed.
-pub fn termination() -> io::Result<impl Future<Output = ()>> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    Ok(async move {
+/// The signals that ask the process to shut down: SIGTERM and SIGINT.
+pub struct Signals {
+    terminate: Signal,
+    interrupt: Signal,
+}
+
+impl Signals {
+    /// Installs the signal handlers, so that these signals no longer kill the process.
+    ///
+    /// # Errors
+    /// A handler cannot be installed.
+    pub fn new() -> io::Result<Self> {
+        Ok(Self {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+        })
+    }
+
+    /// Waits for the next signal, and returns its name.
+    pub async fn next(&mut self) -> &'static str {
         tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
+            _ = self.terminate.recv() => "SIGTERM",
+            _ = self.interrupt.recv() => "SIGINT",
         }
-    })
+    }
 }
 
 /// Makes SIGHUP call `reload` instead of ending the process. Call it inside a tokio runtime.

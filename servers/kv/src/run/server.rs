@@ -18,7 +18,7 @@ use node_io::peer::Stop;
 use node_io::peer::tokio::Listener;
 use node_io::tls::Tls;
 use quorum::NodeId;
-use server_kit::process::on_hangup;
+use server_kit::process::{Signals, on_hangup};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
@@ -40,7 +40,6 @@ use crate::replicate::setup::{self, Joining};
 use crate::run::node::network::Network;
 use crate::run::node::{Node, incoming};
 use crate::run::routing::Routing;
-use crate::run::shutdown::Signals;
 use crate::run::{connection, http, shard, shutdown};
 
 /// The file descriptors that are reserved for accepted peer connections. `node-io` keeps handshakes
@@ -110,7 +109,7 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
                 storage.close();
                 drop(peers);
             }) => closed,
-            () = signals.exit_at_next() => Ok(()),
+            () = shutdown::exit_at_next(&mut signals) => Ok(()),
         }
     };
     runtime.block_on(closing)?;
@@ -160,7 +159,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let clients = ports.serve(&node, options.access())?;
 
     // The handlers are installed only now, so that a signal still kills a slow startup.
-    let mut signals = Signals::new()?;
+    let mut signals = shutdown::catch_signals()?;
     let (stop_accepting, stopped_accepting) = oneshot::channel::<()>();
     // The engine runs as a separate task, so that waking it does not poll the signals.
     let engine_task = spawn_local(run_engine(
@@ -197,7 +196,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     tokio::select! {
         ended = engine_task => ended?,
         () = shutdown::drain(&node) => {}
-        () = signals.exit_at_next() => {}
+        () = shutdown::exit_at_next(&mut signals) => {}
     }
     Ok((node, signals))
 }

@@ -12,7 +12,8 @@
 use core::time::Duration;
 use std::process::exit;
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use server_kit::process::Signals;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
@@ -27,41 +28,22 @@ const HANDOVER_TIME_MAX: Duration = Duration::from_secs(2);
 /// How often the shutdown checks its progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The signals that ask the process to shut down.
-pub struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
+/// Installs the signal handlers, so that these signals no longer kill the process.
+///
+/// # Errors
+/// The operating system's error.
+pub fn catch_signals() -> std::io::Result<Signals> {
+    // With `SIGXFSZ` handled, a write beyond the file size limit fails as on a full disk, and does
+    // not kill the process.
+    let _ = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
+    Signals::new()
 }
 
-impl Signals {
-    /// Installs the signal handlers, so that these signals no longer kill the process.
-    ///
-    /// # Errors
-    /// The operating system's error.
-    pub fn new() -> std::io::Result<Self> {
-        // With `SIGXFSZ` handled, a write beyond the file size limit fails as on a full disk, and
-        // does not kill the process.
-        let _ = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
-        Ok(Self {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-        })
-    }
-
-    /// Waits for the next signal, and returns its name.
-    pub async fn next(&mut self) -> &'static str {
-        tokio::select! {
-            _ = self.terminate.recv() => "SIGTERM",
-            _ = self.interrupt.recv() => "SIGINT",
-        }
-    }
-
-    /// Exits the process at the next signal.
-    pub async fn exit_at_next(&mut self) {
-        let name = self.next().await;
-        warn!("{name} again: ending at once");
-        exit(1);
-    }
+/// Exits the process at the next signal.
+pub async fn exit_at_next(signals: &mut Signals) {
+    let name = signals.next().await;
+    warn!("{name} again: ending at once");
+    exit(1);
 }
 
 /// Answers the pending requests, and then transfers leadership. Another task must keep running the
