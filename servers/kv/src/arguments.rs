@@ -19,7 +19,7 @@ use kv::base::protocol::Protocol;
 use kv::base::tls::{self, Files};
 use kv::chaos;
 use kv::io::access::Access;
-use kv::io::settings::{Settings, Timing};
+use kv::io::settings::{Changes, Settings, Timing};
 use server_kit::completions::Completions;
 use server_kit::health::Outage;
 use server_kit::parse::{self, MIB};
@@ -77,7 +77,10 @@ pub(crate) enum Command {
         #[arg(long, value_name = "SIZE", value_parser = kv::base::memory::parse_size)]
         max_memory: Option<usize>,
         #[command(flatten)]
-        new_addresses: NewAddresses,
+        changes: Changes,
+        /// Another node's new peer address. Repeat it for each peer if all have moved at once.
+        #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_member)]
+        peer: Vec<(u64, Endpoint)>,
         #[command(flatten)]
         secret: Secret,
         #[command(flatten)]
@@ -287,26 +290,6 @@ pub(crate) struct NewNode {
     peer_announce: Option<Endpoint>,
     #[command(flatten)]
     pub(crate) tls_options: TlsOptions,
-}
-
-/// New addresses of a node. They are stored, so they have to be given only once.
-#[derive(Debug, Args)]
-pub(crate) struct NewAddresses {
-    /// Listen for clients at this address from now on.
-    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
-    pub(crate) listen: Option<SocketAddr>,
-    /// Listen for peers at this address from now on.
-    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
-    pub(crate) peer_listen: Option<SocketAddr>,
-    /// Advertise this address to clients from now on.
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) announce: Option<Endpoint>,
-    /// Advertise this address to peers from now on.
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) peer_announce: Option<Endpoint>,
-    /// Another node's new peer address. Repeat it for each peer if all have moved at once.
-    #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_member)]
-    pub(crate) peer: Vec<(u64, Endpoint)>,
 }
 
 impl NewNode {

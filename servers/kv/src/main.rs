@@ -17,7 +17,7 @@ use clap::Parser;
 use kv::admin::{backup, overview, recover, restore};
 use kv::io::access::Access;
 use kv::io::ok_to_stop;
-use kv::io::settings::{Changes, Timing};
+use kv::io::settings::Timing;
 use kv::{chaos, replicate::setup, run::server, state::archive};
 use tokio::runtime::Runtime;
 use tracing_subscriber::EnvFilter;
@@ -95,22 +95,18 @@ fn run(command: Command) -> anyhow::Result<bool> {
             lease_drift,
             election_timeout,
             max_memory,
-            new_addresses,
+            changes,
+            peer,
             secret,
             tls_options,
             forward,
             sentinel_name,
             exit_with_stdin,
-        } => server::serve(&server::Options {
+        } => server::serve(server::Options {
             directory: dir,
             window_len: window,
-            changes: Changes {
-                listen: new_addresses.listen,
-                peer_listen: new_addresses.peer_listen,
-                announce: new_addresses.announce,
-                peer_announce: new_addresses.peer_announce,
-            },
-            peers: new_addresses.peer,
+            changes,
+            peers: peer,
             password: secret.read()?,
             protection: tls_options.protection(),
             timing: Timing {

@@ -22,6 +22,7 @@ use anyhow::bail;
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::Config;
+use server_kit::parse;
 
 use crate::base::endpoint::Endpoint;
 use crate::base::protection::Protection;
@@ -55,15 +56,19 @@ pub struct Settings {
 }
 
 /// Changes to a node's addresses. A field that is `None` keeps its stored value.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Debug, Default, PartialEq, clap::Args)]
 pub struct Changes {
-    /// The new address on which to listen for clients.
+    /// Listen for clients at this address from now on.
+    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
     pub listen: Option<SocketAddr>,
-    /// The new address on which to listen for other nodes.
+    /// Listen for peers at this address from now on.
+    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
     pub peer_listen: Option<SocketAddr>,
-    /// The new address to announce to clients.
+    /// Advertise this address to clients from now on.
+    #[arg(long, value_name = "HOST:PORT")]
     pub announce: Option<Endpoint>,
-    /// The new address to announce to other nodes.
+    /// Advertise this address to peers from now on.
+    #[arg(long, value_name = "HOST:PORT")]
     pub peer_announce: Option<Endpoint>,
 }
 

@@ -53,7 +53,7 @@ const OTHERS_MAX: usize = PEERS_MAX + MEMBERS_MAX + NON_MEMBERS_MAX + http::CONN
 const REMOVAL_GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// How to run a node.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Options {
     /// The node's data directory.
     pub directory: PathBuf,
@@ -85,13 +85,12 @@ pub struct Options {
 ///
 /// # Errors
 /// One line that says why the node cannot start, or cannot go on.
-pub fn serve(options: &Options) -> anyhow::Result<()> {
+pub fn serve(options: Options) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let local = LocalSet::new();
     // The main future is polled whenever any task is, so it only waits for a task of its own.
-    let options = options.clone();
     let running = local.spawn_local(async move { run(&options).await });
     let ended = local.block_on(&runtime, running);
     let (node, mut signals) = ended.unwrap_or_else(|panic| resume_unwind(panic.into_panic()))?;
