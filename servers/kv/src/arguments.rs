@@ -1,6 +1,6 @@
 //! The command line of `kv`. It belongs to the program, not to the library.
 //!
-//! `main.rs` parses [`Arguments`] and runs the chosen command. The doc comments of the types that
+//! `main.rs` parses a [`Command`] and runs it. The doc comments of the types that
 //! derive clap's traits become the help text, so notes on the source are ordinary comments there.
 
 mod cluster;
@@ -9,13 +9,13 @@ mod import;
 use core::net::SocketAddr;
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser};
 use clocks::Duration;
 use kv::admin::recover::Consent;
 use kv::admin::restore::{Plan, Target, parse_group, parse_member};
 use kv::base::endpoint::Endpoint;
 use kv::base::protection::{Password, Protection, Trust};
-use kv::base::protocol::Protocol;
+use kv::base::protocol::ProtocolOption;
 use kv::base::tls::{self, Files};
 use kv::chaos;
 use kv::io::access::Access;
@@ -27,14 +27,8 @@ use server_kit::parse::{self, MIB};
 pub(crate) use import::source::hide_urls;
 
 /// A replicated key-value server that speaks the Redis protocol.
-#[derive(Debug, Parser)]
+#[derive(Parser)]
 #[command(version = server_kit::VERSION.as_str())]
-pub(crate) struct Arguments {
-    #[command(subcommand)]
-    pub(crate) command: Command,
-}
-
-#[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Bootstrap a group: create the data directory of its first node.
     Init {
@@ -177,12 +171,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Start three nodes, write to them while their leaders are killed, and check that nothing is lost.
-    Demo {
-        #[command(flatten)]
-        protocol_option: ProtocolOption,
-        #[command(flatten)]
-        options: chaos::demo::Options,
-    },
+    Demo(chaos::demo::Options),
     /// Run a Jepsen-style test: inject faults under load, and check the history for linearizability.
     ///
     /// Starts three nodes on loopback, in a temporary directory. Each round injects two faults and
@@ -190,18 +179,13 @@ pub(crate) enum Command {
     /// and exits with 1. The seed fixes faults and requests but not their timing, so the same seed
     /// gives a similar run.
     #[command(visible_alias = "chaos")]
-    Storm {
-        #[command(flatten)]
-        protocol_option: ProtocolOption,
-        #[command(flatten)]
-        options: chaos::fault_test::Options,
-    },
+    Storm(chaos::fault_test::Options),
     /// Print a completion script for a shell.
     Completions(Completions),
 }
 
 /// A group as its clients reach it.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct Member {
     /// The client address of any member.
     #[arg(long, value_name = "ADDRESS")]
@@ -225,14 +209,6 @@ impl Member {
             trust: trust(self.insecure),
         })
     }
-}
-
-// The choice between Raft and Paxos.
-#[derive(Debug, Args)]
-pub(crate) struct ProtocolOption {
-    /// The consensus protocol.
-    #[arg(long, value_name = "raft|paxos", default_value = "raft", value_parser = protocol)]
-    pub(crate) protocol: Protocol,
 }
 
 /// Checks a name for Sentinel clients. It must be one word, because they split `+switch-master` at
@@ -263,12 +239,8 @@ fn window(text: &str) -> Result<usize, String> {
         .ok_or_else(|| "it has to be from 4 to 2048 MiB".into())
 }
 
-fn protocol(name: &str) -> Result<Protocol, String> {
-    Protocol::find(name).ok_or_else(|| "it has to be raft or paxos".into())
-}
-
 // The data directory, id and addresses of a new node.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct NewNode {
     /// The data directory; it must not exist or be empty.
     #[arg(long, value_name = "DIRECTORY")]
@@ -326,7 +298,7 @@ impl NewNode {
 }
 
 // The TLS options of a node.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct TlsOptions {
     /// The certificate of this node, in PEM: it names node-ID.kv and the addresses that clients use.
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
@@ -385,7 +357,7 @@ fn trust(insecure: bool) -> Trust {
 }
 
 // The password option.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct Secret {
     /// A file whose first line is the password that clients have to give.
     #[arg(long, value_name = "FILE")]
@@ -403,5 +375,5 @@ impl Secret {
 
 #[test]
 fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("kv");
+    command_lines::check::<Command>("kv");
 }

@@ -12,7 +12,7 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use arguments::{Arguments, Command};
+use arguments::Command;
 use clap::Parser;
 use kv::admin::{backup, overview, recover, restore};
 use kv::io::access::Access;
@@ -25,8 +25,8 @@ use tracing_subscriber::EnvFilter;
 fn main() -> ExitCode {
     // Exit quietly when stdout is closed, as by `kv status | head`.
     proof_kit::pipe::end_with_reader();
-    let arguments = Arguments::try_parse().unwrap_or_else(|error| exit_with_usage(&error));
-    if matches!(arguments.command, Command::Serve { .. }) {
+    let command = Command::try_parse().unwrap_or_else(|error| exit_with_usage(&error));
+    if matches!(command, Command::Serve { .. }) {
         // This may re-execute the process, so it comes before any other work.
         kv::base::allocator::pin_thresholds();
     }
@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         .log_internal_errors(false)
         .init();
 
-    match run(arguments.command) {
+    match run(command) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -157,7 +157,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;
             eprintln!("{keys} keys");
         }
-        Command::Completions(completions) => completions.print::<Arguments>()?,
+        Command::Completions(completions) => completions.print::<Command>()?,
         Command::Import(import) => import.run()?,
         // Print before the runtime ends, which waits for any name lookup that has timed out.
         Command::Status { member } => block_on(async {
@@ -172,17 +172,10 @@ fn run(command: Command) -> anyhow::Result<bool> {
             println!("node {id} may be stopped");
         }
         Command::Cluster(command) => block_on(command.run())?,
-        Command::Demo {
-            protocol_option,
-            options,
-        } => return block_on(chaos::demo::run(protocol_option.protocol, &options)),
-        Command::Storm {
-            protocol_option,
-            options,
-        } => {
+        Command::Demo(options) => return block_on(chaos::demo::run(&options)),
+        Command::Storm(options) => {
             let runtime = Runtime::new()?;
-            let report =
-                runtime.block_on(chaos::fault_test::run(protocol_option.protocol, &options));
+            let report = runtime.block_on(chaos::fault_test::run(&options));
             // After a violation or an interruption, do not wait for checks that are still running.
             runtime.shutdown_background();
             let report = report?;

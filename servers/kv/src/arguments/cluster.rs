@@ -16,7 +16,7 @@ use kv::chaos::demo;
 
 use super::{Member, NewNode, ProtocolOption, consent};
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(crate) enum Command {
     /// Make a running group, with its data, the first shard of a new cluster.
     ///
@@ -125,12 +125,7 @@ pub(crate) enum Command {
         accept_data_loss: bool,
     },
     /// Start three shards, add a fourth under load while leaders are killed, and read everything back.
-    Demo {
-        #[command(flatten)]
-        protocol_option: ProtocolOption,
-        #[command(flatten)]
-        options: demo::cluster::Options,
-    },
+    Demo(demo::cluster::Options),
 }
 
 fn report(line: &str) {
@@ -198,11 +193,8 @@ impl Command {
                 let mut cluster = connect(&member).await?;
                 cluster.adopt(to, &lost, consent(accept_data_loss)).await
             }
-            Self::Demo {
-                protocol_option,
-                options,
-            } => {
-                let summary = demo::cluster::run(protocol_option.protocol, &options).await?;
+            Self::Demo(options) => {
+                let summary = demo::cluster::run(&options).await?;
                 println!("\n{summary}");
                 ensure!(
                     summary.is_flawless(),

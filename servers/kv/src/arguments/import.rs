@@ -28,7 +28,7 @@ const BUNDLES: [&str; 3] = [
     "/etc/ssl/cert.pem",
 ];
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct Import {
     /// The source: a Redis or Valkey master, or any node of a cluster. It may be a `redis://` URL,
     /// or `rediss://` for TLS.

@@ -35,3 +35,15 @@ impl AsRef<str> for Protocol {
         self.name()
     }
 }
+
+/// The option `--protocol`.
+#[derive(Clone, clap::Args)]
+pub struct ProtocolOption {
+    /// The consensus protocol.
+    #[arg(long, value_name = "raft|paxos", default_value = "raft", value_parser = parse)]
+    pub protocol: Protocol,
+}
+
+fn parse(name: &str) -> Result<Protocol, &'static str> {
+    Protocol::find(name).ok_or("it has to be raft or paxos")
+}

@@ -33,7 +33,7 @@ use anyhow::{Context, bail};
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
-use crate::base::protocol::Protocol;
+use crate::base::protocol::ProtocolOption;
 use group::{Group, NODES, Node, WAIT_TIME_MAX};
 use input::Input;
 use ledger::Kill;
@@ -62,8 +62,10 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(5);
 const READ_BACK_TRIES: usize = 5;
 
 /// The options of the demo.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Options {
+    #[command(flatten)]
+    consensus: ProtocolOption,
     /// Write the lines of this file instead of those of the Markdown files below the current directory.
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
@@ -90,13 +92,13 @@ pub struct Options {
 /// # Errors
 /// The demo could not run: there was no input, no process or no leader, or it was interrupted. All
 /// processes that it started have ended, and their data is removed.
-pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<bool> {
+pub async fn run(options: &Options) -> anyhow::Result<bool> {
     let input = match &options.input {
         Some(path) => Input::from_file(path)?,
         None => Input::from_texts(&std::env::current_dir()?),
     };
     let summary = super::groups::with(1, async |groups| {
-        demonstrate(protocol, options, input, &mut groups[0]).await
+        demonstrate(options, input, &mut groups[0]).await
     })
     .await?;
     println!("\n{summary}");
@@ -105,7 +107,6 @@ pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<bool> 
 
 /// Starts the group, writes to it while killing its leaders, and reads everything back.
 async fn demonstrate(
-    protocol: Protocol,
     options: &Options,
     input: Input,
     group: &mut Group,
@@ -116,7 +117,7 @@ async fn demonstrate(
         grouped(input.lines_len()),
         input.files_len()
     ));
-    group.bootstrap(protocol).await?;
+    group.bootstrap(options.consensus.protocol).await?;
     screen.say("three processes agree on a leader");
 
     let rate = Some(options.rate).filter(|rate| *rate > 0);

@@ -35,7 +35,7 @@ use proof_kit::Random;
 use proof_kit::random::Stream;
 use tokio::time::timeout;
 
-use crate::base::protocol::Protocol;
+use crate::base::protocol::ProtocolOption;
 use crate::base::watch::wall_clock;
 use crate::chaos::demo::group::{Group, NODES};
 use crate::chaos::demo::screen::Screen;
@@ -52,8 +52,10 @@ use shards::Shards;
 const FINAL_READS_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// The options of a run.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, clap::Args)]
 pub struct Options {
+    #[command(flatten)]
+    consensus: ProtocolOption,
     /// How long to inject faults.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
@@ -89,7 +91,6 @@ fn seed_from_clock() -> u64 {
 
 /// The outcome of a run.
 pub struct Report {
-    protocol: Protocol,
     options: Options,
     /// The clients' statistics, and the violation if there is one.
     tally: Tally,
@@ -106,12 +107,9 @@ pub struct Report {
 /// # Errors
 /// The group did not start or did not recover, or the run was interrupted. All processes have
 /// ended, and their data is removed.
-pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<Report> {
+pub async fn run(options: &Options) -> anyhow::Result<Report> {
     let count = options.shards.map_or(1, usize::from);
-    let report = groups::with(count, async |groups| {
-        run_on(protocol, options, groups).await
-    })
-    .await;
+    let report = groups::with(count, async |groups| run_on(options, groups).await).await;
     report.with_context(|| format!("with --seed {}", options.seed))
 }
 
@@ -119,13 +117,13 @@ pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<Report
 /// if there are several groups, the cluster of shards that they form.
 async fn start(
     groups: &mut [Group],
-    protocol: Protocol,
+    options: &Options,
     screen: &Screen,
 ) -> anyhow::Result<(Vec<Network>, Option<Shards>)> {
     let networks = groups.iter_mut().map(Group::add_network);
     let networks = networks.collect::<Result<_, _>>()?;
 
-    groups::bootstrap(groups, protocol).await?;
+    groups::bootstrap(groups, options.consensus.protocol).await?;
     if groups.len() == 1 {
         screen.say("three processes agree on a leader");
         return Ok((networks, None));
@@ -140,13 +138,9 @@ async fn start(
 }
 
 /// Starts the groups, injects faults while the clients run, and checks the remaining histories.
-async fn run_on(
-    protocol: Protocol,
-    options: &Options,
-    groups: &mut [Group],
-) -> anyhow::Result<Report> {
+async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Report> {
     let screen = Screen::new(NODES);
-    let (networks, mut shards) = start(groups, protocol, &screen).await?;
+    let (networks, mut shards) = start(groups, options, &screen).await?;
     let guests = Guests::start(&options.guests, &groups::addresses(groups))?;
     let clients = Arc::new(Clients::new(groups::addresses(groups), options.stale_reads));
     clients.histories().checks_early = options.check_early || options.stale_reads;
@@ -205,7 +199,6 @@ async fn run_on(
     ended.context("a guest does not end when its standard input is closed")??;
 
     Ok(Report {
-        protocol,
         options: options.clone(),
         tally: clients.tally().clone(),
         faults: sum(nemesis.groups.iter().map(|group| &group.counts)),
@@ -239,7 +232,7 @@ impl fmt::Display for Report {
             shards,
             ..
         } = &self.options;
-        let name = self.protocol.name();
+        let name = self.options.consensus.protocol.name();
         writeln!(
             formatter,
             "{seconds} s with {name}, {clients} clients and --seed {seed}"

@@ -191,7 +191,7 @@ pub fn check_partition<'a>(owned: impl Iterator<Item = &'a SlotSet> + Clone) -> 
 }
 
 /// Which shard to restore, and into which cluster.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Source {
     /// The backup. Only its manifest and this shard's file are read.
     #[arg(long, value_name = "DIRECTORY")]

@@ -25,7 +25,7 @@ use super::verify::Findings;
 use super::writer::Load;
 use crate::admin::cluster::moves::Limits;
 use crate::admin::cluster::shard::Shard;
-use crate::base::protocol::Protocol;
+use crate::base::protocol::ProtocolOption;
 use crate::chaos::groups;
 use crate::chaos::router::Router;
 
@@ -35,35 +35,30 @@ const CLIENTS: usize = 32;
 const RATE: u32 = 10_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The size of the demo.
-#[derive(Debug, clap::Args)]
+/// The options of the demo.
+#[derive(clap::Args)]
 pub struct Options {
+    #[command(flatten)]
+    consensus: ProtocolOption,
     /// Write this many keys before the fourth shard is added.
     #[arg(long, default_value_t = 30_000)]
-    pub writes: usize,
+    writes: usize,
 }
 
 /// Runs the demo, and removes its processes and data.
 ///
 /// # Errors
 /// The cluster did not start or recover, or the demo was interrupted.
-pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<Summary> {
-    groups::with(4, async |groups| {
-        demonstrate(protocol, options, groups).await
-    })
-    .await
+pub async fn run(options: &Options) -> anyhow::Result<Summary> {
+    groups::with(4, async |groups| demonstrate(options, groups).await).await
 }
 
 /// Runs the demo on four groups that have not started yet. The last one is the spare.
-async fn demonstrate(
-    protocol: Protocol,
-    options: &Options,
-    groups: &mut [Group],
-) -> anyhow::Result<Summary> {
+async fn demonstrate(options: &Options, groups: &mut [Group]) -> anyhow::Result<Summary> {
     let screen = Screen::new(0);
     let say = |text: &str| text.lines().for_each(|line| screen.say(line));
     say("starting three shards of three processes, and a spare group");
-    groups::bootstrap(groups, protocol).await?;
+    groups::bootstrap(groups, options.consensus.protocol).await?;
     let mut cluster = groups::form_cluster(&groups[..3], &say).await?;
     say(&cluster.balance(groups::FULL_SPEED).await?);
     let nodes = groups::addresses(&groups[..3]);
