@@ -295,26 +295,24 @@ impl Run<'_> {
         summary.failovers = self.failovers.clone();
 
         let outcomes = self.load.ledger().outcomes.clone();
-        for index in self.killed.clone() {
-            let (found, _) = self.read_back(Some(index), &outcomes).await?;
-            summary.read_back.push(found);
+        for node in self.killed.clone().into_iter().map(Some).chain([None]) {
+            summary
+                .read_back
+                .push(self.read_back(node, &outcomes).await?);
         }
-        let (found, unknown_found) = self.read_back(None, &outcomes).await?;
-        summary.read_back.push(found);
-        summary.unknown_found = unknown_found;
         summary.bytes_on_disk = self.group.bytes_on_disk();
         Ok(summary)
     }
 
     /// Reads everything back from the node with the index `node`, or from the leader if that is
-    /// `None`. Returns the counts for the table, and how many writes of unknown outcome were found.
+    /// `None`.
     async fn read_back(
         &mut self,
         node: Option<usize>,
         outcomes: &[ledger::Outcome],
-    ) -> anyhow::Result<(ReadBack, usize)> {
-        let mut failure = None;
-        for _ in 0..READ_BACK_TRIES {
+    ) -> anyhow::Result<ReadBack> {
+        let mut tries = 0;
+        loop {
             // Look for the leader in each attempt, because it may have changed.
             let (index, mode, how) = match node {
                 Some(index) => (index, ReadMode::Local, "local reads, after it was killed"),
@@ -337,8 +335,11 @@ impl Run<'_> {
                 Err(lost) => {
                     self.screen
                         .say(&format!("reading from n{id} again: {lost}"));
-                    failure = Some(lost);
                     self.group.check()?;
+                    tries += 1;
+                    if tries == READ_BACK_TRIES {
+                        return Err(lost).context("cannot read back");
+                    }
                     sleep(DRAW_INTERVAL).await;
                     continue;
                 }
@@ -348,23 +349,9 @@ impl Run<'_> {
                 self.screen.say(&format!("n{id}: {example}"));
             }
             let source = format!("n{id}, {how}");
-            let verify::Findings {
-                found, lost, wrong, ..
-            } = findings;
-            self.screen
-                .say(&format!("read back {} from {source}", grouped(found)));
-            let read_back = ReadBack {
-                source,
-                found,
-                lost,
-                wrong,
-            };
-            return Ok((read_back, findings.unknown_found));
-        }
-
-        match failure {
-            Some(lost) => Err(lost).context("cannot read back"),
-            None => bail!("cannot read back"),
+            let found = grouped(findings.found);
+            self.screen.say(&format!("read back {found} from {source}"));
+            return Ok(ReadBack { source, findings });
         }
     }
 }

@@ -102,26 +102,14 @@ async fn demonstrate(options: &Options, groups: &mut [Group]) -> anyhow::Result<
         "reading {} writes back",
         grouped(summary.acknowledged)
     ));
-    let Findings {
-        found,
-        lost,
-        wrong,
-        unknown_found,
-        examples,
-    } = read_back(&load, &nodes).await?;
-    say(&examples.join("\n"));
+    let findings = read_back(&load, &nodes).await?;
+    say(&findings.examples.join("\n"));
 
     groups.iter_mut().try_for_each(Group::check)?;
     let source = "from four shards, linearizable".into();
     Ok(Summary {
         failovers,
-        unknown_found,
-        read_back: vec![ReadBack {
-            source,
-            found,
-            lost,
-            wrong,
-        }],
+        read_back: vec![ReadBack { source, findings }],
         ..summary
     })
 }

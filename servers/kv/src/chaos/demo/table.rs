@@ -7,6 +7,7 @@ use core::fmt;
 use core::time::Duration;
 
 use super::ledger::Ledger;
+use super::verify::Findings;
 
 /// One kill of a leader, and the outage that it caused.
 #[derive(Clone, Debug)]
@@ -25,12 +26,8 @@ pub struct Failover {
 pub struct ReadBack {
     /// The node and the kind of read, as the table shows them.
     pub source: String,
-    /// Acknowledged writes found.
-    pub found: usize,
-    /// Acknowledged writes missing.
-    pub lost: usize,
-    /// Keys with a value that they should not have.
-    pub wrong: usize,
+    /// What the node had.
+    pub findings: Findings,
 }
 
 /// The results of a demo. `Display` formats them as a table.
@@ -44,8 +41,6 @@ pub struct Summary {
     pub rate: Option<u32>,
     /// Writes of unknown outcome.
     pub unknown: usize,
-    /// Writes of unknown outcome that turned out to have taken effect.
-    pub unknown_found: usize,
     /// The number of refused writes, and the server's error for the first of them.
     pub refused: (usize, Option<String>),
     /// Median, 99th percentile and longest time to an acknowledgement.
@@ -74,18 +69,18 @@ impl Summary {
 
     /// Acknowledged writes missing, over all nodes that were read back.
     pub fn lost(&self) -> usize {
-        self.read_back.iter().map(|node| node.lost).sum()
+        self.read_back.iter().map(|node| node.findings.lost).sum()
     }
 
     /// Keys with a wrong value, over all nodes that were read back.
     pub fn wrong(&self) -> usize {
-        self.read_back.iter().map(|node| node.wrong).sum()
+        self.read_back.iter().map(|node| node.findings.wrong).sum()
     }
 
     /// Whether no write was lost, changed or refused, and each node that was read back had all
     /// acknowledged writes.
     pub fn is_flawless(&self) -> bool {
-        let complete = |node: &ReadBack| node.found == self.acknowledged;
+        let complete = |node: &ReadBack| node.findings.found == self.acknowledged;
         self.lost() == 0
             && self.wrong() == 0
             && self.refused.0 == 0
@@ -110,10 +105,10 @@ impl fmt::Display for Summary {
         let rate = format!("in {seconds:.1} s: {per_second} per second{limit}");
         row("acknowledged", &grouped(self.acknowledged), &rate)?;
 
-        let took_place = format!(
-            "answer lost with the connection; {} took place",
-            grouped(self.unknown_found)
-        );
+        // The last read-back is the linearizable one.
+        let last = self.read_back.last();
+        let found = grouped(last.map_or(0, |node| node.findings.unknown_found));
+        let took_place = format!("answer lost with the connection; {found} took place");
         let note = if self.unknown == 0 { "" } else { &took_place };
         row("unknown", &grouped(self.unknown), note)?;
         row("lost", &grouped(self.lost()), "")?;
@@ -137,7 +132,7 @@ impl fmt::Display for Summary {
             row(&name, &milliseconds(failover.outage), &note)?;
         }
         for node in &self.read_back {
-            row("read back", &grouped(node.found), &node.source)?;
+            row("read back", &grouped(node.findings.found), &node.source)?;
         }
         for (bytes, number) in self.bytes_on_disk.iter().zip(1..) {
             row("on disk", &megabytes(*bytes), &format!("n{number}"))?;
@@ -169,16 +164,17 @@ mod tests {
     fn summary() -> Summary {
         let read_back = |source: &str| ReadBack {
             source: source.into(),
-            found: 612_345,
-            lost: 0,
-            wrong: 0,
+            findings: Findings {
+                found: 612_345,
+                unknown_found: 300,
+                ..Findings::default()
+            },
         };
         Summary {
             acknowledged: 612_345,
             elapsed: Duration::from_millis(20_500),
             rate: Some(60_000),
             unknown: 512,
-            unknown_found: 300,
             refused: (0, None),
             latency: [12, 48, 1900].map(Duration::from_millis),
             failovers: vec![Failover {
@@ -217,10 +213,10 @@ mod tests {
             spoil(&mut spoiled);
             assert!(!spoiled.is_flawless(), "{spoiled:?}");
         };
-        flaw(|summary| summary.read_back[1].lost = 1);
-        flaw(|summary| summary.read_back[0].wrong = 1);
+        flaw(|summary| summary.read_back[1].findings.lost = 1);
+        flaw(|summary| summary.read_back[0].findings.wrong = 1);
         flaw(|summary| summary.refused.0 = 1);
-        flaw(|summary| summary.read_back[0].found -= 1);
+        flaw(|summary| summary.read_back[0].findings.found -= 1);
         flaw(|summary| summary.read_back.clear());
     }
 
