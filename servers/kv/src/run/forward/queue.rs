@@ -207,9 +207,7 @@ impl Queue {
             .requests
             .pop_back_if(|_| self.is_pop_abandoned && is_unsent)
         {
-            reply_to
-                .outbox
-                .fill(reply_to.place, reply_to.protocol, |_| {});
+            reply_to.fill(|_| {});
         }
     }
 
@@ -348,11 +346,7 @@ impl Queue {
             b"*-1\r\n" | b"_\r\n" if self.is_pop_abandoned && request.kind == Kind::Pop => &[],
             _ => reply.strip_prefix(request.wrapping).unwrap_or(reply),
         };
-        reply_to
-            .outbox
-            .fill(reply_to.place, reply_to.protocol, |encoder| {
-                encoder.encoded(reply)
-            });
+        reply_to.fill(|encoder| encoder.encoded(reply));
     }
 }
 

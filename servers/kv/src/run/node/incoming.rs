@@ -40,7 +40,7 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
     }
 
     // The link is the engine's record of the peer. It counts the connections from that peer.
-    let link = node.link(peer);
+    let link = node.links().find(peer).cloned();
     if let Some(link) = &link {
         link.incoming.update(|count| count + 1);
         link.is_incoming_legacy.set(connection.peer().is_legacy());

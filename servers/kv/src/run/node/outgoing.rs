@@ -78,7 +78,7 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
         if last_connected.elapsed() > NON_MEMBER_TIME_MAX
             && !node.look(|engine| engine.members().contains(&peer))
         {
-            node.remove_link(peer);
+            node.links().remove(peer);
         }
 
         let pause = dialer.handle_closed(&closed);
@@ -107,7 +107,7 @@ async fn connect(
 
     let welcome = Welcome::decode(&connection.peer().application);
     let reads = welcome.reads;
-    let log = node.log_version();
+    let log = node.links().version();
     if reads < log {
         let reason = format!(
             "node {peer} is sent nothing: it reads operations up to version {reads}, and the log has \

@@ -6,15 +6,15 @@
 //! and a *hello* is a peer's handshake message. *Contact* is any sign that a peer is alive. The
 //! *peer layer* is `node_io::peer`, which runs the handshakes.
 
+use core::cell::RefMut;
 use std::rc::Rc;
 
 use node_io::peer;
 use quorum::NodeId;
 
 use super::Node;
-use crate::base::version::Version;
-use crate::io::transport::Link;
 use crate::io::transport::handshake::Hello;
+use crate::io::transport::{Link, Links};
 use crate::replicate::health;
 
 impl Node {
@@ -57,9 +57,9 @@ impl Node {
         engine.receive_part(peer);
     }
 
-    /// The link to a peer, if there is one.
-    pub fn link(&self, peer: NodeId) -> Option<Rc<Link>> {
-        self.engine.borrow_mut().links().find(peer).cloned()
+    /// The links to all peers. Drop the guard before the next await.
+    pub(super) fn links(&self) -> RefMut<'_, Links> {
+        RefMut::map(self.engine.borrow_mut(), |engine| engine.links())
     }
 
     /// Makes the event loop end with an error if a peer's handshake has shown that this node must
@@ -79,16 +79,6 @@ impl Node {
         let added = engine.links().add_non_member(hello.from.node, members);
         engine.links().hint(hello);
         added
-    }
-
-    /// Removes the link to a peer, which ends its sending task.
-    pub fn remove_link(&self, peer: NodeId) {
-        self.engine.borrow_mut().links().remove(peer);
-    }
-
-    /// The version of operations that a peer must support to be sent anything.
-    pub fn log_version(&self) -> Version {
-        self.engine.borrow_mut().links().version()
     }
 
     /// The address at which to dial a peer in this `attempt`, and the encoded hello to send it.

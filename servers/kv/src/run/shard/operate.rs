@@ -100,15 +100,11 @@ pub(super) async fn run(node: Rc<Node>) {
             node.sharding.view_changed.send_replace(());
         }
 
-        reply_to
-            .outbox
-            .fill(reply_to.place, reply_to.protocol, |encoder| {
-                match (done, command) {
-                    (Ok(view), Shard::Join(..)) => encoder.integer(view.own.id.into()),
-                    (Ok(_), _) => encoder.ok(),
-                    (Err(error), _) => encoder.error(&error),
-                }
-            });
+        reply_to.fill(|encoder| match (done, command) {
+            (Ok(view), Shard::Join(..)) => encoder.integer(view.own.id.into()),
+            (Ok(_), _) => encoder.ok(),
+            (Err(error), _) => encoder.error(&error),
+        });
     }
 }
 
