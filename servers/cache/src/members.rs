@@ -107,10 +107,9 @@ impl Members {
 
     /// Marks a node as departed. Returns `false` if it is not a member, or is the last one.
     pub fn mark_left(&mut self, id: u16) -> bool {
-        let others = self
+        let has_others = self
             .iter()
-            .filter(|(other, member)| *other != id && member.is_in);
-        let has_others = others.count() > 0;
+            .any(|(other, member)| other != id && member.is_in);
         match self.find(id).copied() {
             Some(member) if member.is_in && has_others => {
                 self.declare(id, member.address, member.memory, false);

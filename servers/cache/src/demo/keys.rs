@@ -79,13 +79,8 @@ impl Keys {
     }
 
     /// The number of keys.
-    pub fn len(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.versions.len()
-    }
-
-    /// Whether there are no keys.
-    pub fn is_empty(&self) -> bool {
-        self.versions.is_empty()
     }
 
     /// Picks a key according to its popularity.

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use resp::reply::Reply;
 use server_kit::client::{Connection, Lost};
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::keys::{Keys, Rng, Verdict};
@@ -72,7 +72,7 @@ impl Tally {
 /// The running clients, which stop when this is dropped.
 pub struct Load {
     shared: Rc<Shared>,
-    clients: Vec<JoinHandle<()>>,
+    _clients: JoinSet<()>,
 }
 
 /// The state that all clients and the demo share.
@@ -100,9 +100,14 @@ impl Load {
             clients,
             filled: Cell::new(0),
         });
-        let start = |number| spawn_local(client(Rc::clone(&shared), number, warm_keys));
-        let clients = (0..clients).map(start).collect();
-        Self { shared, clients }
+        let mut tasks = JoinSet::new();
+        for number in 0..clients {
+            tasks.spawn_local(client(Rc::clone(&shared), number, warm_keys));
+        }
+        Self {
+            shared,
+            _clients: tasks,
+        }
     }
 
     /// Waits until the cache is filled.
@@ -125,12 +130,6 @@ impl Load {
     /// Directs this share of all reads at one hot key.
     pub fn set_hot_share(&self, share: f64) {
         self.shared.hot_share.set(share);
-    }
-}
-
-impl Drop for Load {
-    fn drop(&mut self) {
-        self.clients.iter().for_each(JoinHandle::abort);
     }
 }
 
@@ -269,7 +268,7 @@ fn queue_request(
         // Each key is changed by only one client, so that its changes come in order. Take the key
         // next to the drawn one that is congruent to this client's number.
         let key = drawn / shared.clients * shared.clients + number;
-        if key < keys.len() {
+        if key < keys.count() {
             keys.change(key);
             push_set(client, &keys, key, &[]);
             return Request::Write { key };
