@@ -47,12 +47,11 @@ use crate::placement::View;
 use crate::record::{VERSION_ZERO, Version};
 use crate::store::Store;
 
-pub use cluster::OtherCluster;
+pub use cluster::Conflict;
 use lend::Leases;
 pub(crate) use perform::resume;
 use transfer::Transfer;
 use twin::Displacements;
-pub use twin::Twin;
 pub use watch::DOWN_AFTER;
 use watch::Peer;
 

@@ -20,7 +20,7 @@ use tracing::{debug, warn};
 
 use crate::connection::{self, Budget};
 use crate::members::{MEMBERS_MAX, MEMORY_MAX, Members};
-use crate::node::{Node, OtherCluster, Settings, Twin};
+use crate::node::{Conflict, Node, Settings};
 
 /// The most connections, those of other nodes included.
 pub const CONNECTIONS_MAX: usize = 4096;
@@ -193,7 +193,7 @@ async fn run(
     println!("node {} serves {address}", settings.id);
     tokio::select! {
         () = accept(Rc::clone(&node), port) => Ok(()),
-        twin = node.displaced() => Err(twin.into()),
+        error = node.displaced() => Err(error),
     }
 }
 
@@ -208,7 +208,7 @@ async fn join(node: &Rc<Node>, seed: SocketAddr) -> anyhow::Result<()> {
                 return Ok(());
             }
             // A retry cannot fix a wrong id or a wrong cluster.
-            Err(error) if error.is::<Twin>() || error.is::<OtherCluster>() => return Err(error),
+            Err(error) if error.is::<Conflict>() => return Err(error),
             Err(error) => warn!("{error}"),
         }
         sleep(JOIN_INTERVAL).await;

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, bail};
-use loopback::{Node, Wait};
+use loopback::Node;
 use resp::reply::Reply;
 use server_kit::client::Connection;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// The timeout for a node to start, and for the cluster to settle.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
@@ -128,11 +128,15 @@ impl Cluster {
     /// # Errors
     /// They do not settle within a minute, or a node does not answer.
     pub async fn settle(&self, up: usize) -> anyhow::Result<()> {
-        let look = async || anyhow::Ok(self.is_settled(up).await?.then_some(()));
-        let settling = Wait::new(WAIT_TIME_MAX, CHECK_INTERVAL).poll_async(look);
+        let settling = async {
+            while !self.is_settled(up).await? {
+                sleep(CHECK_INTERVAL).await;
+            }
+            Ok(())
+        };
         // This timeout also ends a request that hangs.
-        let settled = timeout(WAIT_TIME_MAX, settling).await.unwrap_or(Ok(None))?;
-        settled.with_context(|| format!("the nodes do not agree that {up} are up"))
+        let settled = timeout(WAIT_TIME_MAX, settling).await.ok();
+        settled.with_context(|| format!("the nodes do not agree that {up} are up"))?
     }
 
     async fn is_settled(&self, up: usize) -> anyhow::Result<bool> {

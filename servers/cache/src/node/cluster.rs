@@ -23,17 +23,18 @@ use crate::wire;
 /// The error code in the reply to a node of another cluster.
 const REFUSED: &str = "WRONGCLUSTER ";
 
-/// The node that was asked belongs to another cluster. The text gives the cause and the remedy.
+/// The node that was asked belongs to another cluster, or another node has this node's id. The text
+/// gives the cause and the remedy.
 #[derive(Debug)]
-pub struct OtherCluster(pub(super) String);
+pub struct Conflict(pub(super) String);
 
-impl fmt::Display for OtherCluster {
+impl fmt::Display for Conflict {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.0)
     }
 }
 
-impl Error for OtherCluster {}
+impl Error for Conflict {}
 
 impl Node {
     /// Checks that the node at `from`, which has sent this cluster name and member list, belongs to

@@ -9,15 +9,13 @@
 //! exits when `Node::displaced` returns.
 
 use core::cell::Cell;
-use core::error::Error;
-use core::fmt;
 use core::net::SocketAddr;
 use std::rc::Rc;
 
 use tokio::sync::Notify;
 use tracing::warn;
 
-use super::Node;
+use super::{Conflict, Node};
 use crate::operation::Outcome;
 use crate::wire;
 
@@ -25,9 +23,9 @@ use crate::wire;
 /// does not come back this often.
 const DISPLACEMENTS_MAX: u8 = 3;
 
-/// The error that another running node has this node's id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Twin {
+/// Another running node that has this node's id.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Twin {
     id: u16,
     /// This node's address.
     own: SocketAddr,
@@ -35,17 +33,16 @@ pub struct Twin {
     other: SocketAddr,
 }
 
-impl fmt::Display for Twin {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Twin {
+    /// The error with which this node exits.
+    pub(super) fn error(self) -> anyhow::Error {
         let Self { id, own, other } = self;
-        write!(
-            formatter,
+        Conflict(format!(
             "node {id} runs at {other} already: give the one at {own} another --id"
-        )
+        ))
+        .into()
     }
 }
-
-impl Error for Twin {}
 
 /// Tracks how often this node's entry in the member list was replaced by one with another address.
 #[derive(Default)]
@@ -112,11 +109,11 @@ impl Node {
     }
 
     /// Waits until this node has to exit because another one has its id.
-    pub async fn displaced(&self) -> Twin {
+    pub async fn displaced(&self) -> anyhow::Error {
         loop {
             self.displacements.must_exit.notified().await;
             if let Some((twin, _)) = self.displacements.latest.get() {
-                return twin;
+                return twin.error();
             }
         }
     }

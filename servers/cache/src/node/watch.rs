@@ -23,7 +23,7 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::info;
 
-use super::{Node, OtherCluster, transfer};
+use super::{Conflict, Node, transfer};
 use crate::link::{self, Link};
 use crate::members::{MEMORY_MAX, Members};
 use crate::operation::Outcome;
@@ -114,11 +114,10 @@ impl Node {
     /// Joins the cluster of the node at `address`, by exchanging member lists with it.
     ///
     /// # Errors
-    /// That node does not answer, is not in this cluster, or knows a [`Twin`](super::Twin) of this
-    /// one.
+    /// That node does not answer, is not in this cluster, or knows a twin of this one.
     pub async fn join(self: &Rc<Self>, address: SocketAddr) -> anyhow::Result<()> {
         if let Some(twin) = self.find_twin(address).await {
-            return Err(twin.into());
+            return Err(twin.error());
         }
         self.rejoin();
         let outcome = self.ask_once(address, &self.encode_heartbeat(true)).await?;
@@ -332,7 +331,7 @@ impl Node {
         let answer = link::answer(link.ask(request)).await;
         task.abort();
         match link.take_refusal() {
-            Some(why) => Err(OtherCluster(why).into()),
+            Some(why) => Err(Conflict(why).into()),
             None => answer
                 .ok()
                 .with_context(|| format!("{address} does not answer")),
