@@ -329,7 +329,7 @@ impl Run<'_> {
                 self.screen.show("reading", part, text);
             };
 
-            let input = self.load.input();
+            let input = &self.load.input;
             let findings = match verify::read_back(address, mode, input, outcomes, progress).await {
                 Ok(findings) => findings,
                 Err(lost) => {

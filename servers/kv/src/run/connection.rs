@@ -93,7 +93,11 @@ pub(crate) async fn run(
     connection.ticket = connection.auth_timeout.is_some().then_some(ticket);
     connection.share = node.backlog.share();
     connection.outbox.join(&node.backlog);
-    let _guard = ClientGuard::new(&node, id);
+    node.with_engine(|engine| {
+        engine.count_clients(engine.clients() + 1);
+        engine.metrics().connections.inc();
+    });
+    let _guard = ClientGuard { node: &node, id };
 
     // At shutdown the connection takes no more requests, but still sends the pending replies. An
     // error is not reported, because the client that it concerns is gone.
@@ -115,21 +119,11 @@ pub(crate) async fn run(
     }
 }
 
-/// Counts a client while it lives, and unregisters it when dropped. That also covers a task that is
-/// cancelled to make room for another client.
+/// Unregisters a client when dropped. That also covers a task that is cancelled to make room for
+/// another client.
 struct ClientGuard<'a> {
     node: &'a Node,
     id: u64,
-}
-
-impl<'a> ClientGuard<'a> {
-    fn new(node: &'a Node, id: u64) -> Self {
-        node.with_engine(|engine| {
-            engine.count_clients(engine.clients() + 1);
-            engine.metrics().connections.inc();
-        });
-        Self { node, id }
-    }
 }
 
 impl Drop for ClientGuard<'_> {

@@ -126,8 +126,8 @@ async fn write(load: Arc<Load>, mut router: Router) -> anyhow::Result<()> {
         }
 
         let pending = load.ledger().begin(now);
-        load.input().key(pending.number, &mut key);
-        load.input().value(pending.number, &mut value);
+        load.input.key(pending.number, &mut key);
+        load.input.value(pending.number, &mut value);
         match router.call(&[b"SET", &key, &value]).await?.as_deref() {
             Some("+OK") => load.ledger().acknowledge(pending, now, Instant::now()),
             Some(refusal) => load.ledger().refuse(pending, refusal.as_bytes()),
@@ -185,7 +185,7 @@ async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Fin
             let mut key = Vec::new();
             let mut replies = Vec::new();
             for number in (first..len).step_by(CLIENTS) {
-                load.input().key(number, &mut key);
+                load.input.key(number, &mut key);
                 replies.push((number, router.call_idempotent(&[b"GET", &key[..]]).await?));
             }
             anyhow::Ok(replies)
@@ -199,8 +199,8 @@ async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Fin
         for (number, reply) in replies.context("cannot read back")? {
             // Every value begins with a digit, so it cannot be mistaken for an error or for null.
             ensure!(!reply.starts_with('-'), "cannot read back: {reply}");
-            load.input().key(number, &mut key);
-            load.input().value(number, &mut value);
+            load.input.key(number, &mut key);
+            load.input.value(number, &mut value);
             // The router returns replies as text, so compare the value as text too.
             let expected = String::from_utf8_lossy(&value);
             let found = (reply != "null").then_some(reply.as_bytes());

@@ -35,8 +35,8 @@ struct Line {
     text: Box<[u8]>,
 }
 
-/// The lines from which writes are made. There is at least one.
-#[derive(Debug)]
+/// The lines from which writes are made. Both constructors return at least one.
+#[derive(Debug, Default)]
 pub struct Input {
     /// The files' names, as they appear in keys.
     files: Vec<String>,
@@ -62,7 +62,7 @@ impl Input {
         }
 
         let name = path.file_name().unwrap_or(path.as_os_str());
-        let mut input = Self::empty();
+        let mut input = Self::default();
         input.add(name.to_string_lossy().into_owned(), &text);
         if input.lines.is_empty() {
             let text = format!("{shown}: no line in it");
@@ -78,7 +78,7 @@ impl Input {
         find_markdown_files(directory, DEPTH_MAX, &mut paths);
         paths.sort();
 
-        let mut input = Self::empty();
+        let mut input = Self::default();
         let mut len = 0;
         for path in paths {
             let Ok(text) = fs::read(&path) else {
@@ -96,13 +96,6 @@ impl Input {
             input.add("README.md".into(), README.as_bytes());
         }
         input
-    }
-
-    fn empty() -> Self {
-        Self {
-            files: Vec::new(),
-            lines: Vec::new(),
-        }
     }
 
     /// Appends the lines of one file.

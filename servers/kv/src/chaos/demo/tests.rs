@@ -150,7 +150,7 @@ async fn write_and_read_back(nodes: Vec<SocketAddr>) -> (Arc<Load>, Findings) {
     let outcomes = load.ledger().outcomes.clone();
     assert_eq!(outcomes.len(), WRITES);
     assert!(!outcomes.contains(&Outcome::Open));
-    let found = read_back(last, ReadMode::Local, load.input(), &outcomes, |_| ()).await;
+    let found = read_back(last, ReadMode::Local, &load.input, &outcomes, |_| ()).await;
     (load, found.unwrap())
 }
 

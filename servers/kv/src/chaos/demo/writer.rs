@@ -29,7 +29,8 @@ const PACE_DELAY: Duration = Duration::from_millis(2);
 
 /// The state that all writers share.
 pub struct Load {
-    input: Input,
+    /// The source of the keys and values.
+    pub(super) input: Input,
     ledger: Mutex<Ledger>,
     nodes: Vec<SocketAddr>,
     /// The index in `nodes` of the presumed leader.
@@ -123,11 +124,6 @@ impl Load {
     /// Stops the writers at the write with this number.
     pub fn stop_at(&self, number: usize) {
         self.end.store(number, Ordering::Relaxed);
-    }
-
-    /// The source of the keys and values.
-    pub fn input(&self) -> &Input {
-        &self.input
     }
 
     /// Locks the ledger. Do not hold the guard across an await.

@@ -80,12 +80,12 @@ pub(super) async fn run(node: Rc<Node>) {
 
 /// Runs the gossip and the relay for the shard `id`, until it is removed.
 async fn run_for_shard(node: Rc<Node>, id: u16) {
-    tokio::join!(exchange_views(Rc::clone(&node), id), relay::send(node, id));
+    tokio::join!(exchange_views(&node, id), relay::send(&node, id));
 }
 
 /// Exchanges views and health with the shard `id`, until it is removed.
-async fn exchange_views(node: Rc<Node>, id: u16) {
-    let mut caller = Caller::of(&node, id);
+async fn exchange_views(node: &Node, id: u16) {
+    let mut caller = Caller::of(node, id);
     let mut view_changed = node.sharding.view_changed.subscribe();
     // Stores or clears the view that this node has fetched for itself, outside the log.
     let set_unlogged_view = |view: Option<View>| {
@@ -99,7 +99,7 @@ async fn exchange_views(node: Rc<Node>, id: u16) {
 
     let mut answered_at = Instant::now();
     let mut failing_since = None;
-    while let Some(others) = others(&node).filter(|others| others.contains(&id)) {
+    while let Some(others) = others(node).filter(|others| others.contains(&id)) {
         // Without a leader, this node's log brings no news of the other shard.
         if node.look(|engine| engine.common().gate.is_cut_off.get()) {
             set_unlogged_view(caller.view(Request::Exchange { view: None }).await.ok());
@@ -111,8 +111,8 @@ async fn exchange_views(node: Rc<Node>, id: u16) {
         let since = failing_since.take();
         if node.look(is_in_charge) {
             // Retry the decision of any move that was set aside while this shard was unreachable.
-            mover::deliver_parked(&node, &mut caller).await;
-            match exchange(&node, &mut caller).await {
+            mover::deliver_parked(node, &mut caller).await;
+            match exchange(node, &mut caller).await {
                 // A recovering shard waits to hear from this one, so keep the short interval.
                 Ok(theirs) if theirs.is_recovering => {}
                 Ok(_) => pause = idle_interval(others.len()),
@@ -126,7 +126,7 @@ async fn exchange_views(node: Rc<Node>, id: u16) {
             }
         }
 
-        ask_health(&node, &mut caller, id, &mut answered_at).await;
+        ask_health(node, &mut caller, id, &mut answered_at).await;
         let _ = timeout(pause, view_changed.changed()).await;
     }
 

@@ -75,19 +75,19 @@ struct Batch {
 }
 
 /// Relays messages to the shard `id`, until it is removed.
-pub(super) async fn send(node: Rc<Node>, id: u16) {
+pub(super) async fn send(node: &Node, id: u16) {
     let mut sender = Sender {
-        node: &node,
+        node,
         hub: node.look(|engine| Rc::clone(engine.hub())),
         id,
-        caller: Caller::of(&node, id),
+        caller: Caller::of(node, id),
         term: None,
         has_gap: false,
     };
 
     let mut added = sender.outgoing().added.subscribe();
     let mut failing_since = None;
-    while with_shard(&node, |own| own.peer(id).is_some()) == Some(true) {
+    while with_shard(node, |own| own.peer(id).is_some()) == Some(true) {
         let since = failing_since.take().unwrap_or_else(Instant::now);
         match sender.step().await {
             Ok(true) => {}
