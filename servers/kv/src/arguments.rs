@@ -1,7 +1,7 @@
 //! The command line of `kv`. It belongs to the program, not to the library.
 //!
-//! `main.rs` parses a [`Command`] and runs it. The doc comments of the types that
-//! derive clap's traits become the help text, so notes on the source are ordinary comments there.
+//! `main.rs` parses a [`Command`] and runs it. The doc comments of the types that derive clap's
+//! traits become the help text, so notes on the source are ordinary comments there.
 
 mod cluster;
 mod import;

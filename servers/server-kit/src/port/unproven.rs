@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use tokio::sync::oneshot;
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Inner {
     /// The number of the next connection. Numbers grow, so the lowest is the oldest.
     next: u64,
@@ -22,7 +22,7 @@ struct Inner {
 }
 
 /// The unauthenticated connections of one port.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(super) struct Unproven(Rc<RefCell<Inner>>);
 
 impl Unproven {
@@ -45,7 +45,6 @@ impl Unproven {
 }
 
 /// Marks a connection as unauthenticated, until it is dropped.
-#[derive(Debug)]
 pub struct Ticket {
     registry: Unproven,
     number: u64,

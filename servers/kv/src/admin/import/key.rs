@@ -26,7 +26,7 @@ pub(super) fn now() -> u64 {
 }
 
 /// A prefix of keys that is replaced during the import, written `OLD=NEW`.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Rename {
     pub(super) old: String,
     pub(super) new: String,
