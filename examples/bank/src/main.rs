@@ -153,7 +153,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Serve {
             dir,
             exit_with_stdin,
-        } => server::serve(&server::Options {
+        } => server::serve(server::Options {
             directory: dir,
             window_len: WINDOW_BYTES,
             changes: Changes::default(),
