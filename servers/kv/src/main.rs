@@ -12,12 +12,12 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use arguments::{Arguments, Command};
+use arguments::Command;
 use clap::Parser;
 use kv::admin::{backup, overview, recover, restore};
 use kv::io::access::Access;
 use kv::io::ok_to_stop;
-use kv::io::settings::{Changes, Timing};
+use kv::io::settings::Timing;
 use kv::{chaos, replicate::setup, run::server, state::archive};
 use tokio::runtime::Runtime;
 use tracing_subscriber::EnvFilter;
@@ -25,8 +25,8 @@ use tracing_subscriber::EnvFilter;
 fn main() -> ExitCode {
     // Exit quietly when stdout is closed, as by `kv status | head`.
     proof_kit::pipe::end_with_reader();
-    let arguments = Arguments::try_parse().unwrap_or_else(|error| exit_with_usage(&error));
-    if matches!(arguments.command, Command::Serve { .. }) {
+    let command = Command::try_parse().unwrap_or_else(|error| exit_with_usage(&error));
+    if matches!(command, Command::Serve { .. }) {
         // This may re-execute the process, so it comes before any other work.
         kv::base::allocator::pin_thresholds();
     }
@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         .log_internal_errors(false)
         .init();
 
-    match run(arguments.command) {
+    match run(command) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -95,22 +95,18 @@ fn run(command: Command) -> anyhow::Result<bool> {
             lease_drift,
             election_timeout,
             max_memory,
-            new_addresses,
+            changes,
+            peer,
             secret,
             tls_options,
             forward,
             sentinel_name,
             exit_with_stdin,
-        } => server::serve(&server::Options {
+        } => server::serve(server::Options {
             directory: dir,
             window_len: window,
-            changes: Changes {
-                listen: new_addresses.listen,
-                peer_listen: new_addresses.peer_listen,
-                announce: new_addresses.announce,
-                peer_announce: new_addresses.peer_announce,
-            },
-            peers: new_addresses.peer,
+            changes,
+            peers: peer,
             password: secret.read()?,
             protection: tls_options.protection(),
             timing: Timing {
@@ -161,7 +157,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;
             eprintln!("{keys} keys");
         }
-        Command::Completions(completions) => completions.print::<Arguments>()?,
+        Command::Completions(completions) => completions.print::<Command>()?,
         Command::Import(import) => import.run()?,
         // Print before the runtime ends, which waits for any name lookup that has timed out.
         Command::Status { member } => block_on(async {
@@ -176,17 +172,10 @@ fn run(command: Command) -> anyhow::Result<bool> {
             println!("node {id} may be stopped");
         }
         Command::Cluster(command) => block_on(command.run())?,
-        Command::Demo {
-            protocol_option,
-            options,
-        } => return block_on(chaos::demo::run(protocol_option.protocol, &options)),
-        Command::Storm {
-            protocol_option,
-            options,
-        } => {
+        Command::Demo(options) => return block_on(chaos::demo::run(&options)),
+        Command::Storm(options) => {
             let runtime = Runtime::new()?;
-            let report =
-                runtime.block_on(chaos::fault_test::run(protocol_option.protocol, &options));
+            let report = runtime.block_on(chaos::fault_test::run(&options));
             // After a violation or an interruption, do not wait for checks that are still running.
             runtime.shutdown_background();
             let report = report?;

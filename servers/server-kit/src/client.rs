@@ -113,14 +113,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// The connection failed, or the reply timed out or was malformed.
     pub async fn receive<T>(
         &mut self,
-        read_reply: impl FnOnce(&Reply<'_>) -> T,
+        mut read_reply: impl FnMut(&Reply<'_>) -> T,
     ) -> Result<T, Lost> {
         loop {
-            let unparsed = self.arrived.get(self.parsed..).unwrap_or_default();
-            let parsed = reply::parse(unparsed).map_err(|error| Lost(error.to_string()))?;
-            if let Some((reply, len)) = parsed {
-                let result = read_reply(&reply);
-                self.parsed += len;
+            if let Some(result) = self.receive_arrived(&mut read_reply)? {
                 return Ok(result);
             }
             self.fill().await?;
@@ -152,11 +148,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub async fn call<T>(
         &mut self,
         args: &[&[u8]],
-        read_reply: impl FnOnce(&Reply<'_>) -> T,
+        read_reply: impl FnMut(&Reply<'_>) -> T,
     ) -> Result<T, Lost> {
         self.push(args.iter().copied());
         self.send().await?;
         self.receive(read_reply).await
+    }
+
+    /// As [`call`](Self::call), with the request and the reply as text. As in RESP, an error begins
+    /// with `-`, a status with `+` and an integer with `:`.
+    ///
+    /// # Errors
+    /// As for sending and receiving.
+    pub async fn ask(&mut self, words: &[&str]) -> Result<String, Lost> {
+        let args = Vec::from_iter(words.iter().map(|word| word.as_bytes()));
+        self.call(&args, |reply| reply.to_string()).await
     }
 
     /// Discards the parsed input, and waits for more.

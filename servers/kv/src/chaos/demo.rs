@@ -33,7 +33,7 @@ use anyhow::{Context, bail};
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
-use crate::base::protocol::Protocol;
+use crate::base::protocol::ProtocolOption;
 use group::{Group, NODES, Node, WAIT_TIME_MAX};
 use input::Input;
 use ledger::Kill;
@@ -62,8 +62,10 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(5);
 const READ_BACK_TRIES: usize = 5;
 
 /// The options of the demo.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Options {
+    #[command(flatten)]
+    consensus: ProtocolOption,
     /// Write the lines of this file instead of those of the Markdown files below the current directory.
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
@@ -90,13 +92,13 @@ pub struct Options {
 /// # Errors
 /// The demo could not run: there was no input, no process or no leader, or it was interrupted. All
 /// processes that it started have ended, and their data is removed.
-pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<bool> {
+pub async fn run(options: &Options) -> anyhow::Result<bool> {
     let input = match &options.input {
         Some(path) => Input::from_file(path)?,
         None => Input::from_texts(&std::env::current_dir()?),
     };
     let summary = super::groups::with(1, async |groups| {
-        demonstrate(protocol, options, input, &mut groups[0]).await
+        demonstrate(options, input, &mut groups[0]).await
     })
     .await?;
     println!("\n{summary}");
@@ -105,7 +107,6 @@ pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<bool> 
 
 /// Starts the group, writes to it while killing its leaders, and reads everything back.
 async fn demonstrate(
-    protocol: Protocol,
     options: &Options,
     input: Input,
     group: &mut Group,
@@ -116,7 +117,7 @@ async fn demonstrate(
         grouped(input.lines_len()),
         input.files_len()
     ));
-    group.bootstrap(protocol).await?;
+    group.bootstrap(options.consensus.protocol).await?;
     screen.say("three processes agree on a leader");
 
     let rate = Some(options.rate).filter(|rate| *rate > 0);
@@ -294,26 +295,24 @@ impl Run<'_> {
         summary.failovers = self.failovers.clone();
 
         let outcomes = self.load.ledger().outcomes.clone();
-        for index in self.killed.clone() {
-            let (found, _) = self.read_back(Some(index), &outcomes).await?;
-            summary.read_back.push(found);
+        for node in self.killed.clone().into_iter().map(Some).chain([None]) {
+            summary
+                .read_back
+                .push(self.read_back(node, &outcomes).await?);
         }
-        let (found, unknown_found) = self.read_back(None, &outcomes).await?;
-        summary.read_back.push(found);
-        summary.unknown_found = unknown_found;
         summary.bytes_on_disk = self.group.bytes_on_disk();
         Ok(summary)
     }
 
     /// Reads everything back from the node with the index `node`, or from the leader if that is
-    /// `None`. Returns the counts for the table, and how many writes of unknown outcome were found.
+    /// `None`.
     async fn read_back(
         &mut self,
         node: Option<usize>,
         outcomes: &[ledger::Outcome],
-    ) -> anyhow::Result<(ReadBack, usize)> {
-        let mut failure = None;
-        for _ in 0..READ_BACK_TRIES {
+    ) -> anyhow::Result<ReadBack> {
+        let mut tries = 0;
+        loop {
             // Look for the leader in each attempt, because it may have changed.
             let (index, mode, how) = match node {
                 Some(index) => (index, ReadMode::Local, "local reads, after it was killed"),
@@ -330,14 +329,17 @@ impl Run<'_> {
                 self.screen.show("reading", part, text);
             };
 
-            let input = self.load.input();
+            let input = &self.load.input;
             let findings = match verify::read_back(address, mode, input, outcomes, progress).await {
                 Ok(findings) => findings,
                 Err(lost) => {
                     self.screen
                         .say(&format!("reading from n{id} again: {lost}"));
-                    failure = Some(lost);
                     self.group.check()?;
+                    tries += 1;
+                    if tries == READ_BACK_TRIES {
+                        return Err(lost).context("cannot read back");
+                    }
                     sleep(DRAW_INTERVAL).await;
                     continue;
                 }
@@ -347,23 +349,9 @@ impl Run<'_> {
                 self.screen.say(&format!("n{id}: {example}"));
             }
             let source = format!("n{id}, {how}");
-            let verify::Findings {
-                found, lost, wrong, ..
-            } = findings;
-            self.screen
-                .say(&format!("read back {} from {source}", grouped(found)));
-            let read_back = ReadBack {
-                source,
-                found,
-                lost,
-                wrong,
-            };
-            return Ok((read_back, findings.unknown_found));
-        }
-
-        match failure {
-            Some(lost) => Err(lost).context("cannot read back"),
-            None => bail!("cannot read back"),
+            let found = grouped(findings.found);
+            self.screen.say(&format!("read back {found} from {source}"));
+            return Ok(ReadBack { source, findings });
         }
     }
 }

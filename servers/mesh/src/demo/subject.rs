@@ -30,8 +30,7 @@ impl Subject {
 
     pub(super) async fn kv(program: &Path) -> anyhow::Result<Self> {
         let mut group = Group::prepare(std::path::absolute(program)?)?;
-        let (network, addresses) = Network::between(&group.peer_addresses())?;
-        group.announce(&addresses);
+        let network = group.add_network()?;
         group.bootstrap("raft").await?;
 
         // A node that joins becomes a voter a little later. Wait for that, or the two nodes could
@@ -39,9 +38,7 @@ impl Subject {
         for _ in 0..VOTE_POLLS_MAX {
             let leader = group.leader().await?;
             let mut connection = Connection::open(group.addresses()[leader]).await?;
-            let status = connection
-                .call(&[b"RAFT.STATUS"], |reply| reply.to_string())
-                .await?;
+            let status = connection.ask(&["RAFT.STATUS"]).await?;
             let all_vote = status.matches(" Voter ").count() == NODES;
             let has_applied_all = |view: &Option<View>| {
                 view.as_ref()

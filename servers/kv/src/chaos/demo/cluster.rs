@@ -25,7 +25,7 @@ use super::verify::Findings;
 use super::writer::Load;
 use crate::admin::cluster::moves::Limits;
 use crate::admin::cluster::shard::Shard;
-use crate::base::protocol::Protocol;
+use crate::base::protocol::ProtocolOption;
 use crate::chaos::groups;
 use crate::chaos::router::Router;
 
@@ -35,35 +35,30 @@ const CLIENTS: usize = 32;
 const RATE: u32 = 10_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The size of the demo.
-#[derive(Debug, clap::Args)]
+/// The options of the demo.
+#[derive(clap::Args)]
 pub struct Options {
+    #[command(flatten)]
+    consensus: ProtocolOption,
     /// Write this many keys before the fourth shard is added.
     #[arg(long, default_value_t = 30_000)]
-    pub writes: usize,
+    writes: usize,
 }
 
 /// Runs the demo, and removes its processes and data.
 ///
 /// # Errors
 /// The cluster did not start or recover, or the demo was interrupted.
-pub async fn run(protocol: Protocol, options: &Options) -> anyhow::Result<Summary> {
-    groups::with(4, async |groups| {
-        demonstrate(protocol, options, groups).await
-    })
-    .await
+pub async fn run(options: &Options) -> anyhow::Result<Summary> {
+    groups::with(4, async |groups| demonstrate(options, groups).await).await
 }
 
 /// Runs the demo on four groups that have not started yet. The last one is the spare.
-async fn demonstrate(
-    protocol: Protocol,
-    options: &Options,
-    groups: &mut [Group],
-) -> anyhow::Result<Summary> {
+async fn demonstrate(options: &Options, groups: &mut [Group]) -> anyhow::Result<Summary> {
     let screen = Screen::new(0);
     let say = |text: &str| text.lines().for_each(|line| screen.say(line));
     say("starting three shards of three processes, and a spare group");
-    groups::bootstrap(groups, protocol).await?;
+    groups::bootstrap(groups, options.consensus.protocol).await?;
     let mut cluster = groups::form_cluster(&groups[..3], &say).await?;
     say(&cluster.balance(groups::FULL_SPEED).await?);
     let nodes = groups::addresses(&groups[..3]);
@@ -107,26 +102,14 @@ async fn demonstrate(
         "reading {} writes back",
         grouped(summary.acknowledged)
     ));
-    let Findings {
-        found,
-        lost,
-        wrong,
-        unknown_found,
-        examples,
-    } = read_back(&load, &nodes).await?;
-    say(&examples.join("\n"));
+    let findings = read_back(&load, &nodes).await?;
+    say(&findings.examples.join("\n"));
 
     groups.iter_mut().try_for_each(Group::check)?;
     let source = "from four shards, linearizable".into();
     Ok(Summary {
         failovers,
-        unknown_found,
-        read_back: vec![ReadBack {
-            source,
-            found,
-            lost,
-            wrong,
-        }],
+        read_back: vec![ReadBack { source, findings }],
         ..summary
     })
 }
@@ -143,8 +126,8 @@ async fn write(load: Arc<Load>, mut router: Router) -> anyhow::Result<()> {
         }
 
         let pending = load.ledger().begin(now);
-        load.input().key(pending.number, &mut key);
-        load.input().value(pending.number, &mut value);
+        load.input.key(pending.number, &mut key);
+        load.input.value(pending.number, &mut value);
         match router.call(&[b"SET", &key, &value]).await?.as_deref() {
             Some("+OK") => load.ledger().acknowledge(pending, now, Instant::now()),
             Some(refusal) => load.ledger().refuse(pending, refusal.as_bytes()),
@@ -202,7 +185,7 @@ async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Fin
             let mut key = Vec::new();
             let mut replies = Vec::new();
             for number in (first..len).step_by(CLIENTS) {
-                load.input().key(number, &mut key);
+                load.input.key(number, &mut key);
                 replies.push((number, router.call_idempotent(&[b"GET", &key[..]]).await?));
             }
             anyhow::Ok(replies)
@@ -216,8 +199,8 @@ async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Fin
         for (number, reply) in replies.context("cannot read back")? {
             // Every value begins with a digit, so it cannot be mistaken for an error or for null.
             ensure!(!reply.starts_with('-'), "cannot read back: {reply}");
-            load.input().key(number, &mut key);
-            load.input().value(number, &mut value);
+            load.input.key(number, &mut key);
+            load.input.value(number, &mut value);
             // The router returns replies as text, so compare the value as text too.
             let expected = String::from_utf8_lossy(&value);
             let found = (reply != "null").then_some(reply.as_bytes());
