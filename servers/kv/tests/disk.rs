@@ -198,11 +198,7 @@ fn a_torn_last_batch_is_dropped_and_logged(protocol: &str) {
 }
 
 fn a_node_whose_journal_fails_exits_with_the_reason(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut node = Node::new(root.path(), 1);
-    node.found(protocol);
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
+    let mut node = Node::alone(protocol);
     let mut client = node.connect();
     assert_eq!(client.call(&["SET", "key", "1"]), "+OK");
     // A long value needs a new segment, which the journal then cannot note in its manifest.

@@ -131,7 +131,7 @@ async fn commit(node: &Node, write: Write<'_>) -> Answer {
 }
 
 /// Passes a write to the engine as soon as there is room. Returns the outbox for its reply.
-/// `write` makes it anew for each attempt.
+/// Each attempt calls `write` again.
 async fn submit<'a>(node: &Node, write: impl Fn(&mut dyn Replica) -> Write<'a>) -> Rc<Outbox> {
     let outbox = &Rc::default();
     poll_fn(|context| {
