@@ -7,8 +7,6 @@ use super::{File, is_in_any, test_modules};
 use crate::source;
 use crate::steps::CORE_CRATES;
 
-/// Whether an excess fails the step. Otherwise it is only printed.
-const IS_ENFORCED: bool = false;
 const BASE_COMMIT: &str = "639d299d";
 /// For each total: its name, its bytes at [`BASE_COMMIT`], and the percentage by which it may grow.
 const BUDGETS: [(&str, usize, usize); 2] =
@@ -40,7 +38,7 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
     }
     let mut findings = Vec::new();
     for (line, is_over) in compare(totals(&sizes)) {
-        if is_over && IS_ENFORCED {
+        if is_over {
             findings.push(line);
         } else {
             println!("   {line}");
