@@ -29,12 +29,10 @@ const STEPS_MAX: usize = 20;
 ///
 /// The shortest sequence of operations that gives a wrong answer.
 pub fn check<C: Cache>() -> Verdict {
-    match shortest(1..=STEPS_MAX, complaint::<C>) {
-        Some(complaint) => Err(complaint),
-        None => Ok(format!(
-            "Your cache is right: with room for {CAPACITY}, it kept what was used last in {STEPS_MAX} steps of every kind."
-        )),
-    }
+    shortest(1..=STEPS_MAX, complaint::<C>)?;
+    Ok(format!(
+        "Your cache is right: with room for {CAPACITY}, it kept what was used last in {STEPS_MAX} steps of every kind."
+    ))
 }
 
 fn complaint<C: Cache>(len: usize, chance: &mut Random) -> Option<String> {

@@ -37,12 +37,10 @@ const EVENTS_MAX: usize = 12;
 ///
 /// The shortest history in which the stamps are wrong.
 pub fn check<C: Clock>() -> Verdict {
-    match shortest(2..=EVENTS_MAX, complaint::<C>) {
-        Some(complaint) => Err(complaint),
-        None => Ok(format!(
-            "Your clock is right about every two events of {PROCESSES} processes, in histories of up to {EVENTS_MAX} events."
-        )),
-    }
+    shortest(2..=EVENTS_MAX, complaint::<C>)?;
+    Ok(format!(
+        "Your clock is right about every two events of {PROCESSES} processes, in histories of up to {EVENTS_MAX} events."
+    ))
 }
 
 struct Event<S> {
@@ -75,8 +73,8 @@ fn complaint<C: Clock>(len: usize, chance: &mut Random) -> Option<String> {
             past,
         });
     }
-    let pairs = (0..len).flat_map(|first| (0..len).map(move |second| (first, second)));
-    let (first, second) = pairs.into_iter().find(|(first, second)| {
+    let mut pairs = (0..len).flat_map(|first| (0..len).map(move |second| (first, second)));
+    let (first, second) = pairs.find(|(first, second)| {
         let came_before = events[*second].past >> first & 1 == 1;
         C::is_before(&events[*first].stamp, &events[*second].stamp) != came_before
     })?;

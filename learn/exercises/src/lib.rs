@@ -16,13 +16,16 @@ use proof_kit::random::Stream;
 /// What holds, or what is wrong.
 pub type Verdict = Result<String, String>;
 
-/// Tries cases of growing length, many of each, and gives the first complaint: it has the shortest case.
+/// Tries cases of growing length, many of each, and fails with the first complaint: it has the shortest case.
 fn shortest(
     lengths: core::ops::RangeInclusive<usize>,
     complaint: impl Fn(usize, &mut Random) -> Option<String>,
-) -> Option<String> {
+) -> Result<(), String> {
     const SEEDS: u64 = 2_000;
-    lengths.into_iter().find_map(|len| {
-        (0..SEEDS).find_map(|seed| complaint(len, &mut Random::new(seed, Stream::Workload)))
-    })
+    for len in lengths {
+        for seed in 0..SEEDS {
+            complaint(len, &mut Random::new(seed, Stream::Workload)).map_or(Ok(()), Err)?;
+        }
+    }
+    Ok(())
 }

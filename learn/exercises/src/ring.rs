@@ -1,7 +1,5 @@
 //! The consistent hashing exercise: which node owns which key?
 
-use std::collections::BTreeMap;
-
 use crate::Verdict;
 
 /// Assigns keys to nodes.
@@ -25,7 +23,10 @@ const EXCESS_MAX: u64 = 25;
 pub fn check<R: Ring>() -> Verdict {
     let nodes: Vec<u64> = (1..=10).map(|node| node * 7).collect();
     let before = owners::<R>(&nodes);
-    if let Some((key, node)) = before.iter().find(|(_, node)| !nodes.contains(node)) {
+    if let Some((key, node)) = (0..KEYS)
+        .zip(&before)
+        .find(|(_, node)| !nodes.contains(node))
+    {
         return Err(format!(
             "Key {key} is at node {node}, which is none of {nodes:?}."
         ));
@@ -47,20 +48,15 @@ pub fn check<R: Ring>() -> Verdict {
     )?;
     let left = nodes[3];
     let fewer: Vec<u64> = nodes.iter().copied().filter(|node| *node != left).collect();
-    let after_leaving = owners::<R>(&fewer);
     needless(
         &before,
-        &after_leaving,
+        &owners::<R>(&fewer),
         &format!("node {left} left"),
         |from, _| from == left,
     )?;
-    let mut counts = BTreeMap::new();
-    for node in after.values() {
-        *counts.entry(*node).or_insert(0_u64) += 1;
-    }
     let share = KEYS / more.len() as u64;
     for node in &more {
-        let count = counts.get(node).copied().unwrap_or(0);
+        let count = after.iter().filter(|owner| *owner == node).count() as u64;
         if count.abs_diff(share) * 100 > share * EXCESS_MAX {
             return Err(format!(
                 "Node {node} has {count} keys, and its share would be {share}: more than {EXCESS_MAX} % away from it."
@@ -74,25 +70,21 @@ pub fn check<R: Ring>() -> Verdict {
     ))
 }
 
-fn owners<R: Ring>(nodes: &[u64]) -> BTreeMap<u64, u64> {
+/// The owner of each key.
+fn owners<R: Ring>(nodes: &[u64]) -> Vec<u64> {
     let ring = R::new(nodes);
-    (0..KEYS).map(|key| (key, ring.owner(key))).collect()
+    (0..KEYS).map(|key| ring.owner(key)).collect()
 }
 
 /// Keys that have another owner, with both.
-fn moved(
-    before: &BTreeMap<u64, u64>,
-    after: &BTreeMap<u64, u64>,
-) -> impl Iterator<Item = (u64, u64, u64)> {
-    let pairs = before.iter().zip(after.values());
-    pairs
-        .filter(|((_, from), to)| from != to)
-        .map(|((key, from), to)| (*key, *from, *to))
+fn moved(before: &[u64], after: &[u64]) -> impl Iterator<Item = (usize, u64, u64)> {
+    let all = (0..before.len()).map(|key| (key, before[key], after[key]));
+    all.filter(|(_, from, to)| from != to)
 }
 
 fn needless(
-    before: &BTreeMap<u64, u64>,
-    after: &BTreeMap<u64, u64>,
+    before: &[u64],
+    after: &[u64],
     what: &str,
     is_needed: impl Fn(u64, u64) -> bool,
 ) -> Result<(), String> {
