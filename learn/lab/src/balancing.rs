@@ -37,21 +37,15 @@ pub(crate) struct Arguments {
     /// Another number gives other random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// If the first server answers everything with an error, the health checks of the balancers.
+    #[arg(skip)]
+    broken: Option<Caution>,
 }
 
 const SERVERS: usize = 10;
 /// The mean time for a request, and the time for an error, in microseconds.
 const SERVICE: u64 = 10_000;
 const ERROR: u64 = 100;
-
-#[derive(Clone, Copy)]
-struct Setting<'a> {
-    arguments: &'a Arguments,
-    load: u64,
-    /// Whether the first server answers everything with an error.
-    is_broken: bool,
-    caution: Caution,
-}
 
 struct Tally {
     latencies: Summary,
@@ -61,12 +55,12 @@ struct Tally {
     utilisation: u64,
 }
 
-type Run = fn(Setting<'_>) -> Result<Tally>;
+type Run = fn(&Arguments) -> Result<Tally>;
 
 const POLICIES: [(&str, Run); 5] = [
     ("round robin", |it| run(it, 1, |_| RoundRobin)),
     ("weighted round robin", |it| {
-        run(it, it.arguments.slowdown, |_| SmoothRoundRobin::default())
+        run(it, it.slowdown, |_| SmoothRoundRobin::default())
     }),
     ("least connections", |it| {
         run(it, 1, |_| Least::new(InFlight))
@@ -104,12 +98,6 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         SERVICE / 1_000,
         slowdown * SERVICE / 1_000
     );
-    let setting = Setting {
-        arguments,
-        load,
-        is_broken: false,
-        caution: Caution::default(),
-    };
     let mut table = Table::new([
         "",
         "ms, median",
@@ -120,24 +108,25 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ]);
     let (mut rows, mut lines) = (Vec::new(), Vec::new());
     for (name, run) in POLICIES {
-        let slow = run(setting)?;
-        let broken = |caution| {
-            run(Setting {
-                is_broken: true,
-                caution,
-                ..setting
+        let slow = run(arguments)?;
+        let failures = |broken| {
+            run(&Arguments {
+                broken,
+                ..*arguments
             })
         };
         let errors = [
-            broken(Caution::NONE)?.first,
-            broken(Caution::default())?.first,
+            failures(Some(Caution::NONE))?.first,
+            failures(Some(Caution::default()))?.first,
         ];
         let times = [50, 99].map(|it| slow.latencies.ms(it));
         let shares = [slow.first, errors[0], errors[1]].map(|it| percent(it, requests));
         table.add_row(name, times.iter().chain(&shares));
         rows.push(Row { name, slow, errors });
         let point = |load| {
-            let tail = run(Setting { load, ..setting })?.latencies.percentile(99);
+            let tail = run(&Arguments { load, ..*arguments })?
+                .latencies
+                .percentile(99);
             Ok((load as f64, tail as f64 / 1_000.0))
         };
         lines.push(Line::measured(name, [20, 30, 50, 70, 90], point)?);
@@ -208,25 +197,27 @@ enum Event {
 }
 
 /// The first server has a weight of 1, and the others have `weight`.
-fn run<P: Policy<u8>>(setting: Setting<'_>, weight: u64, policy: fn(u64) -> P) -> Result<Tally> {
+fn run<P: Policy<u8>>(arguments: &Arguments, weight: u64, policy: fn(u64) -> P) -> Result<Tally> {
     let Arguments {
+        load,
         slowdown,
         requests,
         seed,
+        broken,
         ..
-    } = *setting.arguments;
+    } = *arguments;
     let mut random = Random::new(seed, Stream::Workload);
     let mut balancers = Vec::new();
-    for _ in 0..setting.arguments.balancers {
+    for _ in 0..arguments.balancers {
         let mut balancer =
-            Balancer::<u8, P, SERVERS>::new(policy(random.next_u64()), setting.caution);
+            Balancer::<u8, P, SERVERS>::new(policy(random.next_u64()), broken.unwrap_or_default());
         for server in 0..SERVERS as u8 {
             let weight = if server == 0 { 1 } else { weight as u32 };
             balancer.insert(Weighted::new(server, weight), Duration::ZERO)?;
         }
         balancers.push(balancer);
     }
-    let gap = SERVICE * 100 * slowdown / (setting.load * ((SERVERS as u64 - 1) * slowdown + 1));
+    let gap = SERVICE * 100 * slowdown / (load * ((SERVERS as u64 - 1) * slowdown + 1));
     let (mut latencies, mut idle_at, mut first, mut work) = (Vec::new(), [0; SERVERS], 0, 0);
     let mut agenda = Agenda::new();
     agenda.add(0, Event::Arrival(0));
@@ -245,7 +236,7 @@ fn run<P: Policy<u8>>(setting: Setting<'_>, weight: u64, policy: fn(u64) -> P) -
                 let server = usize::from(request.node());
                 let usual = random.between(SERVICE / 10, SERVICE * 19 / 10);
                 let (time, outcome) = match server {
-                    0 if setting.is_broken => (ERROR, Outcome::Failed),
+                    0 if broken.is_some() => (ERROR, Outcome::Failed),
                     0 => (usual * slowdown, Outcome::Answered),
                     _ => (usual, Outcome::Answered),
                 };

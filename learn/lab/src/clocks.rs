@@ -8,16 +8,15 @@ mod judge;
 mod picture;
 mod world;
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::trace::{Event, History};
 use clocks::vector::Dense;
 use clocks::{Canonical, Causality, hybrid, lamport};
 
-use crate::report::{self, Table, conclude, raw, say};
+use crate::report::{self, Table, conclude, raw, say, write};
 use crate::summary::{Summary, ms, percent};
 use judge::Tally;
 use world::{Happened, Setting};
@@ -149,10 +148,6 @@ fn telling<const N: usize>(events: &[Event<Happened, N>]) -> usize {
     let best = events.iter().map(reach).enumerate();
     best.max_by_key(|(_, reach)| *reach)
         .map_or(0, |(place, _)| place)
-}
-
-fn write(path: &Path, text: &str) -> Result<()> {
-    fs::write(path, text).with_context(|| path.display().to_string())
 }
 
 fn table<const N: usize>(events: &[Event<Happened, N>]) {

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use anyhow::{Context, Result};
 use clap::ValueEnum;
 
 /// How tables are written.
@@ -30,6 +31,11 @@ pub(crate) fn choose(format: Format, picture: PathBuf) {
 /// Where the picture goes.
 pub(crate) fn picture() -> &'static Path {
     PICTURE.get().expect("it is chosen first")
+}
+
+/// Writes a file, and names it in an error.
+pub(crate) fn write(path: &Path, text: &str) -> Result<()> {
+    std::fs::write(path, text).with_context(|| path.display().to_string())
 }
 
 fn format() -> Format {

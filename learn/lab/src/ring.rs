@@ -177,7 +177,7 @@ struct Figures {
 
 impl Figures {
     fn of(way: &Way, nodes: u16, keys: Keys) -> Self {
-        let before = (way.place)(nodes, None);
+        let before = way.place(nodes, None);
         let mut loads = vec![0_u64; usize::from(nodes)];
         let start = Instant::now();
         for key in keys.iter() {
@@ -197,7 +197,7 @@ impl Figures {
 /// How many keys change their node with an event, over the least that had to: those of the node that goes, or of the one
 /// that comes.
 fn moved(way: &Way, before: &Placed, nodes: u16, keys: Keys, event: Event) -> f64 {
-    let after = (way.place)(nodes, Some(event));
+    let after = way.place(nodes, Some(event));
     let (mut moved, mut least) = (0_u64, 0_u64);
     let changed = event.gone(nodes).unwrap_or(nodes);
     for key in keys.iter() {
@@ -230,7 +230,7 @@ fn draw(arguments: &Arguments) -> Result<()> {
         Line::new(
             way.name,
             NODES.map(|nodes| {
-                let before = (way.place)(nodes, None);
+                let before = way.place(nodes, None);
                 let moved = moved(way, &before, nodes, keys, Event::Fail);
                 (f64::from(nodes), moved)
             }),

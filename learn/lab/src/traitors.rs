@@ -7,9 +7,7 @@ mod paxos;
 mod pbft;
 mod picture;
 
-use std::fs;
-
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 
 use self::camp::{Camp, Outcome};
 use crate::report::{self, Table, conclude, raw, say};
@@ -106,8 +104,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--traitors 3: how many does it take?",
         ],
     );
-    let output = report::picture();
-    fs::write(output, stacked(&pictures)).with_context(|| output.display().to_string())
+    report::write(report::picture(), &stacked(&pictures))
 }
 
 /// In how many of the ways to divide the loyal generals they end with different orders.

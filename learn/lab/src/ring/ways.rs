@@ -59,7 +59,15 @@ pub(super) struct Way {
     /// Whether it claims to move nothing but the keys of the node that comes, or of the last one if that goes.
     pub(super) is_minimal: bool,
     pub(super) is_drawn: bool,
-    pub(super) place: fn(u16, Option<Event>) -> Placed,
+    /// Takes the nodes after the event, their number before it, and the event.
+    build: fn(Vec<u16>, u16, Option<Event>) -> Placed,
+}
+
+impl Way {
+    pub(super) fn place(&self, nodes: u16, event: Option<Event>) -> Placed {
+        let list = event.map_or_else(|| Vec::from_iter(0..nodes), |event| event.after(nodes));
+        (self.build)(list, nodes, event)
+    }
 }
 
 const POINTS: NonZeroU16 = NonZeroU16::new(640).unwrap();
@@ -74,8 +82,7 @@ pub(super) const WAYS: &[Way] = &[
         basis: basis::Count::WHAT,
         is_minimal: false,
         is_drawn: true,
-        place: |nodes, event| {
-            let list = list(nodes, event);
+        build: |list, _, _| {
             placed(0, move |key| {
                 list[(key.hash() % list.len() as u64) as usize]
             })
@@ -86,8 +93,7 @@ pub(super) const WAYS: &[Way] = &[
         basis: basis::Members::WHAT,
         is_minimal: true,
         is_drawn: true,
-        place: |nodes, event| {
-            let list = list(nodes, event);
+        build: |list, _, _| {
             let memory = vec![Point::new(0, 0_u16); slots(list.len() * 640)];
             let bytes = size_of_val(&memory[..]);
             let ring = Ring::new(memory, POINTS, list).expect("room");
@@ -99,8 +105,8 @@ pub(super) const WAYS: &[Way] = &[
         basis: basis::Members::WHAT,
         is_minimal: true,
         is_drawn: false,
-        place: |nodes, event| {
-            let all = Rendezvous::new(list(nodes, event)).expect("nodes");
+        build: |list, nodes, _| {
+            let all = Rendezvous::new(list).expect("nodes");
             placed(2 * usize::from(nodes), move |key| all.owner(key))
         },
     },
@@ -109,8 +115,7 @@ pub(super) const WAYS: &[Way] = &[
         basis: basis::Members::WHAT,
         is_minimal: false,
         is_drawn: true,
-        place: |nodes, event| {
-            let list = list(nodes, event);
+        build: |list, _, _| {
             let mut scratch = vec![0; maglev::scratch(list.len(), ENTRIES)];
             let table = Maglev::new(vec![0; ENTRIES], &list, &mut scratch).expect("room");
             placed(2 * ENTRIES, move |key| table.owner(key))
@@ -121,8 +126,7 @@ pub(super) const WAYS: &[Way] = &[
         basis: basis::Members::WHAT,
         is_minimal: false,
         is_drawn: false,
-        place: |nodes, event| {
-            let list = list(nodes, event);
+        build: |list, _, _| {
             let source = Rendezvous::new(&list[..]).expect("nodes");
             let (owners, mut scratch) = (vec![0; PARTITIONS], vec![0; list.len()]);
             let table = Partitions::bounded(owners, &source, &list, 10, &mut scratch);
@@ -135,16 +139,14 @@ pub(super) const WAYS: &[Way] = &[
         basis: basis::History::WHAT,
         is_minimal: true,
         is_drawn: false,
-        place: |nodes, event| {
+        build: |_, nodes, event| {
             let places = vec![Place::unused(0); 2 * usize::from(nodes)];
             let bytes = size_of_val(&places[..]);
             let mut anchor = Anchor::new(places, &Vec::from_iter(0..nodes)).expect("room");
-            let change = event.map(|event| {
-                event
+            if let Some(event) = event {
+                let change = event
                     .gone(nodes)
-                    .map_or(Change::Insert(nodes), Change::Remove)
-            });
-            if let Some(change) = change {
+                    .map_or(Change::Insert(nodes), Change::Remove);
                 anchor.apply(1, change).expect("a possible change");
             }
             placed(bytes, move |key| anchor.owner(key))
@@ -155,8 +157,7 @@ pub(super) const WAYS: &[Way] = &[
         basis: basis::Count::WHAT,
         is_minimal: true,
         is_drawn: false,
-        place: |nodes, event| {
-            let list = list(nodes, event);
+        build: |list, _, _| {
             let jump = Jump::new(count(&list));
             placed(0, move |key| list[jump.owner(key) as usize])
         },
@@ -166,8 +167,7 @@ pub(super) const WAYS: &[Way] = &[
         basis: basis::Count::WHAT,
         is_minimal: true,
         is_drawn: true,
-        place: |nodes, event| {
-            let list = list(nodes, event);
+        build: |list, _, _| {
             let jump = JumpBack::new(count(&list));
             placed(0, move |key| list[jump.owner(key) as usize])
         },
@@ -181,11 +181,6 @@ fn placed(bytes: usize, owner: impl Fn(Key) -> u16 + 'static) -> Placed {
     }
 }
 
-fn list(nodes: u16, event: Option<Event>) -> Vec<u16> {
-    event.map_or_else(|| Vec::from_iter(0..nodes), |event| event.after(nodes))
-}
-
 fn count(nodes: &[u16]) -> NonZeroU32 {
-    let count = u32::try_from(nodes.len()).ok().and_then(NonZeroU32::new);
-    count.expect("some nodes")
+    NonZeroU32::new(nodes.len() as u32).expect("some nodes")
 }
