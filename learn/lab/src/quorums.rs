@@ -16,7 +16,7 @@ use clocks::Duration;
 
 use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
-use crate::summary::{Summary, ms};
+use crate::summary::{Summary, ms, percent};
 use crate::time;
 use runs::{Answers, BIN, Tally, contradictions, measure};
 use world::{Quorums, REQUEST_TIMEOUT};
@@ -64,15 +64,14 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let broken = check(arguments)?;
     draw(arguments)?;
     let [all, _, majority, one, ..] = choices(nodes);
-    let (missed, reads) = (&at_once[3], &apart[3]);
     conclude(
         [
             (
                 "What do small quorums cost?",
                 format!(
                     "With {one} {} of the reads missed an acknowledged write without a partition, and {} with one.",
-                    percent(missed.behind.len(), missed.reads.times.len()),
-                    percent(reads.behind.len(), reads.reads.times.len())
+                    missed(&at_once[3]),
+                    missed(&apart[3])
                 ),
             ),
             (
@@ -140,10 +139,10 @@ fn compare(setting: &Arguments) -> Result<[Tally; 6]> {
             &answered(&tally.writes),
             &times(&tally.reads.times),
             &times(&tally.writes.times),
-            &percent(tally.behind.len(), tally.reads.times.len()),
+            &missed(tally),
         ]);
         ensure!(
-            tally.behind.is_empty() || !quorums.overlap(setting.nodes),
+            tally.missed == 0 || !quorums.overlap(setting.nodes),
             "{quorums}: they overlap, and a read missed a write"
         );
     }
@@ -188,12 +187,12 @@ fn check(setting: &Arguments) -> Result<u64> {
 }
 
 fn answered(answers: &Answers) -> String {
-    percent(answers.times.len(), answers.asked as usize)
+    percent(answers.times.len() as u64, answers.asked)
 }
 
-/// With one decimal.
-fn percent(part: usize, whole: usize) -> String {
-    crate::summary::percent(part as u64, whole as u64)
+/// The share of the answered reads that missed an acknowledged write.
+fn missed(tally: &Tally) -> String {
+    percent(tally.missed, tally.reads.times.len() as u64)
 }
 
 /// The median and the 99th percentile.
@@ -256,7 +255,7 @@ mod tests {
             for write in 1..=5 {
                 let quorums = Quorums::new(write, 6 - write);
                 let tally = measure(&Arguments { cut, ..SETTING }, quorums);
-                assert_eq!(tally.behind, [], "{quorums}, {cut} cut off");
+                assert_eq!(tally.missed, 0, "{quorums}, {cut} cut off");
                 assert!(tally.reads.times.len() + tally.writes.times.len() > 1_000);
             }
         }
@@ -267,7 +266,7 @@ mod tests {
         for (write, read) in [(1, 1), (2, 3), (3, 2)] {
             let quorums = Quorums::new(write, read);
             let tally = measure(&SETTING, quorums);
-            assert!(!tally.behind.is_empty(), "{quorums}");
+            assert!(tally.missed > 0, "{quorums}");
         }
     }
 

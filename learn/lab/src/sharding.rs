@@ -49,7 +49,8 @@ struct RangeStore {
     shards: Shards<u64, u32, { 2 * WRITES / SHARD_KEYS_MAX }>,
     sorted: Vec<u64>,
     stored: Vec<usize>,
-    moved: usize,
+    /// Splits whose upper half went to another node.
+    moves: usize,
 }
 
 impl RangeStore {
@@ -68,11 +69,7 @@ impl RangeStore {
                 .min_by_key(|it| self.stored[*it])
                 .unwrap_or(0);
             self.stored[emptiest] += half;
-            self.moved += if emptiest == shard.owner as usize {
-                0
-            } else {
-                half
-            };
+            self.moves += usize::from(emptiest != shard.owner as usize);
             self.shards.split(median, shard.generation)?;
             self.shards.assign(
                 &median,
@@ -117,7 +114,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         shards: Shards::new(0),
         sorted: Vec::new(),
         stored: vec![0; nodes as usize],
-        moved: 0,
+        moves: 0,
     };
     let jump = JumpBack::new(NonZeroU32::try_from(nodes)?);
     let hashed = |keys: &[u64]| Vec::from_iter(keys.iter().map(|it| jump.owner(Key::number(*it))));
@@ -198,8 +195,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 format!(
                     "{} splits. In {} of them the upper half went to another node, which moved {} keys.",
                     store.shards.iter().count() - 1,
-                    store.moved / (SHARD_KEYS_MAX / 2),
-                    store.moved
+                    store.moves,
+                    store.moves * (SHARD_KEYS_MAX / 2)
                 ),
             ),
         ],

@@ -171,20 +171,11 @@ impl Replica for EPaxos {
     }
 }
 
-/// A member that keeps a log, with its application's state.
-pub(super) struct Log<M> {
-    node: Box<M>,
+/// A member of a Multi-Paxos log, with its application's state.
+pub(super) struct MultiPaxos {
+    node: Box<Multi<Request, Majority, Majority, SITES, LOG_WINDOW>>,
     state: State,
 }
-
-impl<M> Log<M> {
-    fn new(node: M) -> Self {
-        let (node, state) = (Box::new(node), State::default());
-        Self { node, state }
-    }
-}
-
-pub(super) type MultiPaxos = Log<Multi<Request, Majority, Majority, SITES, LOG_WINDOW>>;
 
 impl Replica for MultiPaxos {
     type Ticket = Ticket;
@@ -197,7 +188,10 @@ impl Replica for MultiPaxos {
             let mut node =
                 Multi::restore(config, recovered, Slot::ZERO, reluctance, 1, Instant::ZERO)?;
             ensure!(site != leader || node.campaign(Instant::ZERO), "no ballot");
-            Ok(Log::new(node))
+            Ok(Self {
+                node: Box::new(node),
+                state: State::default(),
+            })
         };
         (0..SITES).map(start).collect()
     }
@@ -256,7 +250,8 @@ impl Replica for MultiPaxos {
 
 /// Its members have the ids 1 to 5, and its window holds the whole run.
 pub(super) struct RaftLog {
-    log: Log<Raft<Vec<u8>, SITES>>,
+    node: Box<Raft<Vec<u8>, SITES>>,
+    state: State,
     /// The voters that the bootstrap node adds once it leads.
     joining: Vec<Change>,
 }
@@ -278,55 +273,58 @@ impl Replica for RaftLog {
                 .build()
         };
         let window = || vec![0; 64 * requests + (64 << 10)];
+        let replica = |node, joining| Self {
+            node: Box::new(node),
+            state: State::default(),
+            joining,
+        };
         let first = Raft::found(config(leader)?, window(), 1, Instant::ZERO)?;
         let (mut group, mut joining) = (Vec::new(), Vec::new());
         for site in (0..SITES).filter(|site| *site != leader) {
             let seed = site as u64 + 2;
             let node = Raft::join(config(site)?, first.group(), window(), seed, Instant::ZERO)?;
             joining.push(Change::AddVoter(node.identity()));
-            let (log, joining) = (Log::new(node), Vec::new());
-            group.push(Self { log, joining });
+            group.push(replica(node, Vec::new()));
         }
-        let log = Log::new(first);
-        group.insert(leader, Self { log, joining });
+        group.insert(leader, replica(first, joining));
         Ok(group)
     }
 
     fn is_ready(&self) -> bool {
-        let members = self.log.node.members();
+        let members = self.node.members();
         let voters = members.filter(|seat| seat.standing == Standing::Voter);
-        self.log.node.is_established() && voters.count() == SITES
+        self.node.is_established() && voters.count() == SITES
     }
 
     fn submit(&mut self, request: Request) -> Result<bool> {
         let mut buffer = [0; Request::LEN_MAX];
-        self.log.node.propose(request.to_bytes(&mut buffer)?)?;
+        self.node.propose(request.to_bytes(&mut buffer)?)?;
         Ok(true)
     }
 
     fn receive(&mut self, now: Instant, from: usize, frame: &[u8]) -> Result<()> {
-        self.log.node.handle_frame(now, node_id(from), frame)?;
+        self.node.handle_frame(now, node_id(from), frame)?;
         Ok(())
     }
 
     fn wake(&mut self, now: Instant) -> Result<()> {
-        Ok(self.log.node.handle_timeout(now)?)
+        Ok(self.node.handle_timeout(now)?)
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.log.node.poll_timeout()
+        self.node.poll_timeout()
     }
 
     fn begin_write(&mut self) -> Option<raft_core::Ticket> {
-        Some(self.log.node.poll_persist()?.into_ticket())
+        Some(self.node.poll_persist()?.into_ticket())
     }
 
     fn end_write(&mut self, now: Instant, ticket: raft_core::Ticket) -> Result<()> {
-        Ok(self.log.node.handle_persisted(now, ticket)?)
+        Ok(self.node.handle_persisted(now, ticket)?)
     }
 
     fn drain(&mut self, now: Instant, outputs: &mut Outputs) -> Result<()> {
-        let (Log { node, state }, mut buffer) = (&mut self.log, [0; FRAME_BYTES]);
+        let (node, mut buffer) = (&mut self.node, [0; FRAME_BYTES]);
         if !self.joining.is_empty() && node.is_established() {
             node.force_change(&std::mem::take(&mut self.joining))?;
         }
@@ -338,7 +336,7 @@ impl Replica for RaftLog {
         }
         while let Some(Committed::Command(entry)) = node.poll_committed() {
             let request = Request::from_bytes(entry.payload)?;
-            let value = &mut state[usize::from(request.key)];
+            let value = &mut self.state[usize::from(request.key)];
             outputs.executed.push(request.write(value));
         }
         while node.poll_event().is_some() {}
@@ -346,6 +344,6 @@ impl Replica for RaftLog {
     }
 
     fn state(&self) -> State {
-        self.log.state
+        self.state
     }
 }

@@ -62,8 +62,8 @@ pub(super) struct End {
 enum Event {
     /// A proposer makes an attempt.
     Begin(usize),
-    /// It has had the time for an answer, if it is still at this ballot.
-    Remind(usize, Ballot),
+    /// The proposer of this ballot has had the time for an answer, if it is still at it.
+    Remind(Ballot),
     /// A request reaches an acceptor.
     Request(usize, Message<u8>),
     Stored(usize, Ticket),
@@ -127,7 +127,7 @@ impl Duel {
         while self.end.is_none() && self.agenda.now() < limit {
             match self.agenda.next()? {
                 Event::Begin(at) => self.begin(at),
-                Event::Remind(at, ballot) => self.remind(at, ballot),
+                Event::Remind(ballot) => self.remind(ballot),
                 Event::Request(at, message) => self.request(at, message),
                 Event::Stored(at, ticket) => {
                     let stored = self.acceptors[at].handle_persisted(&ticket);
@@ -147,13 +147,13 @@ impl Duel {
         self.contestants[at].phase = Phase::Preparing(preparation);
         self.attempts += 1;
         self.tell(News::Asks(ballot));
-        self.ask(at, ballot, &Message::Prepare { ballot });
+        self.ask(ballot, Message::Prepare { ballot });
     }
 
     /// Resends the request. An acceptor that promised a higher ballot before the first promise was
     /// durable has never answered.
-    fn remind(&mut self, at: usize, ballot: Ballot) {
-        let message = match &self.contestants[at].phase {
+    fn remind(&mut self, ballot: Ballot) {
+        let message = match &self.contestants[ballot.member().index()].phase {
             Phase::Preparing(preparation) if preparation.ballot() == ballot => {
                 Message::Prepare { ballot }
             }
@@ -162,17 +162,17 @@ impl Duel {
             }
             Phase::Waiting | Phase::Preparing(_) | Phase::Accepting(_) => return,
         };
-        self.ask(at, ballot, &message);
+        self.ask(ballot, message);
     }
 
     /// Sends a request to all acceptors.
-    fn ask(&mut self, at: usize, ballot: Ballot, message: &Message<u8>) {
+    fn ask(&mut self, ballot: Ballot, message: Message<u8>) {
         let Setting { latency, write, .. } = self.setting;
         let enough = 3 * (2 * latency + write);
-        self.agenda.add(enough, Event::Remind(at, ballot));
+        self.agenda.add(enough, Event::Remind(ballot));
         for at in 0..self.acceptors.len() {
-            let delay = self.about(self.setting.latency);
-            self.agenda.add(delay, Event::Request(at, *message));
+            let delay = self.about(latency);
+            self.agenda.add(delay, Event::Request(at, message));
         }
     }
 
@@ -243,7 +243,7 @@ impl Duel {
                 let vote = permit.accept(at as u8);
                 contestant.phase = Phase::Accepting(Learner::new(vote));
                 self.tell(News::Proposes(vote.ballot, vote.value));
-                self.ask(at, vote.ballot, &Message::Accept(vote));
+                self.ask(vote.ballot, Message::Accept(vote));
             }
             Err(preparation) => contestant.phase = Phase::Preparing(preparation),
         }

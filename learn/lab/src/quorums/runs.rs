@@ -57,8 +57,8 @@ impl Answers {
 pub(super) struct Tally {
     pub(super) reads: Answers,
     pub(super) writes: Answers,
-    /// Of each read that missed an acknowledged write: for how long that had been acknowledged.
-    pub(super) behind: Vec<u64>,
+    /// Reads that missed an acknowledged write.
+    pub(super) missed: u64,
     /// All reads and stale reads, by the time since the last write was acknowledged.
     pub(super) course: [(u64, u64); BINS],
 }
@@ -143,14 +143,13 @@ impl Tally {
             _ => None,
         });
         let acknowledged: Vec<_> = acknowledged.collect();
-        let missed = acknowledged.iter().filter(|(value, _)| *value > seen);
-        let behind = missed.map(|(_, age)| *age).max();
-        self.behind.extend(behind);
+        let missed = u64::from(acknowledged.iter().any(|(value, _)| *value > seen));
+        self.missed += missed;
         let age = acknowledged.iter().map(|(_, age)| *age).min();
         let bin = age.and_then(|age| self.course.get_mut((age / BIN) as usize));
         if let Some((reads, stale)) = bin {
             *reads += 1;
-            *stale += u64::from(behind.is_some());
+            *stale += missed;
         }
     }
 }
