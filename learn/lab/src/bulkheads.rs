@@ -73,7 +73,7 @@ struct Shop<'a> {
 
 impl Shop<'_> {
     fn serve(&mut self, at_ms: u64, is_checkout: bool) -> Request {
-        let now = Instant::ZERO.saturating_add(Duration::from_millis(at_ms));
+        let now = Instant::from_micros(at_ms * 1_000);
         for place in self
             .busy
             .extract_if(.., |(until, _)| *until <= now)
@@ -234,13 +234,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         .write()?;
     let cascade = match (plain.checkouts_failed, bulkhead.checkouts_failed) {
         (0, 0) => "No: a worker was free for every checkout, even without the bulkhead.".into(),
-        (without, 0) => format!(
-            "Without the bulkhead, {without} of {} found no free worker. With it, none failed.",
-            plain.checkouts
-        ),
         (without, with) => format!(
-            "Without the bulkhead, {without} of {} found no free worker. With it, {with} still failed.",
-            plain.checkouts
+            "Without the bulkhead, {without} of {} found no free worker. With it, {} failed.",
+            plain.checkouts,
+            match with {
+                0 => "none".into(),
+                _ => format!("{with} still"),
+            }
         ),
     };
     conclude(

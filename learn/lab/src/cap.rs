@@ -60,10 +60,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
          writes that were answered during the cut and gone after it: {gone}",
         level.as_millis()
     );
-    ensure!(
-        is_kept == quorum.answered_writes(),
-        "an answered write is lost"
-    );
+    ensure!(lost == 0, "an answered write is lost");
     let is_apart = |it: &Request| it.phase == Phase::Cut && minority.contains(&it.client);
     let refused = quorum.count(|it| is_apart(it) && !it.is_answered());
     let asked = quorum.count(is_apart);

@@ -285,8 +285,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             table.add([
                 &name,
                 &by,
-                &ms(pause.median()),
-                &ms(pause.max()),
+                &pause.ms(50),
+                &pause.ms(100),
                 &summary(|course| course.leaders).median(),
                 &decisions.median(),
                 &format!("{each:.1}"),

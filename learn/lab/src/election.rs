@@ -83,10 +83,9 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ]
     .map(|name| Line::new(name, []));
     for latency in arguments.latencies.iter().map(|it| it.as_micros()) {
-        let elections: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
+        let elections = seeds(arguments.seed, arguments.seeds)
             .map(|seed| elect(arguments, latency, seed))
-            .collect();
-        let elections = elections?;
+            .collect::<Result<Vec<_>>>()?;
         let leader = Summary::of_times(elections.iter().map(|election| election.leader));
         let commit = Summary::of_times(elections.iter().map(|election| election.commit));
         let candidates = Summary::of(elections.iter().map(|election| election.candidates));
@@ -97,10 +96,10 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         };
         table.add([
             &format!("{:?}", latency as f64 / 1_000.0),
-            &ms(leader.median()),
-            &ms(leader.percentile(95)),
-            &ms(leader.max()),
-            &ms(commit.median()),
+            &leader.ms(50),
+            &leader.ms(95),
+            &leader.ms(100),
+            &commit.ms(50),
             &hundredths(&candidates),
             &hundredths(&split),
         ]);
@@ -141,7 +140,7 @@ fn answer(arguments: &Arguments, course: &[(u64, Summary, Summary)]) {
                 format!(
                     "For a median of {} ms, at a latency of {} ms. A follower becomes a candidate \
                      no sooner than {} after the last heartbeat, which came before the crash.",
-                    ms(first.median()),
+                    first.ms(50),
                     ms(*fast),
                     time::text(timeout)
                 ),
@@ -152,7 +151,7 @@ fn answer(arguments: &Arguments, course: &[(u64, Summary, Summary)]) {
                     "At {} ms it takes {} ms, and {} of {} crashes are followed by a term without \
                      a leader.{}",
                     ms(*slow),
-                    ms(last.median()),
+                    last.ms(50),
                     split.count_above_zero(),
                     split.count(),
                     only_if(

@@ -76,21 +76,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "slowest",
     ]);
     let mut rows = Vec::new();
-    let mut lines = [
-        "always 5 ms: 95 %",
-        "always 5 ms: median",
-        "random, growing: 95 %",
-        "random, growing: median",
-    ]
-    .map(|name| Line::new(name, []));
     for proposers in &arguments.proposers {
         let both = compare(arguments, *proposers, LATENCY, &mut table);
-        for (which, ends) in both.iter().enumerate() {
-            for (line, percent) in [(2 * which, 95), (2 * which + 1, 50)] {
-                let time = ends.times.percentile(percent) as f64 / 1_000.0;
-                lines[line].points.push((*proposers as f64, time));
-            }
-        }
         rows.push((*proposers, both));
     }
     for latency in arguments.latencies.iter().map(|it| it.as_micros()) {
@@ -126,6 +113,19 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--latencies 45ms: how many rounds does a new leader take now?",
         ],
     );
+    let lines = [
+        ("always 5 ms: 95 %", 0, 95),
+        ("always 5 ms: median", 0, 50),
+        ("random, growing: 95 %", 1, 95),
+        ("random, growing: median", 1, 50),
+    ]
+    .map(|(name, wait, percent)| {
+        let points = rows.iter().map(|(proposers, both)| {
+            let time = both[wait].times.percentile(percent);
+            (*proposers as f64, time as f64 / 1_000.0)
+        });
+        Line::new(name, points)
+    });
     let title = "Time until a value is chosen, by backoff (duels are stopped after 10 s)";
     Chart::new(
         title,
@@ -239,19 +239,18 @@ fn crash(arguments: &Arguments) -> Result<(u64, u64)> {
     ]);
     let mut slowest = (0, 0);
     for latency in arguments.latencies.iter().map(|it| it.as_micros()) {
-        let recoveries: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
+        let recoveries = seeds(arguments.seed, arguments.seeds)
             .map(|seed| recover(group_of(5, latency), seed))
-            .collect();
-        let recoveries = recoveries?;
+            .collect::<Result<Vec<_>>>()?;
         let decision = Summary::of(recoveries.iter().map(|recovery| recovery.decision));
         let messages = Summary::of(recoveries.iter().map(|recovery| recovery.messages));
         let back = Summary::of(recoveries.iter().map(|recovery| recovery.back));
         table.add([
             &ms(latency),
-            &ms(decision.median()),
-            &ms(decision.percentile(95)),
+            &decision.ms(50),
+            &decision.ms(95),
             &messages.median(),
-            &ms(back.median()),
+            &back.ms(50),
         ]);
         slowest = slowest.max((latency, decision.median()));
     }
@@ -311,10 +310,9 @@ fn elections<E: Election>(
     nodes: usize,
     links: fn(usize) -> Links,
 ) -> Result<(Summary, Summary)> {
-    let times: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
+    let times = seeds(arguments.seed, arguments.seeds)
         .map(|seed| changes::<E>(group_of(nodes, 1_000), seed, links, LIMIT))
-        .collect();
-    let times = times?;
+        .collect::<Result<Vec<_>>>()?;
     Ok((
         Summary::of(times.iter().map(|times| times.len() as u64)),
         Summary::of(times.iter().filter_map(|times| times.last().copied())),

@@ -141,7 +141,7 @@ fn compare_recoveries(arguments: &Arguments, log: &[Event], random: &mut Random)
     crashes.sort_unstable();
     let run = |crashes, recovery| operator::run(log, arguments.lag.as_micros(), crashes, recovery);
     let right = add_up(rows(&run(&[], Recovery::Resume).0));
-    let (resumed, skipped) = run(&crashes, Recovery::Resume);
+    let (resumed, _) = run(&crashes, Recovery::Resume);
     let (output, replayed) = run(&crashes, Recovery::Replay(arguments.checkpoint.as_micros()));
     let mut table = Table::new([
         "recovery",
@@ -151,11 +151,7 @@ fn compare_recoveries(arguments: &Arguments, log: &[Event], random: &mut Random)
     ]);
     let [_, resumed, added, overwritten] = [
         ("no crash", 0, right.clone()),
-        (
-            "no checkpoint (at most once)",
-            skipped,
-            add_up(rows(&resumed)),
-        ),
+        ("no checkpoint (at most once)", 0, add_up(rows(&resumed))),
         (
             "replay, sink adds (at least once)",
             replayed,

@@ -109,8 +109,9 @@ pub(super) fn pay(
         }
         let decisions = [chairs, chairs + 1].map(|bank| machines[bank].decision());
         let time = now.saturating_since(Instant::ZERO);
-        if decisions.iter().all(Option::is_some) || time >= END {
-            return Outcome { decisions, time };
+        let outcome = Outcome { decisions, time };
+        if outcome.is_decided() || time >= END {
+            return outcome;
         }
         let arrivals = packets.iter().map(|(at, ..)| *at);
         let changes = [begin, end, Instant::ZERO.saturating_add(END)]

@@ -74,7 +74,18 @@ pub(super) fn measure<R: Replica>(setting: &Arguments) -> Result<Tally> {
         let ahead = [(); REPLICAS].map(|()| random.duration(Duration::ZERO, setting.skew));
         let mut group = Group::<R>::new(&ahead, &HOMES);
         for (now, step) in setting.history(seed) {
-            watch(&mut tally, &mut group, now, step)?;
+            if let Some(answer) = group.step(now, step)? {
+                tally.answers += 1;
+                tally.false_conflicts += u64::from(answer.has_false_conflict());
+                tally.ignored += u64::from(answer.is_ignored());
+            }
+            let most = (0..REPLICAS).map(|replica| group.versions(replica).len());
+            let most = most.max().unwrap_or(0);
+            tally.versions_max = tally.versions_max.max(most);
+            if let Step::Edit { line, .. } = step {
+                tally.lost_after[line as usize] += u64::from(group.lost().len());
+                tally.versions_after[line as usize] += most as u64;
+            }
         }
         for (left, right) in [(0, 1), (1, 2), (0, 1)] {
             group.step(Duration::ZERO, Step::Meet(left, right))?;
@@ -88,25 +99,4 @@ pub(super) fn measure<R: Replica>(setting: &Arguments) -> Result<Tally> {
         tally.lost += u64::from(group.lost().len());
     }
     Ok(tally)
-}
-
-fn watch<R: Replica>(
-    tally: &mut Tally,
-    group: &mut Group<R>,
-    now: Duration,
-    step: Step,
-) -> Result<()> {
-    if let Some(answer) = group.step(now, step)? {
-        tally.answers += 1;
-        tally.false_conflicts += u64::from(answer.has_false_conflict());
-        tally.ignored += u64::from(answer.is_ignored());
-    }
-    let most = (0..REPLICAS).map(|replica| group.versions(replica).len());
-    let most = most.max().unwrap_or(0);
-    tally.versions_max = tally.versions_max.max(most);
-    if let Step::Edit { line, .. } = step {
-        tally.lost_after[line as usize] += u64::from(group.lost().len());
-        tally.versions_after[line as usize] += most as u64;
-    }
-    Ok(())
 }

@@ -69,11 +69,9 @@ pub(super) fn run(
     let mut checkpoint = (operator.clone(), offset);
     let (mut crashes, mut output, mut replayed) = (crashes.iter().peekable(), Vec::new(), 0);
     while let Some(&event) = log.get(offset) {
-        let is_due = match recovery {
-            Recovery::Resume => false,
-            Recovery::Replay(interval) => event.arrived - log[checkpoint.1].arrived >= interval,
-        };
-        if is_due {
+        if let Recovery::Replay(interval) = recovery
+            && event.arrived - log[checkpoint.1].arrived >= interval
+        {
             checkpoint = (operator.clone(), offset);
         }
         match crashes.next_if_eq(&&offset).map(|_| recovery) {
