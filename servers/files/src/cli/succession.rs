@@ -99,11 +99,13 @@ pub(super) async fn ensure_stopped(
     let cluster = ClusterId::new(directory.cluster).to_string();
 
     let ask = async |server: &Profile| {
-        let state = match probe(&foreign_identity, &settings, None, &server.peer).await? {
-            Some(Closed::RefusedByPeer(why)) if why.contains(&cluster) => "is still running",
-            Some(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
-            _ => return Ok(()),
-        };
+        let failures = probe(&foreign_identity, &settings, None, &server.peer).await?;
+        let state = failures.iter().find_map(|failure| match failure {
+            Closed::RefusedByPeer(why) if why.contains(&cluster) => Some("is still running"),
+            Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent => Some("seems to be running"),
+            _ => None,
+        });
+        let Some(state) = state else { return Ok(()) };
         bail!(
             "server {} {state} at {}, and new names beside it would split the cluster; nothing was \
              changed. Stop all servers first. To replace only this server's names while a majority \

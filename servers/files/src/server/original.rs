@@ -9,6 +9,7 @@ use anyhow::{Result, bail};
 use node_io::peer::tokio::dial;
 use node_io::peer::{Closed, Dialer, History, Peers, Refusal, Settings};
 use node_io::{Identity, NodeId};
+use tokio::net::{ToSocketAddrs, lookup_host};
 use tracing::instrument::WithSubscriber as _;
 use tracing::subscriber::NoSubscriber;
 
@@ -22,10 +23,13 @@ pub(super) async fn ensure_stopped(
     settings: &Settings,
     recorded: &str,
 ) -> Result<()> {
-    let state = match probe(identity, settings, Some(identity.node), recorded).await? {
-        Some(Closed::RefusedByPeer(why)) if why == Refusal::OwnId.to_string() => "is running",
-        Some(Closed::Silent) if settings.announce != recorded => "seems to be running",
-        Some(_) | None => return Ok(()),
+    let failures = probe(identity, settings, Some(identity.node), recorded).await?;
+    let state = if failures.contains(&Closed::RefusedByPeer(Refusal::OwnId.to_string())) {
+        "is running"
+    } else if failures.contains(&Closed::Silent) && settings.announce != recorded {
+        "seems to be running"
+    } else {
+        return Ok(());
     };
     bail!(
         "another process {state} as server {} at {recorded}, and this copy of its directory would \
@@ -37,17 +41,47 @@ pub(super) async fn ensure_stopped(
     )
 }
 
-/// Dials `address` only to learn why the handshake fails. That is expected, so it is not logged.
+/// Returns why the handshake fails at each address of `name`. Expected failures are not logged.
+///
+/// [`dial`] reports one failure for a name, which may be that of an unrelated listener.
 pub(crate) async fn probe(
     identity: &Identity,
     settings: &Settings,
     to: Option<NodeId>,
-    address: &str,
-) -> Result<Option<Closed>> {
+    name: impl ToSocketAddrs,
+) -> Result<Vec<Closed>> {
     let process = node_io::random()?;
     let history = History::default();
     let peers = Peers::new(identity.clone(), settings.clone(), history, process)?;
     let mut dialer = Dialer::new(&peers, to);
-    let dialled = dial(&mut dialer, address, &[]).with_subscriber(NoSubscriber::new());
-    Ok(dialled.await.err())
+
+    let mut failures = Vec::new();
+    for remote in lookup_host(name).await.into_iter().flatten() {
+        let remote = remote.to_string();
+        let dialled = dial(&mut dialer, &remote, &[]).with_subscriber(NoSubscriber::new());
+        failures.extend(dialled.await.err());
+    }
+    Ok(failures)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_probe_reports_every_address_of_a_name() {
+        let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let unused = loopback::free_address().unwrap();
+        let identity = Identity {
+            program: "files".into(),
+            cluster: None,
+            node: NodeId::new(1),
+            incarnation: 1,
+        };
+        let mut settings = Settings::new("127.0.0.1:1");
+        settings.timeout /= 10;
+        let name = &[hanging.local_addr().unwrap(), unused][..];
+        let found = probe(&identity, &settings, None, name).await.unwrap();
+        assert!(matches!(found[..], [Closed::Silent, Closed::Lost(_)]));
+    }
 }
