@@ -38,9 +38,18 @@ async fn a_majority_with_metadata_from_before_a_recovery_stops() -> Result<()> {
     cluster.serve(3)?;
     let endpoint = format!("http://{}", cluster.servers[&2].listen);
     let client = Client::new(&endpoint, cluster.key.clone(), None)?;
+    // Between the stop of its Raft node and its exit, server 2 forwards to the recovered server.
+    let mut is_acknowledged = false;
+    let write = async {
+        while client.call("PUT /superseded", &[], "").await.is_err() {
+            tokio::task::yield_now().await;
+        }
+        is_acknowledged = true;
+        std::future::pending().await
+    };
     let id = tokio::select! {
         id = superseded(&mut cluster) => id?,
-        Ok(_) = call(&client, "PUT /superseded", &[], "") => panic!("the old names took a write"),
+        never = write => never,
     };
     let advice = format!("run `files restore --dir {id} --follow` here");
     let log = cluster.servers[&id].log();
@@ -50,7 +59,10 @@ async fn a_majority_with_metadata_from_before_a_recovery_stops() -> Result<()> {
         follow(&mut cluster, id).await?;
     }
     let status = cluster.settle().await?;
-    holds(status.voters == [1, 2, 3] && status.buckets == 2)
+    let buckets = call(&cluster.servers[&1].client, "GET /", &[], "").await?;
+    let is_kept = texts(&buckets, "Name").contains(&"superseded".into());
+    assert!(is_kept || !is_acknowledged, "the old names took a write");
+    holds(status.voters == [1, 2, 3] && status.buckets == if is_kept { 3 } else { 2 })
 }
 
 #[tokio::test]
