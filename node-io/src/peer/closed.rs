@@ -234,6 +234,14 @@ pub enum Closed {
     Stop(Stop),
 }
 
+impl Closed {
+    /// Whether a handshake has found a listener that did not say who it is, because it hangs or
+    /// requires TLS. A check that a node has stopped should count that as running.
+    pub const fn hides_peer(&self) -> bool {
+        matches!(self, Self::Silent | Self::Refused(Refusal::UnexpectedTls))
+    }
+}
+
 impl fmt::Display for Closed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -42,23 +42,24 @@ pub(super) fn run(peers: &Peers) {
 /// Probes these addresses in parallel, and returns those whose answer was missing or refused, which
 /// indicates another program or an earlier release.
 fn find_foreign(peers: &Peers, addresses: &[String]) -> Vec<String> {
-    let is_foreign = |address: &str| {
-        // A name may resolve to several addresses. The first without an I/O error decides.
-        let mut remotes = address.to_socket_addrs().into_iter().flatten();
-        let closed = remotes.find_map(|remote| probe(peers, remote).ok());
-        matches!(closed, Some(Closed::Unanswered | Closed::Refused(_)))
-    };
-
     thread::scope(|scope| {
         let spawn = |address: &'_ String| {
             let address = address.clone();
-            let run = move || is_foreign(&address).then_some(address);
+            let run = move || is_foreign(peers, &address).then_some(address);
             thread::Builder::new().spawn_scoped(scope, run).ok()
         };
         let probes: Vec<_> = addresses.iter().filter_map(spawn).collect();
         let ended = probes.into_iter().filter_map(|probe| probe.join().ok());
         ended.flatten().collect()
     })
+}
+
+/// Probes every address of `name`, because an unrelated listener at one must not hide the others.
+fn is_foreign(peers: &Peers, name: impl ToSocketAddrs) -> bool {
+    let remotes = name.to_socket_addrs().into_iter().flatten();
+    let ends = Vec::from_iter(remotes.filter_map(|remote| probe(peers, remote).ok()));
+    let is_refused = |end: &Closed| matches!(end, Closed::Unanswered | Closed::Refused(_));
+    !ends.is_empty() && ends.iter().all(is_refused)
 }
 
 /// Runs one probe's handshake, and returns how it ended. The `Connection` itself acts on the
@@ -90,4 +91,30 @@ fn probe(peers: &Peers, remote: SocketAddr) -> io::Result<Closed> {
         }
     }
     Ok(Closed::Silent)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::{History, Settings};
+    use crate::{Identity, NodeId};
+
+    #[test]
+    fn every_address_of_a_name_is_probed() {
+        let listen = || std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let (unrelated, rival) = (listen(), listen());
+        let name = [&unrelated, &rival].map(|it| it.local_addr().unwrap());
+        thread::spawn(move || drop(unrelated.accept()));
+
+        let identity = Identity::new("test", NodeId::new(1)).unwrap();
+        let peers = Peers::new(
+            identity,
+            Settings::new("127.0.0.1:1"),
+            History::default(),
+            1,
+        );
+        is_foreign(&peers.unwrap(), &name[..]);
+        rival.set_nonblocking(true).unwrap();
+        assert!(rival.accept().is_ok());
+    }
 }

@@ -63,7 +63,7 @@ use tokio::time::{Sleep, sleep, sleep_until, timeout};
 use super::handler::HANDSHAKES_MAX;
 use super::{Closed, Connection, Contact, Greeting, Peers, Phase, Stop};
 
-pub use dialling::dial;
+pub use dialling::{dial, handshake_failures};
 
 /// The first byte of a connection for [`Listener::divert`]. No handshake begins with it.
 pub const DIVERTED: u8 = 0xd1;

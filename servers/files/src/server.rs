@@ -19,7 +19,7 @@ mod metrics;
 mod network;
 mod ok_to_stop;
 pub(crate) mod options;
-pub(crate) mod original;
+mod original;
 mod rescue;
 pub(crate) mod restore;
 mod scrub;

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use harness::certificates::Authority;
+
 use crate::support::{
     Client, Node, Signal, ask_leader, assert_says, for_both, free_addresses, refusal,
     set_at_leader, signal, succeed, trio, wait_for, wait_until,
@@ -204,6 +206,9 @@ fn a_restore_at_the_address_of_a_running_group_founds_no_second_group(protocol: 
     let options = ["--from", file, "--protocol", protocol];
     let restore = nodes[0].words("restore", &options);
     assert_says(refusal(&restore), "would write to two groups");
+    // The group has no TLS, so a handshake with these flags fails.
+    let tls = Authority::new(root.path(), "new").sign("node-1.kv").flags();
+    assert_says(refusal(&[restore, tls].concat()), "is still running");
     assert!(!nodes[0].directory.exists());
 
     let copy = Node::new(&root.path().join("copy"), 1);

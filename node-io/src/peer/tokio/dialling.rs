@@ -4,11 +4,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
 use tokio::time::timeout;
+use tracing::instrument::WithSubscriber as _;
+use tracing::subscriber::NoSubscriber;
 
 use super::Link;
-use crate::peer::{Closed, Dialer, socket};
+use crate::peer::{Closed, Dialer, History, Peers, Refusal, Security, Settings, socket};
+use crate::{Error, Identity, NodeId};
 
 /// Dials `address`, a `host:port` that is resolved now, and tries each of its addresses in turn.
 /// A peer that hangs up on the current handshake is dialled again with the legacy one.
@@ -27,6 +30,47 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
     let unresolved = |error| dialer.unreachable(Instant::now(), address.escape_debug(), &error);
     let remotes = found.map_err(unresolved)?;
     dial_each(dialer, remotes, application).await
+}
+
+/// Returns why a handshake as `identity` fails at each address of `name`, and logs nothing.
+///
+/// Use it to check that a node has stopped. [`dial`] reports only one failure for a name, which may
+/// be that of an unrelated listener.
+///
+/// A failure of TLS does not tell a node from a proxy with nothing behind it. So that address gets
+/// the hello again **without TLS**, which reveals `identity` and the announced address. The result
+/// is [`Refusal::UnexpectedTls`] if a node with other certificates runs there.
+///
+/// # Errors
+///
+/// Those of [`Peers::new`] and [`random`](crate::random).
+pub async fn handshake_failures(
+    identity: &Identity,
+    settings: &Settings,
+    to: Option<NodeId>,
+    name: impl ToSocketAddrs,
+) -> Result<Vec<Closed>, Error> {
+    let process = crate::random()?;
+    let dialer = |settings| {
+        let peers = Peers::new(identity.clone(), settings, History::default(), process);
+        peers.map(|peers| Dialer::new(&peers, to))
+    };
+    let mut without_tls = settings.clone();
+    without_tls.security = Security::Insecure;
+    let mut dialers = [dialer(settings.clone())?, dialer(without_tls)?];
+
+    let mut failures = Vec::new();
+    for remote in lookup_host(name).await.into_iter().flatten() {
+        for dialer in &mut dialers {
+            let dialled = dial_one(dialer, remote, &[]).with_subscriber(NoSubscriber::default());
+            let failure = dialled.await.err();
+            if !matches!(failure, Some(Closed::Refused(Refusal::Tls(_)))) {
+                failures.extend(failure);
+                break;
+            }
+        }
+    }
+    Ok(failures)
 }
 
 async fn dial_each(
@@ -83,22 +127,21 @@ async fn dial_one(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::{History, Peers, Settings};
-    use crate::{Identity, NodeId};
 
     #[tokio::test]
     async fn a_peer_that_hangs_is_reported_at_any_address_of_its_name() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let hanging = listener.local_addr().unwrap();
         let unused = harness::ports::free_address();
-        let identity = Identity {
-            program: "test".into(),
-            cluster: None,
-            node: NodeId::new(1),
-            incarnation: 1,
-        };
+        let identity = Identity::new("test", NodeId::new(1)).unwrap();
         let mut settings = Settings::new("127.0.0.1:1");
         settings.timeout /= 10;
+        let all = handshake_failures(&identity, &settings, None, &[hanging, unused][..]).await;
+        assert!(matches!(
+            all.unwrap()[..],
+            [Closed::Silent, Closed::Lost(_)]
+        ));
+
         let peers = Peers::new(identity, settings, History::default(), 1).unwrap();
         for remotes in [[hanging, unused], [unused, hanging]] {
             let dialled = dial_each(&mut Dialer::new(&peers, None), remotes, &[]).await;

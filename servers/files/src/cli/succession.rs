@@ -11,14 +11,14 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use futures::future::try_join_all;
-use node_io::peer::{self, Closed, Lineage, Refusal};
+use node_io::peer::tokio::handshake_failures;
+use node_io::peer::{self, Closed, Lineage};
 use node_io::{ClusterId, Folder, Identity};
 
 use crate::chunk::ServerId;
 use crate::metadata::Profile;
 use crate::server::directory::Directory;
 use crate::server::options::address;
-use crate::server::original::probe;
 
 #[derive(Args)]
 pub(super) struct Succession {
@@ -99,11 +99,10 @@ pub(super) async fn ensure_stopped(
     let cluster = ClusterId::new(directory.cluster).to_string();
 
     let ask = async |server: &Profile| {
-        let failures = probe(&foreign_identity, &settings, None, &server.peer).await?;
+        let failures = handshake_failures(&foreign_identity, &settings, None, &server.peer).await?;
         let state = failures.iter().find_map(|failure| match failure {
             Closed::RefusedByPeer(why) if why.contains(&cluster) => Some("is still running"),
-            Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent => Some("seems to be running"),
-            _ => None,
+            _ => failure.hides_peer().then_some("seems to be running"),
         });
         let Some(state) = state else { return Ok(()) };
         bail!(

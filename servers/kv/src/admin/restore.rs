@@ -15,13 +15,11 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 use clocks::Instant;
 use hashring::Key;
-use node_io::peer::tokio::dial;
-use node_io::peer::{self, Closed, Dialer, History, Peers, Predecessor, Refusal, Security};
+use node_io::peer::tokio::handshake_failures;
+use node_io::peer::{self, Closed, Predecessor, Security};
 use node_io::{ClusterId, Identity};
 use quorum::NodeId;
 use raft_core::{EntryId, LogIndex, Raft, Term};
-use tracing::instrument::WithSubscriber;
-use tracing::subscriber::NoSubscriber;
 
 use crate::base::PROGRAM;
 use crate::base::endpoint::Endpoint;
@@ -162,8 +160,8 @@ pub async fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String>
 /// that group runs. Clients would reach both groups, and each would acknowledge their writes.
 ///
 /// It dials each member while posing as a node of another group. The member changes nothing, and
-/// refuses with a message that names its own group. A node that hangs, or that wants TLS, does not
-/// name its group, and counts as running.
+/// refuses with a message that names its own group. A node that hangs, or that wants another
+/// certificate, does not name its group, and counts as running.
 async fn ensure_stopped(
     settings: &Settings,
     security: Security,
@@ -185,18 +183,15 @@ async fn ensure_stopped(
     outsider.cluster = Some(ClusterId::new(!group));
     let mut options = peer::Settings::new(&peer);
     options.security = security;
-    let peers = Peers::new(outsider, options, History::default(), seed())?;
 
     let group = ClusterId::new(group).to_string();
     for (node, address) in store.addresses() {
-        let mut dialer = Dialer::new(&peers, Some(NodeId::new(node)));
-        // The refusal is expected, so it is not logged.
-        let dialled = dial(&mut dialer, &address.peer, &[]).with_subscriber(NoSubscriber::new());
-        let state = match dialled.await {
-            Err(Closed::RefusedByPeer(why)) if why.contains(&group) => "is still running",
-            Err(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
-            _ => continue,
-        };
+        let failures = handshake_failures(&outsider, &options, None, &*address.peer).await?;
+        let state = failures.iter().find_map(|failure| match failure {
+            Closed::RefusedByPeer(why) if why.contains(&group) => Some("is still running"),
+            _ => failure.hides_peer().then_some("seems to be running"),
+        });
+        let Some(state) = state else { continue };
         bail!(
             "node {node} of group {group} {state} at {}, and this node has an address of its node \
              {replaced}, so clients would write to two groups. To go back to the backup, stop all \
