@@ -54,12 +54,19 @@ fn find_foreign(peers: &Peers, addresses: &[String]) -> Vec<String> {
     })
 }
 
-/// Probes every address of `name`, because an unrelated listener at one must not hide the others.
+/// Probes the addresses of `name` until a node answers, so that another listener cannot hide it.
+///
+/// It goes no further, because a rival's answers are counted as one for each round.
 fn is_foreign(peers: &Peers, name: impl ToSocketAddrs) -> bool {
-    let remotes = name.to_socket_addrs().into_iter().flatten();
-    let ends = Vec::from_iter(remotes.filter_map(|remote| probe(peers, remote).ok()));
-    let is_refused = |end: &Closed| matches!(end, Closed::Unanswered | Closed::Refused(_));
-    !ends.is_empty() && ends.iter().all(is_refused)
+    let mut is_refused = false;
+    for remote in name.to_socket_addrs().into_iter().flatten() {
+        match probe(peers, remote) {
+            Ok(Closed::Replaced | Closed::Stop(_)) => return false,
+            Ok(Closed::Unanswered | Closed::Refused(_)) => is_refused = true,
+            _ => {}
+        }
+    }
+    is_refused
 }
 
 /// Runs one probe's handshake, and returns how it ended. The `Connection` itself acts on the
@@ -100,7 +107,7 @@ mod tests {
     use crate::{Identity, NodeId};
 
     #[test]
-    fn every_address_of_a_name_is_probed() {
+    fn an_unrelated_listener_hides_no_address_of_a_name() {
         let listen = || std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let (unrelated, rival) = (listen(), listen());
         let name = [&unrelated, &rival].map(|it| it.local_addr().unwrap());

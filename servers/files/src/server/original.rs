@@ -13,8 +13,9 @@ use node_io::peer::{Closed, Refusal, Settings};
 /// Fails if this server already runs at the `recorded` address for chunks.
 ///
 /// A server refuses a hello with its own id only after it has compared the clusters, and before it
-/// records anything. A port that hangs, or has other certificates, may be the original too, unless
-/// this server keeps the address: then it may be a proxy that waits for this server.
+/// records anything. A port that hangs may be a suspended original, unless this server keeps the
+/// address: then it may be a proxy that waits for this server. A port with other certificates does
+/// not count, or a server could never move once another service had taken its old address.
 pub(super) async fn ensure_stopped(
     identity: &Identity,
     settings: &Settings,
@@ -23,7 +24,7 @@ pub(super) async fn ensure_stopped(
     let failures = handshake_failures(identity, settings, Some(identity.node), recorded).await?;
     let state = if failures.contains(&Closed::RefusedByPeer(Refusal::OwnId.to_string())) {
         "is running"
-    } else if failures.iter().any(Closed::hides_peer) && settings.announce != recorded {
+    } else if failures.contains(&Closed::Silent) && settings.announce != recorded {
         "seems to be running"
     } else {
         return Ok(());
