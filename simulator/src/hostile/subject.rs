@@ -404,7 +404,8 @@ impl Subject {
         self.receipts = [const { None }; RECEIPTS];
         self.begun.forget();
         self.is_drained = false;
-        self.promised = self.raft.hard_state();
+        // A restart raises the term to that of the last entry, and has not stored that yet.
+        self.promised = self.raft.durable_hard_state();
         Ok(())
     }
 
