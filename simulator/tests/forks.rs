@@ -31,7 +31,7 @@ fn what_a_fork_finds_is_found_again_on_its_path() {
     let is_forked = (1..60).any(|first| {
         let mut explorer = Explorer::<World>::new(first * 1000, options, true);
         while explorer.run() {}
-        let (path, violation) = explorer.explored().finding.clone().expect("a run failed");
+        let (path, violation) = explorer.explored().finding.clone().unwrap();
         assert_eq!(replay::<World>(&path, options), Err(violation));
         !path.forks.is_empty()
     });

@@ -27,8 +27,10 @@ fn episodes_break_no_rule() {
 /// In this episode the node backs off, because its timeout expires before that term is stored.
 #[test]
 fn a_term_raised_by_a_restart_is_not_yet_stored() {
-    let mut stage = Stage::new().unwrap();
-    stage.run(137_722, &Manner::default()).unwrap();
+    Stage::new()
+        .unwrap()
+        .run(137_722, &Manner::default())
+        .unwrap();
 }
 
 #[test]

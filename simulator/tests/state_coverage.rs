@@ -4,9 +4,8 @@ use simulator::search::explore::Limits;
 use simulator::search::raft::{Coverage, Grain, Habit, Wanderer, profile};
 
 fn elections(grain: Grain) -> Coverage {
-    let profile = profile("elections", 1).expect("there is such a profile");
-    let (coverage, report) =
-        Coverage::of(profile, grain, &Limits::default()).expect("it is of the right kind");
+    let profile = profile("elections", 1).unwrap();
+    let (coverage, report) = Coverage::of(profile, grain, &Limits::default()).unwrap();
     assert!(report.is_closed());
     coverage
 }
@@ -14,10 +13,10 @@ fn elections(grain: Grain) -> Coverage {
 /// The number of states visited in runs of `steps` steps in total.
 fn visited(coverage: &mut Coverage, habit: Habit, steps: u64) -> u64 {
     coverage.forget();
-    let mut wanderer = Wanderer::new(habit).expect("a sound beginning");
+    let mut wanderer = Wanderer::new(habit).unwrap();
     let (mut taken, mut seed) = (0, 0);
     while taken < steps {
-        let run = coverage.visit(&mut wanderer, seed).expect("sound worlds");
+        let run = coverage.visit(&mut wanderer, seed).unwrap();
         assert!(run > 0);
         (taken, seed) = (taken + run, seed + 1);
     }
@@ -43,6 +42,13 @@ fn worlds_in_which_nothing_goes_wrong_visit_fewer_shapes() {
     compare(&mut coverage);
 }
 
+/// Otherwise an oracle takes a fast failover for a campaign before its time, and `visited` panics.
+#[slow]
+#[test]
+fn a_fork_keeps_the_settings_of_its_machines() {
+    assert!(visited(&mut elections(Grain::Shapes), Habit::Forks, 70_000) > 0);
+}
+
 #[long]
 #[test]
 fn worlds_that_go_on_from_what_is_new_visit_more_situations() {
@@ -58,7 +64,7 @@ fn worlds_that_go_on_from_what_is_new_visit_more_situations() {
 #[test]
 fn profiles_that_random_worlds_are_not_held_to_are_refused() {
     for name in ["joining-and-leaving", "snapshots", "calm", "unsynced"] {
-        let profile = profile(name, 1).expect("there is such a profile");
+        let profile = profile(name, 1).unwrap();
         assert!(
             Coverage::of(profile, Grain::Shapes, &Limits::default()).is_none(),
             "{name}"

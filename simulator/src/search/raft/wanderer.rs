@@ -121,7 +121,15 @@ impl Wanderer {
             *uses += 1;
             world.copy_from(kept);
             world.reseed(seed);
-            world.swarm = swarm;
+            // The running machines were configured with these, and the oracles rely on them.
+            let old = world.swarm.clone();
+            world.swarm = Swarm {
+                sizes: old.sizes,
+                flow: old.flow,
+                quiet: old.quiet,
+                lags: old.lags,
+                ..swarm
+            };
             return shuffle(world, random);
         }
         world.copy_from(&self.settled);
@@ -241,7 +249,7 @@ mod tests {
             renamings: &renamings,
             known: &known,
         };
-        let profile = super::super::profile("elections", 1).expect("there is such a profile");
+        let profile = super::super::profile("elections", 1).unwrap();
         let mut space = RaftSpace::new(profile, Sabotage::None, 0);
         let state = space.initial();
         let seen = viewpoint(space.beginning());
@@ -249,16 +257,16 @@ mod tests {
             let local = space.nodes.locals.get(state.nodes[place]);
             seen.words(&local.machine)
         });
-        let mut wanderer = Wanderer::new(Habit::Tame).expect("a sound beginning");
+        let mut wanderer = Wanderer::new(Habit::Tame).unwrap();
         wanderer.begin(&profile, 1, &mut Random::new(1, Stream::Workload));
         let world = &mut wanderer.world;
         let is_down = |host: &Host| host.raft.is_none() || host.disk.is_writing();
         while world.hosts.iter().any(is_down) {
-            world.step().expect("they come up");
+            world.step().unwrap();
         }
         let seen = viewpoint(wanderer.beginning);
         for (host, ours) in world.hosts.iter().zip(ours) {
-            assert_eq!(seen.words(host.raft.as_ref().expect("it is up")), ours);
+            assert_eq!(seen.words(host.raft.as_ref().unwrap()), ours);
         }
     }
 }
