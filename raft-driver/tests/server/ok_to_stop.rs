@@ -86,8 +86,14 @@ fn the_leader_may_not_stop_while_its_followers_do_not_reach_each_other() {
 fn a_member_without_summaries_counts_at_the_leader_by_its_progress() {
     const SUMMARY: u8 = 11;
     let (mut cluster, [leader, follower, old]) = trio();
+    cluster.run_for(SECOND);
     cluster.drop_frames(old, SUMMARY);
     cluster.run_for(3 * SECOND);
+    // Lost summaries are no sign of an earlier release, which needs an empty directory.
+    assert_blames(ask(&mut cluster, leader, leader), old);
+    cluster.wipe(old);
+    cluster.restart(old);
+    cluster.run_for(5 * SECOND);
     assert_eq!(ask(&mut cluster, leader, leader), Ok(()));
     assert_blames(ask(&mut cluster, follower, leader), old);
     cluster.kill(old);

@@ -2,8 +2,8 @@
 //! guards on membership changes and `ok_to_stop` depend on that.
 //!
 //! A member is sound if its latest [summary](super::peers) is recent and says that it is ready. On
-//! the leader, the member must also have answered lately. A member that sends no summaries is
-//! judged by its replication progress, which only the leader knows.
+//! the leader, the member must also have answered lately. A member from which no summary has ever
+//! arrived is judged by its replication progress, which only the leader knows.
 //!
 //! That judgement can be seconds old, and an idle disk may hang unnoticed. So a [`Probe`] commits
 //! an empty entry, and counts only the voters that have stored and applied it.
@@ -74,8 +74,9 @@ fn has_reached(env: &Env, raft: &Machine, node: NodeId, index: LogIndex) -> bool
     }
     match env.summary(node) {
         Some(summary) => summary.is_ready && summary.applied >= index.value(),
-        // Every release that has hosts of many groups sends summaries, so this member is silent.
-        None if env.is_hosted() => false,
+        // A host sends summaries, as does a member that has sent one before. They are overdue, and
+        // the match index would hide a state that hangs.
+        None if env.is_hosted() || env.peers.latest(node).is_some() => false,
         // The member may run a release without summaries, so go by its match index.
         None => {
             let required = index.max(env.caught_up_index()).max(LogIndex::new(1));
