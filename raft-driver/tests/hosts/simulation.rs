@@ -68,6 +68,8 @@ struct Run {
     /// A host has lost its disk, and not all groups may have replaced it yet.
     is_degraded: bool,
     lost: Option<(u64, SimulatedDirectory)>,
+    /// The incarnations of groups that were ever seen.
+    seen: BTreeSet<GroupId>,
     /// An open `ok_to_stop`, and the host that it is about.
     retiring: Option<(Call<()>, u64)>,
     /// A yes reserves nothing, so a run deletes either single members or whole disks.
@@ -118,6 +120,7 @@ impl Run {
             started: (1..=INITIAL_HOSTS).collect(),
             is_degraded: false,
             lost: None,
+            seen: BTreeSet::new(),
             retiring: None,
             renews: seed % 3 == 2,
             truth: Truth::new(frame_delay_max, flaw),
@@ -330,6 +333,7 @@ fn run(seed: u64, is_traced: bool, flaw: Option<Flaw>) -> BTreeMap<&'static str,
     let mut run = Run::new(seed, is_traced, flaw);
     let pace = run.random.pick(&[30, 80, 200]);
     for _ in 0..400 {
+        run.note_new_groups();
         (0..run.random.below(4)).for_each(|_| run.call());
         if run.random.chance(pace) {
             run.operate();
@@ -392,4 +396,10 @@ fn false_health_and_a_guard_that_trusts_the_catalog_are_caught() {
         let text = failure.expect(expected).downcast::<String>().unwrap();
         assert!(text.starts_with(expected), "{text}");
     }
+}
+
+#[slow]
+#[test]
+fn no_disk_is_mounted_that_is_older_than_a_group() {
+    run(100_000_005, false, None);
 }

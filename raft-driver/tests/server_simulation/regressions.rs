@@ -311,3 +311,9 @@ fn a_learner_is_promoted_only_once_it_has_the_configuration() {
     // With Paxos, the second of two voters stopped at an earlier removal here.
     super::run::run(100_001_311, &super::Options::plain());
 }
+
+#[slow]
+#[test]
+fn a_recovery_keeps_what_a_sole_voter_applied_after_its_restart() {
+    super::run::run(100_001_331, &super::Options::default());
+}

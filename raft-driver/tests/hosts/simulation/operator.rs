@@ -95,6 +95,19 @@ impl Run {
         self.count(action, 1);
     }
 
+    /// Gives up the lost disk once a group is newer than it. That group may form with two voters,
+    /// one of them on the new disk, so to mount the old disk would take away its majority.
+    pub(super) fn note_new_groups(&mut self) {
+        for id in self.world.running() {
+            let groups = self.world.host(id).groups();
+            for group in groups.into_iter().filter_map(|it| it.status?.cluster) {
+                if self.seen.insert(group) {
+                    self.lost = None;
+                }
+            }
+        }
+    }
+
     pub(super) fn attend_retirement(&mut self) {
         if let Some((call, id)) = self.retiring.take_if(|(call, _)| call.is_finished())
             && call.wait().is_ok()

@@ -78,9 +78,11 @@ impl Operator {
         world.cluster.run_for(FRAME_DELAY_MAX);
         clients.collect(world);
         let is_restored = !matches!(origin, Origin::Recover(_));
-        let survived = world.oracle.history().states[&id].tally.count;
+        let mut survived = world.oracle.history().states[&id].tally.count;
         if !is_restored && self.random.chance(500) {
             self.restart_alone(world, id);
+            // A sole voter is a majority, and has applied more of its log by now.
+            survived = survived.max(world.oracle.history().states[&id].tally.count);
         }
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
             if node != id || is_restored {
