@@ -21,8 +21,7 @@ fn more_callers_than_slots_all_get_their_answers() {
 
 #[test]
 fn callers_in_a_loop_do_not_starve_the_others() {
-    let mut sim = Sim::new(1);
-    let node = sim.start_all::<Old>()[0];
+    let (mut sim, [node, ..]) = Sim::trio(1);
     for _ in 0..4 {
         let tally = sim.tally.clone();
         sim.spawn(0, async move {
@@ -38,8 +37,7 @@ fn callers_in_a_loop_do_not_starve_the_others() {
 
 #[test]
 fn cancelled_calls_free_their_slots_and_their_answers_reach_nobody() {
-    let mut sim = Sim::new(1);
-    let nodes = sim.start_all::<Old>();
+    let (mut sim, nodes) = Sim::trio(1);
     sim.commit(nodes[0], 1);
     for (micros, node) in (0..12_000).step_by(400).zip(nodes.into_iter().cycle()) {
         let (ether, tally) = (sim.ether.clone(), sim.tally.clone());
@@ -133,8 +131,7 @@ fn quiet_group_is_never_polled_and_wakes_without_its_leader() {
 
 #[test]
 fn failing_driver_is_reported_and_keeps_no_task_spinning() {
-    let mut sim = Sim::new(1);
-    let nodes = sim.start_all::<Old>();
+    let (mut sim, nodes) = Sim::trio(1);
     sim.commit(nodes[0], 1);
     sim.ether.is_broken.set(true);
     let failure = Event::Link(links::Error::Driver(()));

@@ -139,8 +139,7 @@ fn command_in_flight_when_run_is_dropped_is_not_submitted_again() {
 
 #[test]
 fn old_firmware_reports_a_new_snapshot_and_catches_up_after_its_update() {
-    let mut sim = Sim::new(1);
-    let old = sim.start_all::<Old>();
+    let (mut sim, old) = Sim::trio(1);
     sim.commit(old[0], 8);
     sim.cut_power(2);
     let new = [0, 1].map(|board| sim.start::<New>(board));
@@ -188,9 +187,7 @@ fn unreadable_command_stops_the_node_and_no_snapshot_skips_it() {
 #[slow]
 #[test]
 fn leader_keeps_its_heartbeats_while_it_erases() {
-    let mut sim = Sim::new(1);
-    let nodes = sim.start_all::<Old>();
-    let leader = sim.leader(&nodes);
+    let (mut sim, nodes, leader) = Sim::led();
     let term = nodes[leader].status().unwrap().term;
     let erases = |sim: &Sim| sim.chips[leader].cells().erases.iter().sum::<u32>();
     let before = erases(&sim);

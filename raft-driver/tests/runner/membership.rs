@@ -17,8 +17,7 @@ fn transfer(sim: &mut Sim, at: Handle<'static, Old>) -> Result<(), CallError> {
 
 #[test]
 fn founder_keeps_the_initial_members_when_restarted_with_other_seeds() {
-    let mut sim = Sim::new(1);
-    let mut founder = sim.start_all::<Old>()[0];
+    let (mut sim, [mut founder, ..]) = Sim::trio(1);
     assert!(sim.run_until(10_000, |_| leads(founder)));
     (1..3).for_each(|board| sim.cut_power(board));
     sim.run(1000);
@@ -67,8 +66,7 @@ fn dead_board_is_removed_at_any_member_and_replaced_under_another_id() {
 #[test]
 fn board_removes_itself_and_stays_out_until_it_is_erased() {
     for offset in 0..2 {
-        let mut sim = Sim::new(1);
-        let nodes = sim.start_all::<Old>();
+        let (mut sim, nodes) = Sim::trio(1);
         let board = (sim.leader(&nodes) + offset) % 3;
         let other = nodes[(board + 1) % 3];
         assert_eq!(remove(&mut sim, nodes[board], id(board)), Ok(()));
@@ -138,9 +136,7 @@ fn board_that_returns_after_a_spare_has_replaced_it_stops() {
 
 #[test]
 fn removal_that_would_stall_the_group_is_not_made() {
-    let mut sim = Sim::new(1);
-    let nodes = sim.start_all::<Old>();
-    let leader = sim.leader(&nodes);
+    let (mut sim, nodes, leader) = Sim::led();
     sim.cut_power((leader + 1) % 3);
     sim.run(3000);
     let removed = remove(&mut sim, nodes[leader], id((leader + 2) % 3));
@@ -150,8 +146,7 @@ fn removal_that_would_stall_the_group_is_not_made() {
 
 #[test]
 fn last_voter_neither_leaves_nor_transfers_leadership() {
-    let mut sim = Sim::new(1);
-    let node = sim.start_all::<Old>()[0];
+    let (mut sim, [node, ..]) = Sim::trio(1);
     sim.commit(node, 1);
     assert_eq!(remove(&mut sim, node, id(8)), Err(CallError::NotAMember));
     assert_eq!(remove(&mut sim, node, id(1)), Ok(()));
@@ -163,9 +158,7 @@ fn last_voter_neither_leaves_nor_transfers_leadership() {
 
 #[test]
 fn rolling_update_with_transfers_never_waits_for_an_election_timeout() {
-    let mut sim = Sim::new(1);
-    let mut nodes = sim.start_all::<Old>();
-    let first = sim.leader(&nodes);
+    let (mut sim, mut nodes, first) = Sim::led();
     for board in (first..first + 6).map(|it| it % 3) {
         let before = sim.ether.now.get();
         assert_eq!(transfer(&mut sim, nodes[board]), Ok(()));

@@ -292,9 +292,7 @@ fn new_timers_take_effect_in_a_rolling_update() {
 /// Such a board is meant to lead only when it is told to.
 #[test]
 fn leader_with_a_long_election_timeout_does_not_slow_the_failover() {
-    let mut sim = Sim::new(1);
-    let nodes = sim.start_all::<Old>();
-    let leader = sim.leader(&nodes);
+    let (mut sim, nodes, leader) = Sim::led();
     let (slow, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let [min, max] = [60, 120].map(Duration::from_secs);
     let settings = (sim.settings(slow)).raft(|raft| raft.election_timeout(min, max));

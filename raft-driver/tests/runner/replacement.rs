@@ -122,9 +122,7 @@ fn dead_voter_does_not_block_the_replacement_of_another() {
 
 #[test]
 fn refused_admission_is_reported() {
-    let mut sim = Sim::new(1);
-    let nodes = sim.start_all::<Old>();
-    let leader = sim.leader(&nodes);
+    let (mut sim, nodes, leader) = Sim::led();
     let spare = sim.start::<Old>(3);
     let reason = ChangeError::Refused(ReconfigureError::TooManyMembers { members_max: 3 });
     let node = id(3);

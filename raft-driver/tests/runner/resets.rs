@@ -12,8 +12,7 @@ use super::states::{Ledger, Old};
 #[test]
 fn wait_for_current_skips_old_states_after_a_restart() {
     each_seed(4, |seed| {
-        let mut sim = Sim::new(seed);
-        let nodes = sim.start_all::<Old>();
+        let (mut sim, nodes) = Sim::trio(seed);
         sim.commit(nodes[2], 7);
         sim.cut_power(2);
         sim.commit(nodes[0], seed as u32 % 2 * 7);
@@ -33,9 +32,7 @@ fn wait_for_current_skips_old_states_after_a_restart() {
 #[test]
 fn board_that_is_mute_or_deaf_stops_being_current_until_its_link_works_again() {
     for (is_mute, is_deaf) in [(true, false), (false, true), (true, true)] {
-        let mut sim = Sim::new(1);
-        let nodes = sim.start_all::<Old>();
-        let leader = sim.leader(&nodes);
+        let (mut sim, nodes, leader) = Sim::led();
         let board = (leader + 1) % 3;
         let node = nodes[board];
         sim.run(5_000);

@@ -19,7 +19,7 @@ use raft_driver::runner::{
 use raft_driver::{Duration, NodeId, Role};
 
 use super::hardware::{Ether, Hardware, id};
-use super::states::{HISTORY, Ledger, command};
+use super::states::{HISTORY, Ledger, Old, command};
 
 pub(super) const KEY: [u8; 32] = [7; 32];
 pub(super) const SEEDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
@@ -197,6 +197,20 @@ impl Sim {
             stop.replace(Some(runner.run().await));
         });
         node
+    }
+
+    /// Three boards that have just started with the state `Old`.
+    pub(super) fn trio(seed: u64) -> (Self, [Handle<'static, Old>; 3]) {
+        let mut sim = Self::new(seed);
+        let nodes = sim.start_all();
+        (sim, nodes)
+    }
+
+    /// A trio and its leader.
+    pub(super) fn led() -> (Self, [Handle<'static, Old>; 3], usize) {
+        let (mut sim, nodes) = Self::trio(1);
+        let leader = sim.leader(&nodes);
+        (sim, nodes, leader)
     }
 
     pub(super) fn start_all<S: StateMachine>(&mut self) -> [Handle<'static, S>; 3] {

@@ -96,9 +96,7 @@ fn copy_that_is_over_a_thousand_starts_old_is_refused() {
 
 #[test]
 fn old_copy_is_refused_while_the_leader_is_down() {
-    let mut sim = Sim::new(1);
-    let nodes = sim.start_all::<Old>();
-    let leader = sim.leader(&nodes);
+    let (mut sim, _, leader) = Sim::led();
     let board = (leader + 1) % 3;
     sim.run(500);
     let copy = sim.chips[board].cells().bytes.clone();
@@ -173,8 +171,7 @@ fn same_entropy_after_an_erase_gives_a_new_start_number() {
 /// No peer remembers a later start, so all use their start numbers again.
 #[test]
 fn group_that_is_restored_as_a_whole_repeats_no_nonce() {
-    let mut sim = Sim::new(1);
-    let node = sim.start_all::<Old>()[0];
+    let (mut sim, [node, ..]) = Sim::trio(1);
     sim.commit(node, 1);
     sim.run(500);
     let copies = sim.chips.each_ref().map(|it| it.cells().bytes.clone());
@@ -192,8 +189,7 @@ fn group_that_is_restored_as_a_whole_repeats_no_nonce() {
 #[test]
 fn erased_board_rejoins_and_repeats_no_nonce() {
     each_seed(6, |seed| {
-        let mut sim = Sim::new(seed);
-        let mut nodes = sim.start_all::<Old>();
+        let (mut sim, mut nodes) = Sim::trio(seed);
         sim.commit(nodes[0], 8);
         for board in [2, 0] {
             sim.erase(board);

@@ -158,8 +158,7 @@ fn journal_of_settings_is_refused_as_foreign() {
 
 #[test]
 fn update_with_too_small_a_snapshot_buffer_is_refused_and_loses_nothing() {
-    let mut sim = Sim::new(1);
-    let nodes = sim.start_all::<Old>();
+    let (mut sim, nodes) = Sim::trio(1);
     sim.commit(nodes[0], 12);
     let flash = AsyncFlash(sim.hardware(0), RANGE);
     let (_, run) = start::<1024, 50>(&mut sim, 0, flash);

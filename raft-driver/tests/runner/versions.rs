@@ -22,8 +22,7 @@ fn start_on_trial(sim: &mut Sim, board: usize) -> Node {
 #[test]
 fn old_format_is_written_until_every_board_has_confirmed_its_update() {
     each_seed(3, |seed| {
-        let mut sim = Sim::new(seed);
-        let old = sim.start_all::<Old>();
+        let (mut sim, old) = Sim::trio(seed);
         sim.commit(old[0], 8);
         sim.ether.loss_percent.set(5 * (seed % 3));
 
@@ -102,8 +101,7 @@ fn quiescent_group_stops_telling_an_old_board_its_version() {
 
 #[test]
 fn version_message_and_its_answer_keep_their_bytes() {
-    let mut sim = Sim::new(1);
-    let old = sim.start_all::<Old>();
+    let (mut sim, old) = Sim::trio(1);
     old.into_iter().for_each(|node| sim.commit(node, 2));
     (0..3).for_each(|board| sim.cut_power(board));
     sim.start::<Revertible>(0);

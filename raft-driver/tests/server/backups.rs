@@ -51,8 +51,7 @@ fn a_backup_from_before_the_first_command_is_restored() {
     // The state is usually frozen before the first list of members is committed.
     let mut cluster = Cluster::<Ledger>::planned(Site::switched(), 1);
     cluster.start(1);
-    let path = cluster.site.path("backup");
-    cluster[1].backup(&path).wait().unwrap();
+    let path = cluster.backup(1, "backup");
     let node = cluster
         .site
         .builder(2)
@@ -65,8 +64,7 @@ fn a_backup_from_before_the_first_command_is_restored() {
 #[test]
 fn a_failed_backup_leaves_the_last_one_and_no_other_file() {
     let cluster = Cluster::switched(1);
-    let path = cluster.site.path("backup");
-    cluster[1].backup(&path).wait().unwrap();
+    let path = cluster.backup(1, "backup");
     let before = fs::read(&path).unwrap();
     push(&cluster[1], 1..=1);
     let fails = |path, part| {
@@ -91,8 +89,7 @@ fn a_failed_backup_leaves_the_last_one_and_no_other_file() {
 
 #[test]
 fn a_backup_cannot_overwrite_the_files_of_the_node() {
-    let mut cluster = Cluster::switched(1);
-    push(&cluster[1], 1..=1);
+    let mut cluster = Cluster::holding(1..=1);
     let result = cluster[1].backup(cluster.site.path("1/journal")).wait();
     assert!(matches!(result, Err(Error::Backup(_))), "{result:?}");
     cluster.restart(1);
@@ -131,8 +128,7 @@ fn a_backup_has_no_deadline_once_it_is_frozen_and_ends_with_the_node() {
 #[slow]
 #[test]
 fn a_bad_backup_is_refused_and_the_directory_stays_usable() {
-    let cluster = Cluster::switched(1);
-    push(&cluster[1], 1..=3);
+    let cluster = Cluster::holding(1..=3);
     let [good, bad] = ["good", "bad"].map(|it| cluster.site.path(it));
     cluster[1].backup(&good).wait().unwrap();
     let restore = |path| cluster.site.builder(2).restore(path, Ledger::default());
@@ -151,8 +147,7 @@ fn a_bad_backup_is_refused_and_the_directory_stays_usable() {
 #[test]
 fn a_backup_that_the_state_refuses_leaves_no_copy_in_the_directory() {
     let cluster = Cluster::switched(1);
-    let path = cluster.site.path("backup");
-    cluster[1].backup(&path).wait().unwrap();
+    let path = cluster.backup(1, "backup");
     cluster
         .probe(2)
         .set(Hook::Restore, Fault::Fail(ErrorKind::Other));

@@ -117,8 +117,7 @@ fn a_port_or_directory_in_use_is_refused_and_the_next_start_works() {
 
 #[test]
 fn a_directory_of_another_cluster_name_or_node_is_refused_and_stays_usable() {
-    let mut cluster = Cluster::switched(1);
-    push(&cluster[1], 1..=3);
+    let mut cluster = Cluster::holding(1..=3);
     cluster.stop(1);
     let (site, state) = (&cluster.site, Ledger::default);
     let renamed = site.named("staging", 1).bootstrap(&site.all[..1], state());
@@ -169,8 +168,7 @@ fn a_damaged_or_missing_snapshot_is_refused_at_the_start() {
 
 #[test]
 fn with_a_used_directory_bootstrap_and_join_are_restarts() {
-    let mut cluster = Cluster::switched(1);
-    push(&cluster[1], 1..=2);
+    let mut cluster = Cluster::holding(1..=2);
     let id = cluster[1].status().cluster;
     cluster.stop(1);
     let (site, state) = (&cluster.site, Ledger::default);
@@ -183,8 +181,7 @@ fn with_a_used_directory_bootstrap_and_join_are_restarts() {
 
 #[test]
 fn recovery_needs_the_directory_of_that_cluster() {
-    let mut cluster = Cluster::switched(1);
-    push(&cluster[1], 1..=2);
+    let mut cluster = Cluster::holding(1..=2);
     let id = cluster[1].status().cluster.unwrap();
     cluster.stop(1);
     let (site, state) = (&cluster.site, Ledger::default);

@@ -24,8 +24,8 @@ fn every_member_takes_commands_and_reads_and_a_restart_loses_nothing() {
         assert_eq!(local.wait().unwrap().last(), Some(&line));
         assert_eq!(lines(&cluster[(number + 1) % 3 + 1]).last(), Some(&line));
     }
-    (1..=3).for_each(|id| cluster.stop(id));
-    (1..=3).for_each(|id| cluster.start(id));
+    cluster.stop_all(1..=3);
+    cluster.start_all(1..=3);
     cluster.assert_holds(1..=30);
 }
 
@@ -239,8 +239,8 @@ fn the_context_is_the_same_everywhere_and_its_clock_never_runs_back_or_ahead() {
         } else if round == 1 {
             cluster.site.switch().heal();
             snapshot(&cluster[1]);
-            (1..=3).for_each(|id| cluster.stop(id));
-            (1..=3).for_each(|id| cluster.start(id));
+            cluster.stop_all(1..=3);
+            cluster.start_all(1..=3);
         }
     }
     cluster.assert_holds(1..=12);

@@ -274,6 +274,13 @@ impl Cluster {
         Cluster::on(Site::tcp(), initial)
     }
 
+    /// One node on a switch, which has pushed these numbers.
+    pub(super) fn holding(numbers: RangeInclusive<u64>) -> Self {
+        let cluster = Self::switched(1);
+        push(&cluster[1], numbers);
+        cluster
+    }
+
     pub(super) fn switched(initial: usize) -> Self {
         Cluster::on(Site::switched(), initial)
     }
@@ -328,6 +335,21 @@ impl<S: Subject> Cluster<S> {
     #[track_caller]
     pub(super) fn start(&mut self, id: u64) {
         self.try_start(id).unwrap();
+    }
+
+    pub(super) fn start_all(&mut self, ids: RangeInclusive<u64>) {
+        ids.for_each(|id| self.start(id));
+    }
+
+    pub(super) fn stop_all(&mut self, ids: RangeInclusive<u64>) {
+        ids.for_each(|id| self.stop(id));
+    }
+
+    #[track_caller]
+    pub(super) fn backup(&self, id: u64, name: &str) -> PathBuf {
+        let path = self.site.path(name);
+        self[id].backup(&path).wait().unwrap();
+        path
     }
 
     pub(super) fn adopt(&mut self, node: Handle<S>) {

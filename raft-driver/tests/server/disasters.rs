@@ -17,8 +17,7 @@ use super::ledger::{Command, Ledger};
 fn backed_up() -> (Cluster, std::path::PathBuf) {
     let cluster = Cluster::tcp(3);
     push(&cluster[1], 1..=3);
-    let backup = cluster.site.path("backup");
-    cluster[2].backup(&backup).wait().unwrap();
+    let backup = cluster.backup(2, "backup");
     (cluster, backup)
 }
 
@@ -60,8 +59,7 @@ fn one_backup_and_one_list_give_one_cluster_that_waits_for_all_and_leaves_produc
 fn nodes_with_different_backups_form_no_cluster() {
     let (old, first) = backed_up();
     push(&old[1], 4..=4);
-    let second = old.site.path("second");
-    old[1].backup(&second).wait().unwrap();
+    let second = old.backup(1, "second");
     let mut new = Cluster::<Ledger>::planned(Site::tcp(), 3);
     for (id, backup) in [(1, &first), (2, &first), (3, &second)] {
         restore(&mut new, id, backup);
@@ -79,7 +77,7 @@ fn nodes_with_different_backups_form_no_cluster() {
 fn an_old_majority_stops_beside_a_recovered_node_until_it_is_resumed() {
     let (mut cluster, _) = backed_up();
     cluster.assert_holds(1..=3);
-    (1..=3).for_each(|id| cluster.stop(id));
+    cluster.stop_all(1..=3);
     let lost = inspect(cluster.site.path(3)).unwrap().group;
     let recovered = cluster.site.builder(3).recover(lost, Ledger::default());
     cluster.adopt(recovered.unwrap());
@@ -106,8 +104,7 @@ fn a_backup_is_not_mixed_with_the_log_of_a_cluster_that_has_not_begun_with_it() 
     site.switch().drop_handshakes();
     let mut cluster: Cluster = Cluster::on(site, 3);
     push(&cluster[1], 1..=3);
-    let backup = cluster.site.path("backup");
-    cluster[1].backup(&backup).wait().unwrap();
+    let backup = cluster.backup(1, "backup");
     cluster.stop(1);
     cluster.wipe(1);
     restore(&mut cluster, 1, &backup);

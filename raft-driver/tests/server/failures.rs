@@ -81,8 +81,7 @@ fn commands_go_on_while_a_snapshot_is_written() {
 
 #[test]
 fn a_panic_in_apply_stops_the_node_and_ends_every_call() {
-    let mut cluster = Cluster::switched(1);
-    push(&cluster[1], 1..=1);
+    let mut cluster = Cluster::holding(1..=1);
     cluster.probe(1).set(Hook::Apply, Fault::Block);
     let (node, mut events) = (cluster[1].clone(), cluster[1].events());
     let fatal = node.execute(&Command::Push(2));
@@ -126,8 +125,7 @@ fn a_failed_apply_stops_the_node_and_is_repeated_at_the_next_start() {
 #[test]
 fn a_panic_while_a_snapshot_is_made_stops_the_node_and_loses_nothing() {
     for hook in [Hook::Freeze, Hook::Write] {
-        let mut cluster = Cluster::switched(1);
-        push(&cluster[1], 1..=3);
+        let mut cluster = Cluster::holding(1..=3);
         cluster.probe(1).set(hook, Fault::Panic);
         pad_until(&cluster[1], |status| status.stop.is_some());
         let stop = Stop::Panicked(format!("planted in {hook:?}"));
@@ -154,8 +152,7 @@ fn a_panic_in_a_read_fails_only_that_call() {
 
 #[test]
 fn a_failed_restore_stops_the_node_and_its_next_start_restores_again() {
-    let mut cluster = Cluster::switched(1);
-    push(&cluster[1], 1..=3);
+    let mut cluster = Cluster::holding(1..=3);
     (0..2).for_each(|_| drop(snapshot(&cluster[1])));
     cluster
         .probe(2)

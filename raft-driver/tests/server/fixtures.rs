@@ -39,7 +39,7 @@ fn the_stored_cluster_opens_with_its_contexts_keys_and_members() {
     assert!(addresses.eq(["port 1", "port 2", "port 3"].map(Some)));
 
     // Both were added before, node 2 as a voter.
-    (2..=3).for_each(|id| cluster.start(id));
+    cluster.start_all(2..=3);
     cluster.settle(&[1, 2], &[3]);
     push(&cluster[3], 7..=8);
     snapshot(&cluster[1]);

@@ -62,7 +62,7 @@ fn a_wiped_node_creates_no_second_cluster() {
 #[test]
 fn an_old_majority_stops_beside_a_recovered_node() {
     let mut cluster = three();
-    (1..=3).for_each(|id| cluster.stop(id));
+    cluster.stop_all(1..=3);
     let lost = inspect(cluster.site.path(3)).unwrap().group;
     // It is not told its own address.
     let recovered = cluster.site.builder(3).announce("");
@@ -107,7 +107,7 @@ fn the_report_of_a_dead_leader_takes_the_place_of_the_election_timeout() {
     let mut cluster: Cluster = Cluster::planned(Site::addressed(), 3);
     cluster.start(1);
     cluster.site.settings = settings;
-    (2..=3).for_each(|id| cluster.start(id));
+    cluster.start_all(2..=3);
     cluster.settle(&[1, 2, 3], &[]);
     push(&cluster[2], 1..=3);
     cluster.assert_holds(1..=3);

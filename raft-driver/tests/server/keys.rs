@@ -26,8 +26,8 @@ fn a_key_is_applied_once_across_members_failover_restart_and_snapshot() {
     assert_eq!(once(&cluster, follower, 7).wait(), first, "from the log");
 
     (1..=3).for_each(|id| drop(snapshot(&cluster[id])));
-    (1..=3).for_each(|id| cluster.stop(id));
-    (1..=3).for_each(|id| cluster.start(id));
+    cluster.stop_all(1..=3);
+    cluster.start_all(1..=3);
     cluster.add_learner(4);
     for id in 1..=4 {
         status_when(&cluster[id], |it| it.is_ready() && it.snapshot_index > 0);

@@ -66,6 +66,10 @@ impl<const IS_SIZED: bool> InMemory for Map<IS_SIZED> {
     }
 }
 
+fn maps(nodes: u64, settings: Settings) -> Simulated<Map<false>> {
+    Simulated::with_settings(nodes, settings, 0, |_| Map::default())
+}
+
 fn put<const IS_SIZED: bool>(
     cluster: &mut Simulated<Map<IS_SIZED>>,
     key: u64,
@@ -141,7 +145,7 @@ fn a_full_state_gives_a_known_key_its_first_answer_and_says_that_it_is_full() {
 #[test]
 fn commands_wait_for_a_slow_snapshot_that_shows_a_small_state() {
     let settings = SETTINGS.state_bytes_max(10 * VALUE_BYTES);
-    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
+    let mut cluster = maps(1, settings);
     cluster.delay_jobs(1, "save", 5 * SECOND);
     (0..200).for_each(|_| put(&mut cluster, 0).unwrap());
     // The log was not allowed to grow without a bound meanwhile.
@@ -154,7 +158,7 @@ fn commands_that_wait_for_a_snapshot_leave_room_for_reads_and_deletions() {
     let settings = SETTINGS
         .state_bytes_max(10 * VALUE_BYTES)
         .queue_bytes_max(1 << 20);
-    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
+    let mut cluster = maps(1, settings);
     cluster.delay_jobs(1, "save", Duration::MAX);
     let (node, command) = (cluster.handle(1), Some((0, "x".repeat(8000))));
     cluster.leader();
@@ -171,7 +175,7 @@ fn commands_that_wait_for_a_snapshot_leave_room_for_reads_and_deletions() {
 #[test]
 fn idempotency_keys_above_the_limit_expire() {
     let settings = SETTINGS.state_bytes_max(4000).key_retention(5 * SECOND);
-    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
+    let mut cluster = maps(1, settings);
     let (node, command) = (cluster.handle(1), Some((0, String::new())));
     let mut keyed = |key| cluster.block_on(node.execute_once([key; 200], &command));
     assert!((0..=255).any(|key| keyed(key) == Err(Error::Busy)));
@@ -184,7 +188,7 @@ fn idempotency_keys_above_the_limit_expire() {
 #[test]
 fn full_disks_are_cured_by_room_for_a_majority_and_a_deletion() {
     const DISK_BYTES: u64 = 2 << 20;
-    let mut cluster = Simulated::with_settings(3, SETTINGS, 0, |_| Map::<false>::default());
+    let mut cluster = maps(3, SETTINGS);
     (1..=3).for_each(|id| cluster.directory(id).set_capacity(Some(DISK_BYTES)));
     let acknowledged = (0..).find(|key| put(&mut cluster, *key).is_err()).unwrap();
     assert!(cluster.running().len() < 3);
@@ -216,7 +220,7 @@ fn full_disks_are_cured_by_room_for_a_majority_and_a_deletion() {
 #[test]
 fn the_log_for_a_lagging_member_is_bounded() {
     let settings = Settings::new().snapshot_log_bytes_min(4 << 20);
-    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
+    let mut cluster = maps(1, settings);
     cluster.join(2);
     let (leader, command) = (cluster.handle(1), Some((0, "x".repeat(1 << 20))));
     cluster.block_on(leader.add_learner(2, "two")).unwrap();

@@ -226,8 +226,7 @@ fn a_new_member_gets_a_snapshot_that_is_made_on_demand() {
 #[test]
 fn a_backup_is_restored_into_an_empty_state() {
     let mut cluster = with_checkpoints();
-    let path = cluster.site.path("backup");
-    cluster[1].backup(&path).wait().unwrap();
+    let path = cluster.backup(1, "backup");
     cluster.stop(1);
     for number in 4..=5 {
         let node = cluster

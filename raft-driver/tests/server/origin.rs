@@ -38,7 +38,7 @@ fn assert_waits_for_the_others(node: &Handle<Ledger>) {
 }
 
 fn finish_bootstrap(cluster: &mut Cluster) {
-    (2..=3).for_each(|id| cluster.start(id));
+    cluster.start_all(2..=3);
     cluster.settle(&[1, 2, 3], &[]);
     push(&cluster[1], 1..=1);
     cluster.assert_holds([1]);
@@ -84,7 +84,7 @@ fn a_founder_of_an_earlier_release_stores_the_initial_members_at_its_next_start(
 fn a_cluster_that_has_shrunk_to_its_founder_goes_on_with_and_without_the_file() {
     let mut cluster = Cluster::switched(3);
     (2..=3).for_each(|id| cluster[1].remove(id).wait().unwrap());
-    (2..=3).for_each(|id| cluster.stop(id));
+    cluster.stop_all(2..=3);
     cluster[1].snapshot().wait().unwrap();
     cluster.restart(1);
     push(&cluster[1], 1..=1);
@@ -112,9 +112,8 @@ fn a_formed_cluster_without_commands_is_not_bootstrapping() {
 /// Node 1 runs alone, and has the numbers 1 and 2. Its backup has the first.
 fn with_backup(site: Site) -> (Cluster, PathBuf) {
     let cluster = Cluster::on(site, 1);
-    let path = cluster.site.path("backup");
     push(&cluster[1], 1..=1);
-    cluster[1].backup(&path).wait().unwrap();
+    let path = cluster.backup(1, "backup");
     push(&cluster[1], 2..=2);
     (cluster, path)
 }
@@ -151,8 +150,7 @@ fn a_restore_into_a_directory_with_other_data_is_refused() {
 fn a_restart_with_the_same_backup_logs_no_warning() {
     log::capture();
     let (mut cluster, path) = with_backup(Site::switched());
-    let other = cluster.site.path("other");
-    cluster[1].backup(&other).wait().unwrap();
+    let other = cluster.backup(1, "other");
     restore_again(&mut cluster, &path);
     push(&cluster[1], 3..=3);
     cluster.stop(1);
@@ -166,6 +164,15 @@ fn a_restart_with_the_same_backup_logs_no_warning() {
     cluster.assert_holds([1, 3]);
 }
 
+fn assert_restore_stops(cluster: &mut Cluster, path: &Path, why: &str) {
+    // On a loaded machine the others may be too slow to be heard.
+    let stop = (0..5).find_map(|_| {
+        restore_again(cluster, path);
+        status_when(&cluster[1], |it| it.stop.is_some() || it.is_ready()).stop
+    });
+    assert_says(stop.unwrap(), why);
+}
+
 #[test]
 fn a_restored_node_that_lost_its_disk_creates_no_second_cluster() {
     for site in [Site::tcp(), Site::switched()] {
@@ -176,12 +183,7 @@ fn a_restored_node_that_lost_its_disk_creates_no_second_cluster() {
             cluster.add(1, id);
         }
         push(&cluster[1], 3..=3);
-        // On a loaded machine the others may be too slow to be heard.
-        let stop = (0..5).find_map(|_| {
-            restore_again(&mut cluster, &path);
-            status_when(&cluster[1], |it| it.stop.is_some() || it.is_ready()).stop
-        });
-        assert_says(stop.unwrap(), "knows this node");
+        assert_restore_stops(&mut cluster, &path, "knows this node");
 
         // No arguments can start a cluster from that directory.
         cluster.stop(1);
@@ -201,16 +203,10 @@ fn a_restored_node_that_lost_its_disk_creates_no_second_cluster() {
 fn a_restore_of_a_running_clusters_own_backup_creates_no_second_cluster() {
     for site in [Site::tcp(), Site::switched()] {
         let mut cluster = Cluster::on(site, 3);
-        let path = cluster.site.path("backup");
         push(&cluster[1], 1..=1);
-        cluster[1].backup(&path).wait().unwrap();
-        // On a loaded machine the others may be too slow to be heard.
-        let stop = (0..5).find_map(|_| {
-            restore_again(&mut cluster, &path);
-            status_when(&cluster[1], |it| it.stop.is_some() || it.is_ready()).stop
-        });
-        assert_says(stop.unwrap(), "stop all members first");
-        (2..=3).for_each(|id| cluster.stop(id));
+        let path = cluster.backup(1, "backup");
+        assert_restore_stops(&mut cluster, &path, "stop all members first");
+        cluster.stop_all(2..=3);
         restore_again(&mut cluster, &path);
         push(&cluster[1], 2..=2);
         assert_eq!(numbers(&cluster[1]), [1, 2]);

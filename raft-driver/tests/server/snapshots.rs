@@ -98,8 +98,7 @@ fn a_snapshot_that_fails_or_cannot_be_read_back_keeps_the_log() {
         (Fault::Garble, "cannot be read back"),
         (Fault::Fail(ErrorKind::StorageFull), "planted in Write"),
     ] {
-        let mut cluster = Cluster::switched(1);
-        push(&cluster[1], 1..=3);
+        let mut cluster = Cluster::holding(1..=3);
         cluster.probe(1).set(Hook::Write, fault);
         let status = pad_until(&cluster[1], |status| status.counters.snapshots_failed > 0);
         let failed = event(&mut cluster[1].events(), |it| {
