@@ -403,3 +403,9 @@ fn false_health_and_a_guard_that_trusts_the_catalog_are_caught() {
 fn no_disk_is_mounted_that_is_older_than_a_group() {
     run(100_000_005, false, None);
 }
+
+#[slow]
+#[test]
+fn a_follower_reports_a_silent_member_before_it_sleeps() {
+    run(100_000_007, false, None);
+}

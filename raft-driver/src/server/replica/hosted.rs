@@ -439,6 +439,7 @@ impl Hosted {
         // The `trim` calls come last, because each frees buffers if its part is idle.
         let is_idle = replica.machine.raft().is_some_and(is_quiet)
             && replica.report.next_review > replica.env.now
+            && !replica.env.has_expiring_summary()
             && replica.env.jobs.is_empty()
             && replica.deadlines.is_empty()
             && replica.vitals.alarms.is_empty()

@@ -88,6 +88,15 @@ impl Env {
         (self.silence(*at) < self.summary_age_max()).then_some(summary)
     }
 
+    /// In a quiescent group: whether a summary is still current but keeps ageing, because its sender
+    /// fell silent before the quiescence. The status will change when it expires.
+    pub(super) fn has_expiring_summary(&self) -> bool {
+        self.peers.received.values().any(|(_, at)| {
+            let age = self.silence(*at);
+            Duration::ZERO < age && age < self.summary_age_max()
+        })
+    }
+
     /// Whether a member is known to lack the room for an entry with this payload.
     pub(super) fn is_too_long_for(&self, node: NodeId, payload: &[u8]) -> bool {
         // A limit of zero is unknown.
