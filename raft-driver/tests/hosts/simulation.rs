@@ -86,7 +86,7 @@ fn create(host: &Host, name: &str) -> Call<()> {
 }
 
 impl Run {
-    fn new(seed: u64, is_traced: bool, flaw: Option<Flaw>) -> Self {
+    fn new(seed: u64, flaw: Option<Flaw>) -> Self {
         let mut random = Random::new(seed, Stream::Faults);
         let budget = random.pick(&[0, 100 << 10, 64 << 20]);
         let mut world = World::with(INITIAL_HOSTS, seed, move |it| it.memory_bytes_max(budget));
@@ -112,7 +112,7 @@ impl Run {
         Run {
             world,
             random,
-            is_traced,
+            is_traced: variable("SEED").is_some(),
             open: Vec::new(),
             numbers: 0,
             acknowledged: BTreeMap::new(),
@@ -329,8 +329,8 @@ impl Run {
     }
 }
 
-fn run(seed: u64, is_traced: bool, flaw: Option<Flaw>) -> BTreeMap<&'static str, u64> {
-    let mut run = Run::new(seed, is_traced, flaw);
+fn run(seed: u64, flaw: Option<Flaw>) -> BTreeMap<&'static str, u64> {
+    let mut run = Run::new(seed, flaw);
     let pace = run.random.pick(&[30, 80, 200]);
     for _ in 0..400 {
         run.note_new_groups();
@@ -357,14 +357,14 @@ fn run(seed: u64, is_traced: bool, flaw: Option<Flaw>) -> BTreeMap<&'static str,
 #[test]
 fn hosts_keep_their_invariants_under_faults() {
     if let Some(seed) = variable("SEED") {
-        return println!("{:?}", run(seed, true, None));
+        return println!("{:?}", run(seed, None));
     }
     let mut reached = BTreeSet::new();
     let seeds = variable("FIRST_SEED").unwrap_or(0)..variable("SEEDS").unwrap_or(SEEDS);
     for seed in harness::soak::seeds(seeds) {
         let replay = "cargo test-all -p raft-driver --test all hosts_keep -- --nocapture";
-        let coverage = catch_unwind(|| run(seed, false, None))
-            .unwrap_or_else(|_| panic!("SEED={seed} {replay}"));
+        let coverage =
+            catch_unwind(|| run(seed, None)).unwrap_or_else(|_| panic!("SEED={seed} {replay}"));
         reached.extend(coverage.into_iter().filter(|it| it.1 > 0).map(|it| it.0));
     }
     for case in [
@@ -391,8 +391,7 @@ fn false_health_and_a_guard_that_trusts_the_catalog_are_caught() {
         (Flaw::NoneSound, "no health"),
         (Flaw::TrustsTheCatalog, "no recovery"),
     ] {
-        let failure =
-            (0..4 * SEEDS).find_map(|seed| catch_unwind(|| run(seed, false, Some(flaw))).err());
+        let failure = (0..4 * SEEDS).find_map(|seed| catch_unwind(|| run(seed, Some(flaw))).err());
         let text = failure.expect(expected).downcast::<String>().unwrap();
         assert!(text.starts_with(expected), "{text}");
     }
@@ -401,11 +400,18 @@ fn false_health_and_a_guard_that_trusts_the_catalog_are_caught() {
 #[slow]
 #[test]
 fn no_disk_is_mounted_that_is_older_than_a_group() {
-    run(100_000_005, false, None);
+    run(100_000_005, None);
 }
 
 #[slow]
 #[test]
 fn a_follower_reports_a_silent_member_before_it_sleeps() {
-    run(100_000_007, false, None);
+    run(100_000_007, None);
+    run(100_000_291, None);
+}
+
+#[slow]
+#[test]
+fn a_host_is_no_healthier_than_its_leaders() {
+    run(100_000_119, None);
 }

@@ -80,7 +80,7 @@ impl Truth {
             let truth = Health::new(truth);
             let (said, best) = (health.gauges(status.id), truth.gauges(status.id));
             let host = world.host(*id).status().health;
-            // A host's status is older than its members', so only a lasting fault counts against it.
+            // Only a lasting fault counts against the host.
             let is_degraded = truth.voters().iter().any(|(_, is_sound)| !is_sound);
             let is_reported_here = is_degraded && status.is_leader() && status.members.len() > 2;
             assert!(

@@ -331,6 +331,7 @@ impl Node {
         self.start_fetches(link);
         // After all turns, so that their records share one sync.
         self.start_journal();
+        self.review_health();
         self.advance_shutdown()
     }
 

@@ -1,6 +1,6 @@
 //! The status of a host, and its export to Prometheus. The event loop publishes it in each
-//! heartbeat interval, and `Host::status` returns a copy. Each group's member also reports the same
-//! status as a standalone node.
+//! heartbeat interval and when its health changes, and `Host::status` returns a copy. Each group's
+//! member also reports the same status as a standalone node.
 
 use std::fmt::Write as _;
 

@@ -146,13 +146,12 @@ impl View {
         self.catalog.as_ref()?.groups.get(&id)
     }
 
-    /// Returns the catalog if it lists `host` with this directory. Until then the host must not act
-    /// on it: a version from before that listing may tell the host to bootstrap groups that it has
-    /// already bootstrapped.
-    pub(super) fn catalog_if_listed(&self, host: u64) -> Option<&Catalog> {
-        let catalog = self.catalog.as_ref()?;
-        let listed_disk = catalog.hosts.get(&host)?.disk;
-        (listed_disk == Some(self.disk)).then_some(catalog)
+    /// Whether the catalog lists `host` with this directory. Until then the host must not act on
+    /// the catalog: a version from before that listing may tell the host to bootstrap groups that
+    /// it has already bootstrapped.
+    pub(super) fn is_listed(&self, host: u64) -> bool {
+        let listed_disk = |catalog: &Catalog| catalog.hosts.get(&host)?.disk;
+        self.catalog.as_ref().and_then(listed_disk) == Some(self.disk)
     }
 
     /// Queues an update for the next journal write, without the parts that were already received.

@@ -50,13 +50,16 @@ pub(super) struct Summary {
     /// Its priority for leadership, once it [has been ready for a while](super::preference).
     #[serde(skip)]
     pub(super) priority: Option<u8>,
+    /// Never sent. A host of many groups sets it in a received summary while the sender is down.
+    #[serde(skip)]
+    pub(super) is_suspected: bool,
 }
 
 /// The summaries that this node has received, and the state for sending its own.
 #[derive(Default)]
 pub(super) struct Peers {
     /// Each member's latest summary, and when it arrived.
-    received: BTreeMap<NodeId, (Summary, Instant)>,
+    pub(super) received: BTreeMap<NodeId, (Summary, Instant)>,
     /// The last summary that this node has sent, and when the next one is due.
     sent: (Summary, Instant),
     /// An applied index that the journal has kept up with. Paxos applies entries before it has
@@ -202,6 +205,7 @@ impl Replica {
             is_digesting: self.verifier.is_digesting(),
             unheard: unheard.fold(0, |bits, node| bits | bit_of(raft, node)),
             priority: self.preference.offer(env),
+            is_suspected: false,
         };
 
         let (sent, due) = &mut env.peers.sent;
@@ -231,10 +235,7 @@ fn a_summary_keeps_its_bytes() {
         version: 5,
         is_ready: true,
         payload_bytes_max: 6,
-        digested: Digested::default(),
-        is_digesting: false,
-        unheard: 0,
-        priority: None,
+        ..Summary::default()
     };
     assert_eq!(summary.to_bytes(), [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0]);
     summary.unheard = 5;

@@ -73,7 +73,9 @@ fn has_reached(env: &Env, raft: &Machine, node: NodeId, index: LogIndex) -> bool
         return false;
     }
     match env.summary(node) {
-        Some(summary) => summary.is_ready && summary.applied >= index.value(),
+        Some(summary) => {
+            summary.is_ready && !summary.is_suspected && summary.applied >= index.value()
+        }
         // A host sends summaries, as does a member that has sent one before. They are overdue, and
         // the match index would hide a state that hangs.
         None if env.is_hosted() || env.peers.latest(node).is_some() => false,

@@ -243,7 +243,7 @@ impl Node {
             .flat_map(|catalog| catalog.hosts.keys());
         hosts.extend(known.copied().map(NodeId::new));
         // Until this host has joined, it also needs the hosts that it was started with.
-        if self.view.catalog_if_listed(self.setup.id.value()).is_none() {
+        if !self.view.is_listed(self.setup.id.value()) {
             hosts.extend(self.setup.listed.keys());
         }
         hosts.remove(&self.setup.id);
@@ -262,22 +262,31 @@ impl Node {
     /// Wakes the quiet replicas that depend on `hosts`, which have failed, restarted or returned.
     ///
     /// A quiet follower has to notice that its leader is lost. A quiet leader has to notice that it
-    /// has lost its majority, or has a member to catch up.
+    /// has lost its majority, or has a member to catch up. The other followers only have to correct
+    /// their status, so they come last.
     fn wake_groups_of(&mut self, hosts: &[NodeId]) {
-        for (slot, entry) in &self.table.entries {
-            let Some(raft) = entry.raft() else {
+        let mut last = Vec::new();
+        for (slot, entry) in &mut self.table.entries {
+            let Some(replica) = &mut entry.replica else {
                 continue;
             };
-            let is_concerned = if raft.is_leader() {
-                raft.members()
-                    .any(|member| hosts.contains(&member.identity.node))
-            } else {
-                raft.leader().is_some_and(|leader| hosts.contains(&leader))
-            };
-            if is_concerned && raft.is_quiet() {
-                self.waking.push_back((*slot, None));
+            for host in hosts {
+                replica.set_suspected(*host, self.peers.is_down(*host));
+            }
+
+            let has_changed = |host| hosts.contains(&host);
+            if let Some(raft) = replica.raft()
+                && raft.is_quiet()
+                && raft.others().chain(raft.leader()).any(has_changed)
+            {
+                if raft.is_leader() || raft.leader().is_some_and(has_changed) {
+                    self.waking.push_back((*slot, None));
+                } else {
+                    last.push((*slot, None));
+                }
             }
         }
+        self.waking.extend(last);
     }
 
     /// Wakes the next batch of the replicas in `waking`.
@@ -440,16 +449,11 @@ impl Node {
         });
 
         let counts = &self.table.counts;
-        // A host whose directory the catalog does not list may lack replicas, so it cannot judge
-        // their health.
-        let is_informed = self.view.catalog_if_listed(me.value()).is_some()
-            && self.board.lifecycle.stop().is_none();
-        let health = is_informed.then(|| counts.health(self.table.slots.len()));
         let replica = self.table.of_group(CATALOG);
         *lock(&self.board.status) = Status {
             id: me.value(),
             cluster: self.view.cluster().map(GroupId::new),
-            has_joined: self.view.catalog_if_listed(me.value()).is_some(),
+            has_joined: self.view.is_listed(me.value()),
             is_formed: catalog_group.is_some_and(|group| group.is_formed()),
             is_settled: catalog_group.is_some_and(|group| group.is_settled),
             version: self.view.version(),
@@ -458,7 +462,7 @@ impl Node {
             hosts: hosts.collect(),
             groups: catalog.map_or(0, |catalog| catalog.groups.len().saturating_sub(1)),
             unsettled: catalog.map_or(0, |catalog| catalog.unsettled as usize),
-            health: health.unwrap_or_default(),
+            health: self.health(),
             replicas: self.table.replicas(),
             running: counts.running,
             with_leader: counts.with_leader,

@@ -5,10 +5,11 @@
 //! answering side: it asks one group that this host leads.
 
 use clocks::{Duration, Instant};
+use node_io::health::Gauges;
 use quorum::NodeId;
 
 use super::Node;
-use crate::network::Link;
+use crate::network::{Link, lock};
 use crate::server::call::Reply;
 use crate::server::host::checks::{Action, Purpose, ReviewContext};
 use crate::server::host::links::Message;
@@ -26,6 +27,24 @@ pub(super) struct Summary {
 }
 
 impl Node {
+    /// Returns the worst health among the replicas. A host whose directory the catalog does not list
+    /// may lack replicas, so it cannot judge their health.
+    pub(super) fn health(&self) -> Gauges {
+        if self.view.is_listed(self.setup.id.value()) && self.board.lifecycle.stop().is_none() {
+            self.table.counts.health(self.table.slots.len())
+        } else {
+            Gauges::default()
+        }
+    }
+
+    /// Publishes the status if the health has changed, so that the host is never healthier than
+    /// its members.
+    pub(super) fn review_health(&self) {
+        if self.health() != lock(&self.board.status).health {
+            self.publish();
+        }
+    }
+
     /// Begins to check whether the groups can do without `host`. The result goes to `reply`.
     pub(super) fn begin_check(
         &mut self,

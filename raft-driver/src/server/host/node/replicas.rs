@@ -91,7 +91,7 @@ impl Node {
         // catalog may also give this one its old slots back, so nothing is opened or removed. A
         // host that is not listed at all has no slots, and removes its replicas.
         let is_unlisted = catalog.is_some_and(|catalog| !catalog.hosts.contains_key(&me));
-        let follows_catalog = is_unlisted || self.view.catalog_if_listed(me).is_some();
+        let follows_catalog = is_unlisted || self.view.is_listed(me);
         let followed_catalog = mem::replace(&mut self.follows_catalog, follows_catalog);
         match (followed_catalog, follows_catalog) {
             (_, false) => {}

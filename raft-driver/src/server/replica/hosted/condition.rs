@@ -6,6 +6,7 @@
 //! known.
 
 use node_io::health::Gauges;
+use quorum::NodeId;
 
 use super::Hosted;
 use crate::server::Status;
@@ -43,6 +44,14 @@ impl Condition {
 impl Hosted {
     pub(crate) const fn condition(&self) -> Condition {
         self.replica.report.condition
+    }
+
+    /// Records whether a member's host is down. The member's last summary would otherwise make it
+    /// sound for as long as the group is quiescent. Its next summary also ends the suspicion.
+    pub(crate) fn set_suspected(&mut self, host: NodeId, is_down: bool) {
+        if let Some((summary, _)) = self.replica.env.peers.received.get_mut(&host) {
+            summary.is_suspected = is_down;
+        }
     }
 
     /// Whether the replica waits for another member's status summary: for an `ok_to_stop` call, or
