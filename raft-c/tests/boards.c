@@ -152,7 +152,8 @@ static void on_done(void *context, uint32_t token, int result, uint32_t answer) 
     } else if (ended->is_read && result == QUORATE_OK) {
         state seen;
         CHECK(quorate_peek(&it->node, &seen, sizeof seen) == 0 && seen.count >= ended->count_min);
-        CHECK(status(it).is_current);
+        /* A read may end after an election has begun, and no board is current then. */
+        CHECK(status(it).is_current == (status(it).leader != QUORATE_NOBODY));
         reached.reads++;
     }
 }
@@ -225,7 +226,7 @@ void run(uint32_t millis) {
             CHECK(quorate_receive(&to->node, queue[at].from, queue[at].bytes, queue[at].len) == to->error);
             poll_board(to);
         }
-        for (board *it = boards; it < boards + BOARDS; it++)
+        FOR_EACH_BOARD(it)
             if (it->is_on && it->wake_us <= now_us) poll_board(it);
     }
 }
@@ -265,12 +266,12 @@ int outcome(board *it, int started) {
 /* Every board can read, and all have the same state. */
 void check_convergence(void) {
     state first, other;
-    for (board *it = boards; it < boards + BOARDS; it++) outcome(it, QUORATE_OK);
+    FOR_EACH_BOARD(it) outcome(it, QUORATE_OK);
     for (int tries = 0; outcome(boards, execute(boards, 4)) != QUORATE_OK; tries++) CHECK(tries < 5);
-    for (board *it = boards; it < boards + BOARDS; it++) CHECK(outcome(it, read_state(it)) == QUORATE_OK);
+    FOR_EACH_BOARD(it) CHECK(outcome(it, read_state(it)) == QUORATE_OK);
     run(500);
     CHECK(quorate_peek(&boards[0].node, &first, sizeof first) == 0 && first.count >= acknowledged);
-    for (board *it = boards; it < boards + BOARDS; it++) {
+    FOR_EACH_BOARD(it) {
         CHECK(quorate_peek(&it->node, &other, sizeof other) == QUORATE_OK);
         CHECK(other.count == first.count && other.hash == first.hash);
     }

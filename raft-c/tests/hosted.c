@@ -19,6 +19,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len) {
     return 0;
 }
 #else
+#ifndef UPDATES
+static void a_read_may_end_in_an_election(void) { random_histories(20158, 1); }
+#endif
+
 int main(int count, char **arguments) {
     CHECK(count == 3);
 #ifdef UPDATES
@@ -26,6 +30,7 @@ int main(int count, char **arguments) {
 #else
     cases();
     random_histories((uint32_t)atol(arguments[1]), (uint32_t)atol(arguments[2]));
+    a_read_may_end_in_an_election();
 #endif
     return 0;
 }
