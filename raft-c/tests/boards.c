@@ -226,7 +226,7 @@ void run(uint32_t millis) {
             CHECK(quorate_receive(&to->node, queue[at].from, queue[at].bytes, queue[at].len) == to->error);
             poll_board(to);
         }
-        FOR_EACH_BOARD(it)
+        EACH(it)
             if (it->is_on && it->wake_us <= now_us) poll_board(it);
     }
 }
@@ -266,12 +266,12 @@ int outcome(board *it, int started) {
 /* Every board can read, and all have the same state. */
 void check_convergence(void) {
     state first, other;
-    FOR_EACH_BOARD(it) outcome(it, QUORATE_OK);
+    EACH(it) outcome(it, QUORATE_OK);
     for (int tries = 0; outcome(boards, execute(boards, 4)) != QUORATE_OK; tries++) CHECK(tries < 5);
-    FOR_EACH_BOARD(it) CHECK(outcome(it, read_state(it)) == QUORATE_OK);
+    EACH(it) CHECK(outcome(it, read_state(it)) == QUORATE_OK);
     run(500);
     CHECK(quorate_peek(&boards[0].node, &first, sizeof first) == 0 && first.count >= acknowledged);
-    FOR_EACH_BOARD(it) {
+    EACH(it) {
         CHECK(quorate_peek(&it->node, &other, sizeof other) == QUORATE_OK);
         CHECK(other.count == first.count && other.hash == first.hash);
     }

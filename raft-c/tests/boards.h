@@ -39,7 +39,7 @@ typedef struct {
 } board;
 
 extern board boards[BOARDS];
-#define FOR_EACH_BOARD(it) for (board *it = boards; it < boards + BOARDS; it++)
+#define EACH(it) for (board *it = boards; it < boards + BOARDS; it++)
 extern uint64_t now_us;
 extern uint8_t loss;        /* Of 256 frames. */
 extern bool is_reentering;  /* Every callback tries a function of the API. */

@@ -121,7 +121,7 @@ static void every_preset_elects_a_leader(void) {
         CHECK(quorate_preset(&timers, links[at][0], links[at][1], BOARDS) == QUORATE_OK);
         CHECK(timers.call_timeout_ms > 5000);
         new_group(1);
-        FOR_EACH_BOARD(it) it->config.timers = timers, restart(it);
+        EACH(it) it->config.timers = timers, restart(it);
         check_convergence();
     }
 }
@@ -134,13 +134,13 @@ static void small_build_refuses_the_preset_for_batteries(void) {
 }
 #else
 static void group_on_a_battery_sets_no_timer(void) {
-    FOR_EACH_BOARD(it) {
+    EACH(it) {
         CHECK(quorate_preset(&it->config.timers, QUORATE_LINK_ETHERNET + QUORATE_ON_BATTERY, 0, 3) == 0);
         restart(it);
     }
     check_convergence();
     run(120000);
-    FOR_EACH_BOARD(it) CHECK(it->wake_us == UINT64_MAX);
+    EACH(it) CHECK(it->wake_us == UINT64_MAX);
     check_convergence();
 }
 #endif
@@ -260,9 +260,9 @@ static void erased_board_asked_only_seeds_that_were_gone(void) {
 static void board_that_was_cut_off_stayed_current(void) {
     check_convergence();
     loss = 255, run(3000), loss = 0;
-    FOR_EACH_BOARD(it) CHECK(!status(it).is_current);
+    EACH(it) CHECK(!status(it).is_current);
     run(5000);
-    FOR_EACH_BOARD(it) CHECK(status(it).is_current);
+    EACH(it) CHECK(status(it).is_current);
 }
 
 static void board_that_is_not_heard_stops_being_current(void) {

@@ -52,10 +52,10 @@ void history(const uint8_t *data, size_t len) {
     new_group((uint32_t)len);
     for (size_t at = 0; at + 1 < len && at < 2 * OPERATIONS_MAX; at += 2) {
         operate(&boards[data[at] % BOARDS], data[at] / BOARDS % 21, data[at + 1]);
-        FOR_EACH_BOARD(it) CHECK(it->error == QUORATE_OK);
+        EACH(it) CHECK(it->error == QUORATE_OK);
     }
     loss = 0;
-    FOR_EACH_BOARD(it) {
+    EACH(it) {
         it->cut_after = 0;
         if (!it->is_on) switch_on(it);
     }

@@ -37,8 +37,6 @@ FORWARD(retire_old_key, (NODE), node)
 FORWARD(forget, (NODE), node)
 FORWARD(deinit, (NODE), node)
 
-#define EACH(it) FOR_EACH_BOARD(it)
-
 static void install(board *it, void *firmware, const uint8_t *key, const uint8_t *old_key, bool is_on_trial) {
     switch_off(it);
     installed[it - boards] = firmware;
