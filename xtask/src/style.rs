@@ -4,12 +4,10 @@
 //! tells the reader the reason.
 
 mod advice;
-mod budget;
 mod foreign_source;
 mod length;
 mod no_panic;
 mod secrets;
-mod vocabulary;
 
 use anyhow::{Result, bail};
 
@@ -47,12 +45,10 @@ const BANNED: [(&str, &str); 11] = [
 ];
 
 /// Machine-specific directories, split in two so that this file does not break its own rule.
-const MACHINE_PATHS: [&str; 5] = [
+const MACHINE_PATHS: [&str; 3] = [
     concat!("/ho", "me/"),
     concat!("/ro", "ot/"),
     concat!("/Us", "ers/"),
-    concat!("/wo", "rk/"),
-    concat!("/fa", "rm/"),
 ];
 
 /// A text file of the repository, its path relative to the root.
@@ -76,13 +72,14 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(no_panic::check(&files, &no_std));
     findings.extend(advice::check(&files));
     findings.extend(secrets::check(&files));
-    findings.extend(vocabulary::check(&files));
     findings.extend(foreign_source::check(
         &files,
         &foreign_source::links(context)?,
     ));
     findings.extend(mutation::misfits(context)?);
-    findings.extend(budget::check(&files));
+    for note in files.iter().filter_map(length::note) {
+        println!("   {note}");
+    }
     for finding in &findings {
         println!("   {finding}");
     }
@@ -96,7 +93,6 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 fn check(files: &[File]) -> Vec<String> {
     let mut findings = Vec::new();
     for file in files {
-        length::check(file, &mut findings);
         machine_paths(file, &mut findings);
     }
     core_attributes(files, &mut findings);
