@@ -100,6 +100,11 @@ impl Node {
         let transfer = leader
             .transfer
             .filter(|transfer| compiled::TRANSFER && !transfer.sent)?;
+        // The entry that leaves the joint configuration is still to come. A target that campaigned
+        // without it would depose this leader, and then lose to the voters that have it.
+        if self.membership.voters.is_joint() {
+            return None;
+        }
         let is_ready_target = |slot: &crate::slot::Slot| {
             slot.identity.node == transfer.to
                 && slot.progress.matched >= self.window.last().index
