@@ -236,15 +236,17 @@ impl ConfigBuilder {
     }
 
     /// Makes a leader refuse to [`compact`](crate::Raft::compact) entries that a member needs while
-    /// it catches up from the current snapshot.
+    /// it catches up from the current snapshot. This guards a driver that compacts at times of its
+    /// own choosing. One that follows [`snapshot_due`](crate::Raft::snapshot_due) does not need it.
     ///
     /// The hold lasts at most `longest` from when the first chunk of that snapshot was sent to any
     /// member, and only while less than `percent` (0 to 100) of the log window is used. The time
     /// starts again for each new snapshot.
     ///
-    /// Set `longest` to twice the snapshot's transfer time over the slowest link. Proposals need
-    /// room in the window, so 50 is a good `percent`. Holding is off by default, because a driver
-    /// that does not check [`held`](crate::Raft::held) first would create snapshots in vain.
+    /// Set `longest` to twice the snapshot's transfer time over the slowest link. The hold has no
+    /// effect unless `percent` is above the level at which you compact. Proposals need room too, so
+    /// 75 is a good `percent`. Holding is off by default, because a driver that does not check
+    /// [`held`](crate::Raft::held) first would create snapshots in vain.
     pub const fn hold_compaction(mut self, longest: Duration, percent: u8) -> Self {
         self.config.hold_longest = longest;
         self.config.hold_percent = percent;

@@ -63,7 +63,7 @@
 //! Each write has a [`Ticket`], which you return once the write is durable. A vote or an
 //! acknowledgement that depends on the write cannot be built before then, so no order of calls
 //! sends it too early. Before you write an event loop, read [the driver's contract](contract).
-//! The README has a complete loop with snapshots.
+//! `examples/event_loop` is a complete loop to copy, with storage and snapshots.
 //!
 //! # Main types
 //!
@@ -79,7 +79,7 @@
 //! | read by ReadIndex or lease | [`Raft::read`], [`ReadOutcome`], [`ConfigBuilder::lease`] |
 //! | change the membership (joint consensus) | [`Raft::change`], [`Change`] |
 //! | transfer leadership | [`Raft::transfer`] |
-//! | compact the log, receive a snapshot | [`Raft::compact`], [`Snapshot`], [`Piece`] |
+//! | compact the log, receive a snapshot | [`Raft::snapshot_due`], [`Raft::can_compact`], [`Raft::compact`], [`Snapshot`], [`Piece`] |
 //! | execute retried commands exactly once | [`session`] |
 //! | observe a node | [`Status`], [`Event`], [`MemberProgress`] |
 //!

@@ -25,6 +25,7 @@ mod capabilities;
 mod change;
 mod clock_correction;
 pub(crate) mod command;
+mod compaction;
 mod compaction_hold;
 mod election;
 mod failover;

@@ -18,6 +18,7 @@ use crate::capacity::Capacity;
 use crate::compiled;
 use crate::configuration::Standing;
 use crate::flight::Inflights;
+use crate::node::Hint;
 use crate::types::{Identity, LogIndex, Round, low_half};
 
 /// The replies pending for one node.
@@ -239,6 +240,9 @@ pub(crate) struct Slot {
     pub(crate) progress: Progress,
     /// Its reported capabilities. `entry_bytes_max` is capped at what this node's frames carry.
     pub(crate) capacity: Capacity,
+    /// On a leader: how many compactions in a row have overtaken the member. The byte fills padding
+    /// here, and would enlarge `progress`.
+    pub(crate) overtaken: Hint<u8>,
 }
 
 impl Slot {

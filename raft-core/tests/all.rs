@@ -16,9 +16,11 @@ mod canonical;
 #[cfg(feature = "reads")]
 mod canonical_reads;
 mod capacities;
+mod compaction;
 mod damaged_snapshot;
 mod demotion;
 mod drafts;
+mod event_loop;
 mod failover;
 mod flow;
 mod found_by_simulation;

@@ -48,6 +48,7 @@ impl Node {
         self.timers.clear(Timer::Election);
         for slot in self.slots.iter_mut() {
             slot.progress = Progress::unknown(first, now);
+            slot.overtaken.0 = 0;
         }
         self.sending.vote_request_due = MemberSet::EMPTY;
         self.incoming = None;

@@ -24,7 +24,7 @@ use super::change::ResultingGroup;
 use super::election::push_non_member;
 use super::next_members::NextMembers;
 use super::quiescence::WakeReason;
-use super::{Membership, Node, NonMember, Role, Timer};
+use super::{Hint, Membership, Node, NonMember, Role, Timer};
 use crate::capacity::Capacity;
 use crate::compiled;
 use crate::configuration::{Change, Encoded, Seat, Standing, configuration_bytes_max, encode};
@@ -160,6 +160,7 @@ impl Node {
                     .unwrap_or_default(),
                 progress: initial_progress,
                 capacity,
+                overtaken: Hint(0),
             };
             self.slots.push(slot).map_err(|_| Fault::WindowDamaged)?;
         }

@@ -279,18 +279,19 @@ impl TimerKey for Timer {
     }
 }
 
-/// A cached flag that only saves work. It is ignored when nodes are compared or hashed.
+/// A value that no decision of the protocol rests on: a cached flag, or a diagnostic. It is ignored
+/// when nodes are compared or hashed.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Hint(pub(crate) bool);
+pub(crate) struct Hint<T = bool>(pub(crate) T);
 
-impl PartialEq for Hint {
+impl<T> PartialEq for Hint<T> {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl Eq for Hint {}
+impl<T> Eq for Hint<T> {}
 
-impl core::hash::Hash for Hint {
+impl<T> core::hash::Hash for Hint<T> {
     fn hash<H: core::hash::Hasher>(&self, _: &mut H) {}
 }

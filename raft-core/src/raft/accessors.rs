@@ -269,7 +269,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     }
 
     /// The member that holds back [`compact`](Raft::compact) up to `index`, and when the hold
-    /// expires. Check this before you create a snapshot.
+    /// expires. It is always `None` without
+    /// [`hold_compaction`](crate::ConfigBuilder::hold_compaction).
     pub fn held(&self, index: LogIndex) -> Option<(NodeId, Instant)> {
         self.view().held(index)
     }
@@ -285,7 +286,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     }
 
     /// Whether at least `percent` of the log window is used, or another entry as long as its
-    /// longest would not fit. Every member should compact once this is true for 50.
+    /// longest would not fit. To decide when to compact, use
+    /// [`snapshot_due`](Raft::snapshot_due), which also considers the other members.
     ///
     /// This also counts entries, because the window holds at most one per 32 bytes. Short commands
     /// reach that limit long before the [bytes](Raft::log_bytes) run out.
