@@ -1,5 +1,5 @@
 //! A cargo-fuzz target. `kv::chaos::fuzz::kv_shards` describes its input,
-//! and SECURITY.md explains how to run it.
+//! and docs/fuzzing.md explains how to run it.
 #![cfg_attr(fuzzing, no_main)]
 
 #[cfg(fuzzing)]

@@ -3,45 +3,51 @@
 //!
 //! Each target is an ordinary function of bytes, so a fuzzer's findings can be replayed anywhere:
 //!
-//! | target | input | invariants |
-//! |---|---|---|
-//! | [`raft_messages`] | operations on a running group | per-node invariants; group invariants until a frame is forged |
-//! | [`driver_messages`] | driver messages, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
-//! | [`server_frames`] | frames, forwarded commands and snapshot files for a cluster of `raft_driver::server` | no node panics, spins or floods its peers |
-//! | [`host_frames`] | packets, restarts and an operator's calls for three hosts of many groups | the same |
-//! | [`wire_decode`] | a frame | decoding is total, and accepts one encoding of each message |
-//! | [`raft_restore`] | a journal | it is refused, or restores a working node |
-//! | [`raft_window`] | operations on a log | the ring buffer matches a list |
-//! | [`raft_values`] | a value, or settings | values survive a round trip; accepted settings work |
-//! | [`service_calls`] | policies, then outcomes of calls to a service | nothing is sent too late, no timer runs for ever, the shared variants agree |
-//! | [`coordination_calls`] | inputs for locks, transactions, elections, sagas and deadlocks | a refused input changes nothing; no decision is revoked, no timer runs for ever |
-//! | [`replica_exchanges`] | changes, states and deltas of CRDTs; frames of a reconciliation | joins are commutative, associative and idempotent; a refused input changes nothing; honest frames give exactly the difference |
-//! | [`replication_calls`] | inputs for quorum registers, a chain and a causal broadcast | a refused input changes nothing; no timer runs for ever, no machine sends more than its bound |
-//! | [`session_table`] | a table, and commands of sessions | nothing is executed twice, or for another's nonce; a snapshot changes nothing, an enlarged table no answer |
-//! | [`paxos_frames`] | operations on a group that agrees on a log | no member panics or sends without end; an honest group decides the same |
-//! | [`paxos_messages`] | messages to a synod and a register | the same, and each message has one encoding |
-//! | [`paxos_journal`] | a journal, then operations | it is refused, or restores a working node |
-//! | [`egalitarian_calls`] | operations on a group of Egalitarian Paxos, with forged frames and records | no member panics or sends without end; a refused frame changes nothing; an honest group agrees and catches up |
-//! | [`paxos_nodes`] | calls, restarts, and damaged frames and records for nodes of `paxos-driver` | no node panics or floods its peers; before any damage none stops, and all agree |
-//! | [`pbft_frames`] | operations on a group of four in which one member is Byzantine, and damaged journals | the honest members still agree; a refused input changes nothing |
-//! | [`chain_calls`] | forks, votes and damaged messages for proof of work and Casper FFG | a refusal changes nothing; events lead to the head; no final checkpoint is left; a voter signs no evidence |
-//! | [`slot_handoffs`] | steps of moves between shards | a refused step changes nothing; no claim goes back; a snapshot restores the same state |
-//! | [`quorum_sets`] | voters, votes, indexes | a naive count agrees |
-//! | [`clock_stamps`] | stamps and versions | they are parsed or refused, have one encoding, and corrupt no clock |
-//! | [`clock_values`] | operations on clocks | a model without overflow agrees |
-//! | [`swim_frames`] | operations on a SWIM group | a refused frame changes nothing; an honest group converges |
-//! | [`time_servers`] | operations on an NTP client, and answers | a refused answer changes nothing; none is trusted further than it may be |
-//! | [`journal_files`] | calls of node-io's journal and faults of its disk, then damage or a forged field | no acknowledged batch is missing without an error; what is refused is unchanged |
-//! | [`flash_journal`] | calls of flashlog on a modelled chip, with torn words and cancellations, then a flipped bit or forged fields | no acknowledged record is missing without an error; no panic, and no access outside the range |
-//! | [`snapshot_files`] | chunks of a snapshot, damage, then reads | a read gives the written bytes or an error |
-//! | [`peer_handshakes`] | histories of node-io's handshake and framing, with forged bytes | no panic; without forgery no foreign or rolled-back node is heard, and no healthy one stops |
-//! | [`link_fragments`] | lost, repeated, reordered and invented fragments | only messages that were sent are delivered; leftovers block no later one |
-//! | [`link_sealed`] | sealed frames that are lost, changed and replayed, and power cuts | no nonce is used twice; no message is delivered twice or on another route; the nodes find each other again |
-//! | [`runner_boards`] | calls of three async runners, lost messages and power cuts, then forged messages and records | no panic; before a forgery no runner stops, and no acknowledged command is lost |
-//! | [`settings_sync`] | writes of replication-driver, lost and forged messages, forged records, and rolled-back flash | a replica is what its flash holds; a refused call changes nothing; all converge to the latest writes |
-//! | [`files_frames`] | frames for a server of files: commands, queries and chunk files | no panic; each chunk has one owner; a refused command changes no object; a changed file is noticed |
-//! | [`kv_resp`] | what a client sends to the servers in `examples` | split input parses like the whole, in bounded memory |
-//! | `kv_entries`, `kv_snapshots`, `kv_backups`, `kv_scripts`, `kv_shards`, with `--features kv` | log entries, files and Lua for kv; see `kv::chaos::fuzz` | they are refused, or leave replicas equal and a map that can be saved and loaded |
+//! | target | crate | input | invariants |
+//! |---|---|---|---|
+//! | [`raft_messages`] | raft-core | sequences of messages, crashes and calls in a running group | per-node invariants; group invariants until a frame is forged |
+//! | [`driver_messages`] | raft-driver | driver messages, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
+//! | [`server_frames`] | raft-driver | frames, forwarded commands and snapshot files for a cluster of `raft_driver::server` | no node panics, spins or floods its peers |
+//! | [`host_frames`] | raft-driver | packets, restarts and an operator's calls for three hosts of many groups | the same |
+//! | [`wire_decode`] | raft-core | a frame | decoding is total, and accepts one encoding of each message |
+//! | [`raft_restore`] | raft-core | a journal | it is refused, or restores a working node |
+//! | [`raft_window`] | raft-core | operations on a log | the ring buffer matches a list |
+//! | [`raft_values`] | raft-core | a value, or settings | values survive a round trip; accepted settings work |
+//! | [`service_calls`] | resilience-core | policies, then outcomes of calls to a service | nothing is sent too late, no timer runs for ever, the shared variants agree |
+//! | [`coordination_calls`] | coordination-core | inputs for locks, transactions, elections, sagas and deadlocks | a refused input changes nothing; no decision is revoked, no timer runs for ever |
+//! | [`replica_exchanges`] | replication-core | changes, states and deltas of CRDTs; frames of a reconciliation | joins are commutative, associative and idempotent; a refused input changes nothing; honest frames give exactly the difference |
+//! | [`replication_calls`] | replication-core | inputs for quorum registers, a chain and a causal broadcast | a refused input changes nothing; no timer runs for ever, no machine sends more than its bound |
+//! | [`session_table`] | raft-core | a table, and commands of sessions | nothing is executed twice, or for another's nonce; a snapshot changes nothing, an enlarged table no answer |
+//! | [`paxos_frames`] | paxos-core | operations on a group that agrees on a log | no member panics or sends without end; an honest group decides the same |
+//! | [`paxos_messages`] | paxos-core | messages to a synod and a register | the same, and each message has one encoding |
+//! | [`paxos_journal`] | paxos-core | a journal, then operations | it is refused, or restores a working node |
+//! | [`egalitarian_calls`] | paxos-core | operations on a group of Egalitarian Paxos, with forged frames and records | no member panics or sends without end; a refused frame changes nothing; an honest group agrees and catches up |
+//! | [`paxos_nodes`] | paxos-driver | calls, restarts, and damaged frames and records for nodes of `paxos-driver` | no node panics or floods its peers; before any damage none stops, and all agree |
+//! | [`pbft_frames`] | pbft-core | operations on a group of four in which one member is Byzantine, and damaged journals | the honest members still agree; a refused input changes nothing |
+//! | [`chain_calls`] | chains | forks, votes and damaged messages for proof of work and Casper FFG | a refusal changes nothing; events lead to the head; no final checkpoint is left; a voter signs no evidence |
+//! | [`slot_handoffs`] | hashring | steps of moves between shards | a refused step changes nothing; no claim goes back; a snapshot restores the same state |
+//! | [`quorum_sets`] | quorum | voters, votes, indexes | a naive count agrees |
+//! | [`clock_stamps`] | clocks | stamps and versions | they are parsed or refused, have one encoding, and corrupt no clock |
+//! | [`clock_values`] | clocks | operations on clocks | a model without overflow agrees |
+//! | [`swim_frames`] | membership-core | operations on a SWIM group | a refused frame changes nothing; an honest group converges |
+//! | [`time_servers`] | clocks | operations on an NTP client, and answers | a refused answer changes nothing; none is trusted further than it may be |
+//! | [`journal_files`] | node-io | calls of node-io's journal and faults of its disk, then damage or a forged field | no acknowledged batch is missing without an error; what is refused is unchanged |
+//! | [`flash_journal`] | flashlog | calls of flashlog on a modelled chip, with torn words and cancellations, then a flipped bit or forged fields | no acknowledged record is missing without an error; no panic, and no access outside the range |
+//! | [`snapshot_files`] | node-io | chunks of a snapshot, damage, then reads | a read gives the written bytes or an error |
+//! | [`peer_handshakes`] | node-io | histories of node-io's handshake and framing, with forged bytes | no panic; without forgery no foreign or rolled-back node is heard, and no healthy one stops |
+//! | [`link_fragments`] | links | lost, repeated, reordered and invented fragments | only messages that were sent are delivered; leftovers block no later one |
+//! | [`link_sealed`] | links | sealed frames that are lost, changed and replayed, and power cuts | no nonce is used twice; no message is delivered twice or on another route; the nodes find each other again |
+//! | [`runner_boards`] | raft-driver | calls of three async runners, lost messages and power cuts, then forged messages and records | no panic; before a forgery no runner stops, and no acknowledged command is lost |
+//! | [`settings_sync`] | replication-driver | writes of replication-driver, lost and forged messages, forged records, and rolled-back flash | a replica is what its flash holds; a refused call changes nothing; all converge to the latest writes |
+//! | [`files_frames`] | files | frames for a server of files: commands, queries and chunk files | no panic; each chunk has one owner; a refused command changes no object; a changed file is noticed |
+//! | [`kv_resp`] | resp | what a client sends to the servers in `examples` | split input parses like the whole, in bounded memory |
+//! | `kv_entries` | kv | log entries, intact or corrupt | all replicas have the same map |
+//! | `kv_snapshots` | kv | a snapshot | it is refused, or gives a working map |
+//! | `kv_backups` | kv | a backup | it is refused, or exported as commands |
+//! | `kv_scripts` | kv | a Lua script and its argument | there is one reply, its writes apply, and the next script runs |
+//! | `kv_shards` | kv | the log of a shard | the shard has only keys of its own slots, and can be saved |
+//!
+//! `cargo xtask fuzz --list` prints the first three columns. kv's targets are in `kv::chaos::fuzz`.
 //!
 //! [`raft_messages`] reads its input as a list of operations on a running group of three: deliver a
 //! valid, corrupt or forged frame, advance time, complete or fail a write, crash, restart, propose,
@@ -53,6 +59,7 @@
 //! they did not agree on, but it must still not panic, stop, or violate its local invariants.
 //!
 //! ```text
+//! cargo xtask fuzz raft_messages --seconds 60                          on the stable compiler
 //! cargo xtask corpus unpack raft_messages                              into fuzz/corpus-work, which git ignores
 //! cargo +nightly fuzz run raft_messages fuzz/corpus-work/raft_messages -- -max_total_time=1800
 //! cargo test --manifest-path fuzz/Cargo.toml                           replay the committed inputs on any compiler
@@ -66,71 +73,103 @@
 #[cfg(fuzzing)]
 use libfuzzer_sys as _;
 
-mod chain_calls;
 mod clock_stamps;
 mod clock_values;
-mod coordination_calls;
-mod egalitarian_calls;
-mod files_frames;
 mod host;
-mod host_frames;
 mod invent;
-mod journal_files;
-mod kv_resp;
-mod paxos;
-mod paxos_nodes;
-mod pbft_frames;
 mod quorum_sets;
 mod raft_restore;
 mod raft_values;
 mod raft_window;
-mod replica_exchanges;
-mod replication_calls;
-mod saga_calls;
-mod server_frames;
-mod service_calls;
 mod session_table;
-mod slot_handoffs;
-mod snapshot_files;
-mod swim_frames;
 mod time_servers;
 mod wire_decode;
 mod world;
 
-pub use chain_calls::chain_calls;
+#[cfg(feature = "paxos")]
+mod egalitarian_calls;
+#[cfg(feature = "paxos")]
+mod paxos;
+
+#[cfg(feature = "algorithms")]
+mod chain_calls;
+#[cfg(feature = "algorithms")]
+mod coordination_calls;
+#[cfg(feature = "algorithms")]
+mod pbft_frames;
+#[cfg(feature = "algorithms")]
+mod replica_exchanges;
+#[cfg(feature = "algorithms")]
+mod replication_calls;
+#[cfg(feature = "algorithms")]
+mod saga_calls;
+#[cfg(feature = "algorithms")]
+mod service_calls;
+#[cfg(feature = "algorithms")]
+mod slot_handoffs;
+#[cfg(feature = "algorithms")]
+mod swim_frames;
+
+#[cfg(feature = "io")]
+mod journal_files;
+#[cfg(feature = "io")]
+mod snapshot_files;
+
+#[cfg(feature = "drivers")]
+mod host_frames;
+#[cfg(feature = "drivers")]
+mod paxos_nodes;
+#[cfg(feature = "drivers")]
+mod server_frames;
+
+#[cfg(feature = "servers")]
+mod files_frames;
+#[cfg(feature = "servers")]
+mod kv_resp;
+
 pub use clock_stamps::clock_stamps;
 pub use clock_values::clock_values;
-pub use coordination_calls::coordination_calls;
-pub use egalitarian_calls::egalitarian_calls;
-pub use files_frames::files_frames;
 pub use harness::bytes::Bytes;
-pub use harness::driver_messages::driver_messages;
-pub use harness::flash_histories::flash_journal;
-pub use harness::link_histories::{link_fragments, link_sealed};
-pub use harness::peer_histories::peer_handshakes;
-pub use harness::runner_histories::runner_boards;
-pub use harness::settings_histories::settings_sync;
-pub use host_frames::host_frames;
-pub use journal_files::journal_files;
-pub use kv_resp::kv_resp;
-pub use paxos::{paxos_frames, paxos_journal, paxos_messages};
-pub use paxos_nodes::paxos_nodes;
-pub use pbft_frames::pbft_frames;
 pub use quorum_sets::quorum_sets;
 pub use raft_restore::raft_restore;
 pub use raft_values::raft_values;
 pub use raft_window::raft_window;
-pub use replica_exchanges::replica_exchanges;
-pub use replication_calls::replication_calls;
-pub use server_frames::server_frames;
-pub use service_calls::service_calls;
 pub use session_table::session_table;
-pub use slot_handoffs::slot_handoffs;
-pub use snapshot_files::snapshot_files;
-pub use swim_frames::swim_frames;
 pub use time_servers::time_servers;
 pub use wire_decode::wire_decode;
 pub use world::World;
+
+#[cfg(feature = "paxos")]
+pub use {
+    egalitarian_calls::egalitarian_calls,
+    paxos::{paxos_frames, paxos_journal, paxos_messages},
+};
+
+#[cfg(feature = "algorithms")]
+pub use {
+    chain_calls::chain_calls, coordination_calls::coordination_calls, pbft_frames::pbft_frames,
+    replica_exchanges::replica_exchanges, replication_calls::replication_calls,
+    service_calls::service_calls, slot_handoffs::slot_handoffs, swim_frames::swim_frames,
+};
+
+#[cfg(feature = "io")]
+pub use {
+    harness::flash_histories::flash_journal,
+    harness::link_histories::{link_fragments, link_sealed},
+    harness::peer_histories::peer_handshakes,
+    journal_files::journal_files,
+    snapshot_files::snapshot_files,
+};
+
+#[cfg(feature = "drivers")]
+pub use {
+    harness::driver_messages::driver_messages, harness::runner_histories::runner_boards,
+    harness::settings_histories::settings_sync, host_frames::host_frames, paxos_nodes::paxos_nodes,
+    server_frames::server_frames,
+};
+
+#[cfg(feature = "servers")]
+pub use {files_frames::files_frames, kv_resp::kv_resp};
 
 /// Replays the files that are named on the command line.
 ///

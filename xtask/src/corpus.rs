@@ -20,12 +20,7 @@ fn run(root: &Path, words: &[&str]) -> Result<()> {
     let [action, target, operands @ ..] = words else {
         bail!("{USAGE}");
     };
-    let targets = fuzz::targets(root)?;
-    ensure!(
-        targets.iter().any(|it| it == target),
-        "no fuzz target is named {target}; choose from {}",
-        targets.join(", ")
-    );
+    fuzz::targets::ensure_exists(root, target)?;
     let mut inputs = read(root, target)?;
     match (*action, operands) {
         ("add", [_, ..]) => {
@@ -98,7 +93,7 @@ mod tests {
     #[test]
     fn every_target_has_an_archive_that_packs_to_the_same_bytes() {
         let root = Context::for_tests().root;
-        for target in fuzz::targets(&root).unwrap() {
+        for target in fuzz::targets::names(&root).unwrap() {
             let packed = corpus::pack(&read(&root, &target).unwrap()).unwrap();
             let is_same = fs::read(archive(&root, &target)).is_ok_and(|it| it == packed);
             assert!(is_same, "write it with `cargo xtask corpus add {target}`");

@@ -3,11 +3,14 @@
 //! One build with the stable compiler serves both. Only sanitizers need a nightly one, and the
 //! fuzzed crates forbid unsafe code.
 
+pub(crate) mod cli;
+pub(crate) mod crash;
+pub(crate) mod targets;
+
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::corpus;
 use crate::tools::{self, Context};
@@ -29,80 +32,99 @@ pub(crate) fn replay(context: &Context) -> Result<()> {
 }
 
 pub(crate) fn step(context: &Context) -> Result<()> {
-    // libFuzzer is built from its source.
-    tools::program("c++", "g++")?;
-    context.stream(&mut cargo(context, "test", FLAGS))?;
-    let targets = targets(&context.root)?;
+    ensure_compiler()?;
+    context.stream(&mut instrumented(context, "test"))?;
+
+    let mut targets = targets::names(&context.root)?;
     ensure!(!targets.is_empty(), "no fuzz targets");
+    if std::env::var_os("FUZZ_KV").is_none() {
+        let of_kv = kv_targets(context)?;
+        targets.retain(|target| !of_kv.contains(target));
+    }
+
     for target in targets {
-        if kv_targets(context)?.contains(&target) && std::env::var_os("FUZZ_KV").is_none() {
-            continue;
-        }
+        // `cargo xtask fuzz TARGET` builds with fewer features than the run below.
+        let mut check = context.cargo(&["check", "--manifest-path", MANIFEST, "--bin", &target]);
+        context.run(check.args(targets::minimal_flags(context, &target)?))?;
+
         // Each run starts with the committed inputs alone, so that it is reproducible.
-        let found = format!("fuzz/corpus-work/{target}");
+        let found = format!("fuzz/corpus-work/step/{target}");
         if context.root.join(&found).exists() {
             fs::remove_dir_all(context.root.join(&found))?;
         }
         let mut run = command(context, &target, &found)?;
-        context.run(run.args([&format!("-runs={FUZZ_RUNS}"), "-seed=1"]))?;
+        run.args([&format!("-runs={FUZZ_RUNS}"), "-seed=1"]);
+        let mut log = Vec::new();
+        let result = crash::watch(&mut run, &mut log);
+        if context.verbose || result.is_err() {
+            print!("{}", String::from_utf8_lossy(&log));
+        }
+        result?;
         println!("   {target}: {FUZZ_RUNS} inputs");
     }
     Ok(())
 }
 
 /// The targets that require the feature `kv`. They need an instrumented build of kv, which takes
-/// minutes, so they run here only with `FUZZ_KV=1`. The soak test runs them, and so do kv's tests,
-/// without guidance.
+/// minutes, so the step runs them only with `FUZZ_KV=1`. The soak test runs them, and so do kv's
+/// tests, without guidance.
 fn kv_targets(context: &Context) -> Result<Vec<String>> {
-    let manifest = context.read(MANIFEST)?;
-    let programs = manifest.split("[[bin]]\nname = \"").skip(1);
-    let of_kv = programs.filter(|it| it.contains("required-features = [\"kv\"]"));
-    Ok(of_kv
-        .filter_map(|it| Some(it.split_once('"')?.0.into()))
-        .collect())
+    let mut of_kv = Vec::new();
+    for target in targets::names(&context.root)? {
+        if requires_kv(context, &target)? {
+            of_kv.push(target);
+        }
+    }
+    Ok(of_kv)
 }
 
-fn cargo(context: &Context, word: &str, flags: &str) -> Command {
+fn requires_kv(context: &Context, target: &str) -> Result<bool> {
+    Ok(targets::features(context, target)?.contains(&"kv".to_owned()))
+}
+
+/// libFuzzer is built from its C++ source, with the compiler in `CXX` if that is set.
+fn ensure_compiler() -> Result<()> {
+    if std::env::var_os("CXX").is_some() {
+        return Ok(());
+    }
+    tools::program("c++", "g++").context("libFuzzer needs a C++ compiler")
+}
+
+fn instrumented(context: &Context, word: &str) -> Command {
     let mut cargo = context.cargo(&[word, "--manifest-path", MANIFEST, "--profile", "guided"]);
     // With `--target`, procedural macros are built without the flags.
     cargo
         .args(["--target", "host-tuple"])
-        .env("RUSTFLAGS", flags);
+        .env("RUSTFLAGS", FLAGS);
     cargo
 }
 
 /// Builds every target, those of kv too.
 pub(crate) fn build_all(context: &Context) -> Result<()> {
-    tools::program("c++", "g++")?;
-    context.run(&mut cargo(context, "build", FLAGS))?;
+    ensure_compiler()?;
+    context.run(&mut instrumented(context, "build"))?;
     let of_kv = kv_targets(context)?
         .into_iter()
-        .map(|it| format!("--bin={it}"));
-    let mut build = cargo(context, "build", FLAGS);
+        .map(|target| format!("--bin={target}"));
+    let mut build = instrumented(context, "build");
     context.run(build.arg("--features=kv").args(of_kv))
 }
 
-/// Fuzzes a target in the folder `found`, which gets the committed inputs and the new ones.
+/// Fuzzes a target with the default features, so that a run of all targets shares one build.
 /// Further arguments go to libFuzzer.
 pub(crate) fn command(context: &Context, target: &str, found: &str) -> Result<Command> {
-    let failing = format!("fuzz/artifacts/{target}/");
-    fs::create_dir_all(context.root.join(&failing))?;
-    corpus::unpack(&context.root, target, found)?;
-    let mut run = cargo(context, "run", FLAGS);
-    let needs_kv = kv_targets(context)?.iter().any(|it| it == target);
-    run.args(needs_kv.then_some("--features=kv"));
-    run.args(["--bin", target, "--", found]);
-    run.arg(format!("-artifact_prefix={failing}"));
+    let mut run = instrumented(context, "run");
+    run.args(requires_kv(context, target)?.then_some("--features=kv"));
+    run.args(["--bin", target, "--"]);
+    run.args(prepare_folders(context, target, found)?);
     Ok(run)
 }
 
-/// Each has a file of its name.
-pub(crate) fn targets(root: &Path) -> Result<Vec<String>> {
-    let mut names = Vec::new();
-    for file in fs::read_dir(root.join("fuzz/fuzz_targets"))? {
-        let name = file?.file_name();
-        names.extend(name.to_string_lossy().strip_suffix(".rs").map(Into::into));
-    }
-    names.sort();
-    Ok(names)
+/// Creates the folder `found`, which gets the committed inputs and the new ones, and the folder
+/// for failing inputs. Returns the arguments that name both to libFuzzer.
+fn prepare_folders(context: &Context, target: &str, found: &str) -> Result<[String; 2]> {
+    let failing = format!("{}{target}/", crash::ARTIFACTS);
+    fs::create_dir_all(context.root.join(&failing))?;
+    corpus::unpack(&context.root, target, found)?;
+    Ok([found.to_owned(), format!("-artifact_prefix={failing}")])
 }

@@ -78,6 +78,11 @@ const COMMANDS: &[Command] = &[
         run: counts::main,
     },
     Command {
+        word: "fuzz",
+        what: "one fuzz target, on the stable compiler: TARGET [--seconds N | --replay FILE] | --list",
+        run: fuzz::cli::main,
+    },
+    Command {
         word: "lamps",
         what: "three emulated boards with a lamp each, to press, cut and update: [--check]",
         run: boards::lamps::main,
@@ -170,10 +175,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    if !is_one_of_several
-        && let Some((word, arguments)) = words.split_first()
-        && let Some(command) = COMMANDS.iter().find(|command| is_same(command.word, word))
-    {
+    if !is_one_of_several && let Some((command, arguments)) = chosen_command(&words) {
         return match (command.run)(&context, arguments) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
@@ -211,6 +213,19 @@ fn main() -> ExitCode {
 fn long_steps() -> String {
     let names: Vec<_> = steps::LONG.iter().map(|word| shown_name(word)).collect();
     names.join(", ")
+}
+
+/// The command that the first word names, and its arguments.
+fn chosen_command(words: &[String]) -> Option<(&'static Command, &[String])> {
+    let (word, arguments) = words.split_first()?;
+    // Alone or before other steps, `fuzz` is the step.
+    if word == "fuzz" && chosen(words).is_some() {
+        return None;
+    }
+    let command = COMMANDS
+        .iter()
+        .find(|command| is_same(command.word, word))?;
+    Some((command, arguments))
 }
 
 /// The steps that the words name, in the order of the table; `None` when a word is unknown or there is none.
@@ -350,6 +365,21 @@ mod tests {
             let is_command = COMMANDS.iter().any(|command| is_same(command.word, word));
             assert!(is_command || chosen(&[word.to_owned()]).is_some(), "{word}");
         }
+    }
+
+    #[test]
+    fn fuzz_is_a_step_unless_it_has_arguments() {
+        let is_command = |line: &str| {
+            let words: Vec<String> = line.split(' ').map(String::from).collect();
+            chosen_command(&words).is_some()
+        };
+        for line in ["fuzz", "fuzz corpora", "corpora fuzz"] {
+            assert!(!is_command(line), "{line}");
+        }
+        for target in fuzz::targets::names(&Context::for_tests().root).unwrap() {
+            assert!(is_command(&format!("fuzz {target}")), "{target}");
+        }
+        assert!(is_command("fuzz --list"));
     }
 
     #[test]

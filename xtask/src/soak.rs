@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use crate::fuzz::crash;
 use crate::tools::{self, Context, Scratch};
 use stations::{Slice, Station};
 
@@ -204,6 +205,7 @@ fn carry_out(commands: Vec<Command>) -> Result<(String, String)> {
         hashes.push(hash.map(str::to_owned));
         all += &output;
         all.extend(output.lines().filter_map(figure));
+        all.extend(output.lines().filter_map(crash::replay_advice));
     }
     hashes.dedup();
     if hashes.len() > 1 {

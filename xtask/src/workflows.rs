@@ -18,7 +18,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 mod tests {
     use super::*;
     use crate::steps::STEPS;
-    use crate::{COMMANDS, chosen, is_same, shown_name};
+    use crate::{chosen, chosen_command, shown_name};
 
     fn read(path: &str) -> String {
         Context::for_tests()
@@ -37,7 +37,7 @@ mod tests {
             };
             let words = Vec::from_iter(words.split(' ').map(str::to_owned));
             // A command takes precedence over the step of the same name.
-            if !COMMANDS.iter().any(|it| is_same(it.word, &words[0])) {
+            if chosen_command(&words).is_none() {
                 let steps = chosen(&words).ok_or(line)?;
                 missing.retain(|word| steps.iter().all(|step| step.word != *word));
             }

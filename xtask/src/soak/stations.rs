@@ -186,7 +186,7 @@ fn fuzzing(context: &Context, number: u64) -> Result<Option<Slice>> {
         2 + number
     );
     let mut commands = Vec::new();
-    for target in fuzz::targets(&context.root)? {
+    for target in fuzz::targets::names(&context.root)? {
         let mut command =
             fuzz::command(context, &target, &format!("fuzz/corpus-work/soak/{target}"))?;
         command.args(options.split(' '));
