@@ -73,6 +73,8 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           save-if: ${{ github.ref == 'refs/heads/main' }}
+      - run: cargo test -p demo
+      - run: cargo test-core
       # The package all-features turns on the features of the others.
       - run: >-
           cargo test-all --no-fail-fast -p all-features -p paxos-driver

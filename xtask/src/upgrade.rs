@@ -212,8 +212,9 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
 
 /// The packages of a released workspace, which are named like their folders.
 fn packages(manifest: &str) -> Result<impl Iterator<Item = &str>> {
-    let members = manifest.lines().find(|line| line.starts_with("members"));
-    let members = members.context("the workspace lists no members")?;
+    let list = manifest.split_once("\nmembers = [");
+    let list = list.and_then(|(_, rest)| rest.split_once(']'));
+    let (members, _) = list.context("the workspace lists no members")?;
     let folders = members.split('"').skip(1).step_by(2);
     Ok(folders.filter_map(|folder| folder.rsplit('/').next()))
 }
@@ -289,6 +290,8 @@ mod tests {
     fn packages_are_named_like_their_folders() {
         let manifest = "[workspace]\nmembers = [\"a\", \"examples/b\"]\nexclude = [\"c\"]\n";
         assert!(packages(manifest).unwrap().eq(["a", "b"]));
+        let one_a_line = manifest.replace(", ", ",\n    # Examples.\n    ");
+        assert!(packages(&one_a_line).unwrap().eq(["a", "b"]));
     }
 
     #[test]

@@ -13,10 +13,11 @@ use crate::workspace;
 const TEST: &str = "command_line_is_as_promised";
 
 /// Programs that read their few arguments by hand, so there is no parser to list. The tests of
-/// `minimal` and `xtask` pass the released arguments; `hostile_control` takes one optional number,
-/// `journal-bench` a directory, and `driver-bench` and `kv-bench` a directory, rows and a size.
-/// `discovery` takes none.
-const WITHOUT_PARSER: [&str; 8] = [
+/// `demo`, `minimal` and `xtask` pass the released arguments; `hostile_control` takes one optional
+/// number, `journal-bench` a directory, and `driver-bench` and `kv-bench` a directory, rows and a
+/// size. `discovery` takes none.
+const WITHOUT_PARSER: [&str; 9] = [
+    "demo",
     "discovery",
     "udp",
     "tokio-udp",
