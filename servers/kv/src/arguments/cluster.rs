@@ -196,6 +196,7 @@ impl Command {
             Self::Demo(options) => {
                 let summary = demo::cluster::run(&options).await?;
                 println!("\n{summary}");
+                demo::warn_if_unoptimised("cluster demo");
                 ensure!(
                     summary.is_flawless(),
                     "writes were lost, changed or refused"

@@ -102,7 +102,18 @@ pub async fn run(options: &Options) -> anyhow::Result<bool> {
     })
     .await?;
     println!("\n{summary}");
+    warn_if_unoptimised("demo");
     Ok(summary.is_flawless())
+}
+
+/// In a debug build, says that the figures of this subcommand do not show the server's speed.
+pub fn warn_if_unoptimised(subcommand: &str) {
+    if cfg!(debug_assertions) {
+        eprintln!(
+            "This build is unoptimised, and much slower than a release build.\n\
+             For real figures, run: cargo run --release --bin kv -- {subcommand}"
+        );
+    }
 }
 
 /// Starts the group, writes to it while killing its leaders, and reads everything back.
