@@ -106,7 +106,9 @@ pub fn self_signed(path: &Path, names: &[&str], expiry: SystemTime) -> String {
 
 /// A key that belongs to no certificate.
 pub fn new_key() -> String {
-    KeyPair::generate().unwrap().serialize_pem()
+    // rcgen ends lines with CRLF on Windows, and tests that damage a key look for LF.
+    let pem = KeyPair::generate().unwrap().serialize_pem();
+    pem.replace("\r\n", "\n")
 }
 
 /// A key in PKCS #8. Bytes 36 to 67 are its private scalar, and the rest is public.
