@@ -1,3 +1,5 @@
+//! Superseded: the example of the deprecated `tcp::start`. Copy `typed_map.rs` instead.
+//!
 //! A replicated map. Start it in three terminals with 1, 2 and 3, and type `colour=red`.
 
 #![allow(deprecated, reason = "this is the released example of `Member`")]

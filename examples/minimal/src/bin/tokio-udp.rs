@@ -1,11 +1,15 @@
-//! The same node as `udp`, as a task of tokio: one loop, one `select!`.
+//! One Raft node over UDP, as a task of tokio: one loop, one `select!`. Lines from standard input
+//! are agreed on and printed by every node.
 //!
-//! It sends bare datagrams, without the handshake of `udp`. The two understand each other until all
-//! members of a cluster have run `udp` together; from then on that cluster refuses this program.
+//! Start it in three terminals, with 1, 2 and 3. The same command brings a node back after a crash.
 //!
 //! ```text
 //! cargo run --bin tokio-udp -- 1
 //! ```
+//!
+//! It sends bare datagrams, without the handshake of the superseded program `udp`. The two
+//! understand each other until all members of a cluster have run `udp` together; from then on that
+//! cluster refuses this program.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::{env, error::Error, sync::Arc, time::Duration};

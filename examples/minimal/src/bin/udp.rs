@@ -1,3 +1,5 @@
+//! Superseded: the example of the deprecated `udp::start`. Copy `tokio-udp.rs` or `examples/demo`.
+//!
 //! One Raft node over UDP: lines from standard input are agreed on and printed by every node.
 //!
 //! In three terminals, with 1, 2 and 3. The same command brings a node back after a crash.
@@ -6,7 +8,7 @@
 //! cargo run --bin udp -- 1
 //! ```
 
-#![allow(deprecated, reason = "only `Member` runs over UDP")]
+#![allow(deprecated, reason = "this is the released example of `udp`")]
 
 use std::{env, error::Error, io};
 
