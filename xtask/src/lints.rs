@@ -5,10 +5,10 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::steps;
 use crate::tools::{self, Context, Scratch};
 use crate::unit;
 use crate::workspace;
-use crate::{install, steps};
 
 /// The environment that `cargo clippy -- -Dwarnings` gives to `cargo check`. With it `cargo doc`
 /// finds the crates already checked.
@@ -19,8 +19,6 @@ const CLIPPY: [(&str, &str); 2] = [
 
 /// A target folder of their own, so that the tests never wait for its lock.
 pub(crate) const FOLDER: &str = "lints";
-
-const OTHER_SYSTEMS: [&str; 2] = ["x86_64-pc-windows-msvc", "aarch64-apple-darwin"];
 
 /// A rustdoc wrapper that reports all warnings and writes no pages. Only rustdoc gets the variable,
 /// because it would make cargo rebuild many crates.
@@ -42,27 +40,7 @@ pub(crate) fn other_configurations(context: &Context) -> Result<()> {
     let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
     // With default features. Apart from the core crates, no other crate would differ.
     context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"]))?;
-    context.run(check(&["--lib", "--no-default-features"]).args(steps::packages()))?;
-    other_systems(context)
-}
-
-/// Checks node-io for Windows and macOS. Nothing is linked, so their standard libraries are enough.
-/// The feature `tls` is left out, because it needs a C compiler for each system.
-fn other_systems(context: &Context) -> Result<()> {
-    let is_installed = |target: &&str| install::has_target(target).unwrap_or(false);
-    if !OTHER_SYSTEMS.iter().all(is_installed) {
-        let _alone = tools::alone(&context.root)?;
-        let mut rustup = Command::new("rustup");
-        if !tools::succeeds(rustup.args(["target", "add"]).args(OTHER_SYSTEMS)) {
-            let command = tools::line(&rustup);
-            return tools::skip(format!(
-                "node-io is not checked for other systems; {command}"
-            ));
-        }
-    }
-    let mut check = cargo(context, &["check", "--lib", "-p", "node-io"]);
-    check.args(["--features", "tcp,testing,tokio"]);
-    context.run(check.args(OTHER_SYSTEMS.map(|target| format!("--target={target}"))))
+    context.run(check(&["--lib", "--no-default-features"]).args(steps::packages()))
 }
 
 /// Includes private items, which gives all the warnings of a public build too.
@@ -92,7 +70,7 @@ fn selection(context: &Context) -> Result<Vec<String>> {
 }
 
 /// `cargo` that has clippy check the crates of the workspace.
-fn cargo(context: &Context, words: &[&str]) -> Command {
+pub(crate) fn cargo(context: &Context, words: &[&str]) -> Command {
     let mut cargo = context.cargo(words);
     cargo.envs(CLIPPY);
     cargo.env("CARGO_TARGET_DIR", context.target.join(FOLDER));

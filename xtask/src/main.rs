@@ -24,6 +24,7 @@ mod monitoring;
 mod mutants;
 mod mutate;
 mod mutation;
+mod other_systems;
 mod outside;
 mod parallel;
 mod playground;

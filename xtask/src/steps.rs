@@ -9,8 +9,8 @@ use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, program};
 use crate::{
     big_endian, boards, book, c_api, clients, compat, counts, course, deny, deploy, fuzz, lints,
-    mishaps, monitoring, mutation, outside, playground, proof, release, s3_clients, scripts,
-    simulate, size_report, style, templates, upgrade, workflows, workspace,
+    mishaps, monitoring, mutation, other_systems, outside, playground, proof, release, s3_clients,
+    scripts, simulate, size_report, style, templates, upgrade, workflows, workspace,
 };
 
 /// One check of the repository.
@@ -39,7 +39,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "portability",
-        what: "no warnings with fewer features; node-io compiles for Windows and macOS, and no_std code for more CPUs",
+        what: "type checks for Windows, macOS, more CPUs and fewer features; the demo runs under Wine",
         run: portability,
     },
     Step {
@@ -352,6 +352,7 @@ fn bare_metal(context: &Context) -> Result<()> {
 
 fn portability(context: &Context) -> Result<()> {
     lints::other_configurations(context)?;
+    other_systems::check(context)?;
     let sysroot = Sysroot::prepare(context)?;
     let _reserved = Sysroot::reserve(context)?;
     compile_without_alloc(context, &sysroot, &sysroot::KINDS, |_| true)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use crate::tools::{self, Context, Scratch};
@@ -76,6 +76,16 @@ pub(crate) fn slow_tests(context: &Context, program: &str) -> Result<Command> {
 pub(crate) fn step(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test"]);
     context.stream(cargo.env("ALL_CASES", "1"))
+}
+
+/// The flags with which the alias `cargo test-core` selects its packages and features.
+pub(crate) fn core_selection(context: &Context) -> Result<Vec<String>> {
+    let config: toml::Table = context.read(".cargo/config.toml")?.parse()?;
+    let alias = config["alias"]
+        .get("test-core")
+        .and_then(toml::Value::as_str);
+    let alias = alias.context(".cargo/config.toml has no alias `test-core`")?;
+    Ok(alias.split_whitespace().skip(1).map(String::from).collect())
 }
 
 /// Every test that a plain `cargo test` leaves out, except those that have a step of their own.
@@ -256,6 +266,47 @@ mod tests {
             changed, [""; 0],
             "add the features to test-support/all-features"
         );
+    }
+
+    #[test]
+    fn cargo_test_core_turns_on_every_feature_of_its_five_crates() {
+        let context = Context::for_tests();
+        let mut tree = context.cargo(&["tree", "--depth=0", "--format={p} {f}"]);
+        tree.args(core_selection(&context).unwrap());
+        let tree = tools::output(&mut tree, "cargo refuses the alias").unwrap();
+        let mut selected = Vec::new();
+        for library in workspace::libraries(&context).unwrap() {
+            let start = format!("{} v", library.name);
+            let Some(line) = tree.lines().find(|line| line.starts_with(&start)) else {
+                continue;
+            };
+            for feature in library.features.keys() {
+                let is_on = line.split([' ', ',']).any(|word| word == feature);
+                assert!(
+                    is_on || LEFT_OUT.contains(&feature.as_str()),
+                    "add {feature} to the alias"
+                );
+            }
+            selected.push(library.name);
+        }
+        selected.sort();
+        assert_eq!(
+            selected,
+            ["clocks", "hashring", "paxos-core", "quorum", "raft-core"]
+        );
+    }
+
+    #[test]
+    fn demo_and_cargo_test_core_need_no_c_compiler() {
+        let context = Context::for_tests();
+        let compiles_c = |selection: &[String]| {
+            let mut tree = context.cargo(&["tree", "--prefix=none"]);
+            let tree = tools::output(tree.args(selection), "cargo tree failed").unwrap();
+            tree.lines().any(|line| line.starts_with("cc v"))
+        };
+        assert!(!compiles_c(&["--package=demo".into()]));
+        assert!(!compiles_c(&core_selection(&context).unwrap()));
+        assert!(compiles_c(&["--package=kv".into()]));
     }
 
     #[test]
