@@ -205,8 +205,8 @@ where
         Ok(())
     }
 
-    /// The next leader for the log's epoch: this node if it is a voter, or else the responsive
-    /// voter with the highest commit index. If none responds, it is any voter.
+    /// The next leader for the log's epoch: among its voters the responsive target of a transfer,
+    /// or else this node, or else the responsive one with the highest commit index, or else any.
     pub(super) fn successor(&self) -> Option<NodeId> {
         let voters = self
             .log
@@ -216,7 +216,8 @@ where
             .filter(|seat| seat.standing == Standing::Voter);
         let rank = |node: &NodeId| {
             let peer = self.peer(*node).filter(|peer| self.is_responsive(peer));
-            (*node == self.me(), peer.map(|peer| peer.commit))
+            let is_target = peer.is_some() && self.leading.successor() == Some(*node);
+            (is_target, *node == self.me(), peer.map(|peer| peer.commit))
         };
         voters.map(|seat| seat.identity.node).max_by_key(rank)
     }

@@ -113,7 +113,9 @@ pub(super) fn check_change(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict
                 return Verdict::Refused;
             }
             let lags = raft.matched(NodeId::new(id)) < Some(env.caught_up_index());
-            if lags || !is_sound(env, raft, NodeId::new(id)) {
+            // The list may already have promoted the target, while the configuration has not.
+            let is_voter = raft.is_full_voter(NodeId::new(id));
+            if lags || !is_voter || !is_sound(env, raft, NodeId::new(id)) {
                 return Verdict::Postponed;
             }
         }
