@@ -180,6 +180,11 @@ pub trait Protocol {
     fn is_log_filled(&self, percent: u8) -> bool;
     /// Whether a member still needs entries up to `index`, so that compaction should wait.
     fn is_held(&self, index: LogIndex) -> bool;
+    /// Whether a saved snapshot may replace the entries up to `index` now: the members have them,
+    /// or the window is running out of room.
+    fn is_ready_to_compact(&self, index: LogIndex) -> bool {
+        !self.is_held(index)
+    }
 
     /// Bootstraps a new group, reusing this node's memory.
     fn found_in(&mut self, config: Config, seed: u64, now: Instant) -> Result<(), RestoreError>;

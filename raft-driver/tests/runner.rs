@@ -17,6 +17,7 @@ mod resets;
 mod sim;
 mod starts;
 mod states;
+mod steady_writes;
 mod storage;
 mod technician;
 mod versions;

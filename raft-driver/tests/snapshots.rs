@@ -7,7 +7,7 @@ use raft_driver::{
 
 use crate::world::{Frame, LOADS, List, Medium, REFUSES_SNAPSHOTS, World, name};
 
-fn is_chunk(frame: &Frame) -> bool {
+pub(crate) fn is_chunk(frame: &Frame) -> bool {
     by_protocol!(
         raft_core::wire::decode(&frame.bytes)
             .is_ok_and(|it| matches!(it.body, raft_core::Body::Chunk(_))),

@@ -30,6 +30,18 @@ use crate::wire::{self, Body, Chunk};
 /// Compaction waits for a member that is catching up, until this share of the log window is used.
 const HELD_PERCENT: u8 = 75;
 
+impl<B, V, const N: usize, const W: usize> Paxos<B, V, N, W>
+where
+    B: AsRef<[u8]> + AsMut<[u8]>,
+    V: Value,
+{
+    /// Whether compaction may wait for a slow member, without keeping a command out of the log.
+    fn has_room_to_wait(&self) -> bool {
+        self.log.room() >= ENTRY_HEADER_BYTES + self.payload_bytes_max()
+            && !self.log.is_filled(HELD_PERCENT)
+    }
+}
+
 impl<B, V, const N: usize, const W: usize> Seats for Paxos<B, V, N, W> {
     fn seat(&self, position: usize) -> Option<Seat> {
         self.configuration.members.get(position).copied()
@@ -216,11 +228,16 @@ where
 
     fn is_held(&self, index: LogIndex) -> bool {
         let mut requests = self.others().filter_map(|(_, peer)| self.request_of(peer));
-        // Waiting for a slow member must not keep the next command out of the log.
-        let has_room = self.log.room() >= ENTRY_HEADER_BYTES + self.payload_bytes_max();
-        requests.any(|request| request.after < index)
-            && has_room
-            && !self.log.is_filled(HELD_PERCENT)
+        requests.any(|request| request.after < index) && self.has_room_to_wait()
+    }
+
+    fn is_ready_to_compact(&self, index: LogIndex) -> bool {
+        // Followers wait too, because a member may ask any peer for the entries that it has missed.
+        let dropped = self.log.base.id.index..index;
+        let is_needed = self
+            .others()
+            .any(|(_, peer)| dropped.contains(&peer.commit));
+        !(is_needed && self.has_room_to_wait())
     }
 
     fn found_in(&mut self, config: Config, seed: u64, now: Instant) -> Result<(), RestoreError> {

@@ -135,6 +135,11 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         self.held(index).is_some()
     }
 
+    fn is_ready_to_compact(&self, index: LogIndex) -> bool {
+        // No room is set aside for long commands, because the node compacts when one is refused.
+        self.can_compact(index, 0)
+    }
+
     #[inline]
     fn poll_record(&mut self, store: &mut Store<'_>) -> Option<Ticket> {
         let write = self.poll_persist()?;

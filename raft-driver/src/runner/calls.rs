@@ -55,6 +55,8 @@ pub(super) struct Shared<S> {
     pub(super) is_removed: Cell<bool>,
     /// Whether this node has known no leader for a long time.
     pub(super) is_majority_lost: Cell<bool>,
+    /// Whether this node leads, and a member cannot catch up under the current writes.
+    pub(super) has_stranded_member: Cell<bool>,
     /// Whether the state is known to be up to date: a read or a command has succeeded since the
     /// start, and since the last call of `expire`.
     pub(super) is_current: Cell<bool>,
@@ -97,6 +99,7 @@ impl<S: StateMachine> Shared<S> {
             is_voter: Cell::new(false),
             is_removed: Cell::new(false),
             is_majority_lost: Cell::new(false),
+            has_stranded_member: Cell::new(false),
             is_current: Cell::new(false),
             has_expired: Cell::new(false),
             is_group_updated: Cell::new(false),

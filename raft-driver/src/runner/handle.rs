@@ -222,6 +222,14 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         self.shared.is_majority_lost.get()
     }
 
+    /// Whether this node leads, and commands fill `WINDOW` faster than a member receives the
+    /// snapshot. That member stays behind until the commands slow down, or `WINDOW` is larger.
+    /// [`wait_for`](Self::wait_for) looks again when it changes.
+    #[must_use]
+    pub fn has_stranded_member(&self) -> bool {
+        self.shared.has_stranded_member.get()
+    }
+
     /// Makes the current `run` return [`Error::Stopped`](super::Error::Stopped). Unlike dropping
     /// its future, that lets a flash operation finish.
     pub fn stop(&self) {

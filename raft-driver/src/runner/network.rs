@@ -219,6 +219,10 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         handle
             .shared
             .publish(&handle.shared.is_voter, is_voter && !is_removed);
+        let stranded = node.raft().and_then(|raft| raft.stranded_member());
+        handle
+            .shared
+            .publish(&handle.shared.has_stranded_member, stranded.is_some());
         let status = node.raft().map(|raft| raft.status());
         handle
             .shared

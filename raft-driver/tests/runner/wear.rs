@@ -34,7 +34,7 @@ impl Sizes {
 
 /// A state whose length is set by each command. Commands also carry padding.
 #[derive(Default, Serialize, Deserialize)]
-struct Blob(Vec<u8>);
+pub(super) struct Blob(pub(super) Vec<u8>);
 
 impl StateMachine for Blob {
     type Command = (usize, Vec<u8>);

@@ -68,6 +68,7 @@ const LOOP: &[&str] = &[
     "compact",
     "rewrite",
     "is_log_filled",
+    "can_compact",
     "poll_persist",
     "poll_draft",
     "poll_committed",

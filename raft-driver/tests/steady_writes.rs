@@ -1,0 +1,61 @@
+//! Members of a `Node`'s group keep up and catch up while writes go on.
+
+#[allow(unused_imports, reason = "Raft has these methods itself")]
+use raft_driver::protocol::Protocol as _;
+
+use crate::snapshots::is_chunk;
+use crate::world::{World, name};
+
+/// Executes commands with a pause after each, and checks that all but the latest are done.
+fn write(world: &mut World, leader: usize, commands: usize, pause_ms: u64) {
+    let mut ids = Vec::new();
+    for _ in 0..commands {
+        ids.push(world.execute(leader));
+        world.run(pause_ms);
+    }
+    assert!(ids.iter().rev().skip(5).all(|id| world.is_done(*id)));
+}
+
+fn lag(world: &World, leader: usize, follower: usize) -> usize {
+    world.node(leader).state().0.len() - world.node(follower).state().0.len()
+}
+
+#[test]
+fn lost_frames_cost_no_snapshot() {
+    let (mut world, leader, follower) = World::settled();
+    // The follower misses 20 ms in every 70.
+    world.is_lost =
+        Box::new(move |frame| frame.to == name(follower) && frame.at.as_micros() % 70_000 < 20_000);
+    write(&mut world, leader, 1_000, 8);
+    assert!(world.node(leader).raft().unwrap().base().index.value() > 700);
+    assert_eq!(world.sent.iter().filter(|frame| is_chunk(frame)).count(), 0);
+    assert!(lag(&world, leader, follower) < 30);
+}
+
+#[test]
+fn voter_catches_up_from_a_snapshot_while_writes_go_on() {
+    let (mut world, leader, follower) = World::settled();
+    world.cut = vec![follower];
+    write(&mut world, leader, 1_500, 2);
+    world.cut.clear();
+    world.sent.clear();
+    write(&mut world, leader, 700, 2);
+    assert!(world.sent.iter().any(is_chunk));
+    assert!(lag(&world, leader, follower) < 30);
+}
+
+raft_only! {
+    #[test]
+    fn leader_names_a_voter_that_cannot_catch_up() {
+        let (mut world, leader, follower) = World::settled();
+        let stranded = |world: &World| world.node(leader).raft().unwrap().stranded_member();
+        world.cut = vec![follower];
+        write(&mut world, leader, 2_000, 1);
+        assert_eq!(stranded(&world), None);
+        world.cut.clear();
+        write(&mut world, leader, 600, 1);
+        assert_eq!(stranded(&world), Some(name(follower)));
+        world.run(500);
+        assert_eq!((stranded(&world), lag(&world, leader, follower)), (None, 0));
+    }
+}
