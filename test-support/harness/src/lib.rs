@@ -1,6 +1,6 @@
 //! Test code that several crates share: tests, fuzz targets, benchmarks, the lab and the firmware.
 //!
-//! Each module but [`bytes`], `monitoring`, `secrets` and `soak` has a feature of its name.
+//! Each module but [`bytes`], `monitoring`, `secrets`, `soak` and `work` has a feature of its name.
 //! `async-flash` and `raft-group` are `no_std`; the other features need the standard library.
 #![cfg_attr(not(feature = "std"), no_std)]
 
@@ -53,3 +53,5 @@ pub mod settings_histories;
 pub mod soak;
 #[cfg(feature = "technician")]
 pub mod technician;
+#[cfg(feature = "std")]
+pub mod work;
