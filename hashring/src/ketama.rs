@@ -44,6 +44,7 @@ mod twemproxy;
 use core::fmt;
 use core::marker::PhantomData;
 
+use crate::plan::Holders;
 use crate::ring::Point;
 use crate::ring::table::Table;
 use crate::{Identifier, Key, Placement, Ranged, Refused, basis};
@@ -112,7 +113,6 @@ where
     M: AsRef<[Point<I>]>,
 {
     table: Table<I, M>,
-    server_count: usize,
     program: PhantomData<P>,
 }
 
@@ -196,7 +196,6 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
         let (table, _) = Table::new(memory, points)?;
         Ok(Self {
             table,
-            server_count: servers.len(),
             program: PhantomData,
         })
     }
@@ -218,7 +217,9 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Placement for Ring<I, M, P> {
         let is_first_point =
             move |(index, node): &(usize, I)| !points().take(*index).any(|before| before == *node);
         let nodes = points().enumerate().filter(is_first_point);
-        nodes.map(|(_, node)| node).take(self.server_count)
+        nodes
+            .map(|(_, node)| node)
+            .take(self.table.census.node_count)
     }
 
     /// The servers of all points, clockwise from the key. nginx also tries them in this order if a
@@ -227,6 +228,18 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Placement for Ring<I, M, P> {
         let points = self.table.points_from(key.position());
         points.map(|point| point.node)
     }
+
+    fn nodes_with_repeats(&self) -> impl Iterator<Item = I> {
+        self.table.roster()
+    }
+
+    fn find_offer(&self, key: Key, qualifies: impl FnMut(I) -> bool) -> Option<I> {
+        self.table.find_node(key.position(), qualifies)
+    }
+
+    fn holders<const K: usize>(&self, key: Key) -> Holders<I, K> {
+        self.table.holders(key.position(), None)
+    }
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]>, P> Ranged for Ring<I, M, P> {
@@ -234,6 +247,14 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Ranged for Ring<I, M, P> {
     /// first range.
     fn piece_end(&self, position: u32) -> u32 {
         self.table.next_position(position).unwrap_or(u32::MAX)
+    }
+
+    fn holders_after<const K: usize>(
+        &self,
+        previous: Holders<I, K>,
+        position: u32,
+    ) -> Holders<I, K> {
+        self.table.holders(position, Some(previous))
     }
 }
 

@@ -9,16 +9,19 @@ use heapless::Vec;
 
 use crate::{Identifier, Refused, Weighted};
 
-/// Checks that the list is not empty and has no duplicates, in quadratic time, and returns its
-/// first node. `node` extracts the identifier from an entry.
+/// Checks that the list is not empty and has no duplicates, and returns its first node. `node`
+/// extracts the identifier from an entry. The time is quadratic unless the list is ascending.
 pub(crate) fn check_distinct<T, I: Identifier>(
     list: &[T],
     node: impl Fn(&T) -> I,
 ) -> Result<I, Refused<I>> {
+    let mut largest = 0;
     for (index, entry) in list.iter().enumerate() {
         let number: u64 = node(entry).into();
         let mut earlier = list.iter().take(index);
-        if earlier.any(|other| node(other).into() == number) {
+        if number > largest {
+            largest = number;
+        } else if earlier.any(|other| node(other).into() == number) {
             return Err(Refused::Duplicate(node(entry)));
         }
     }

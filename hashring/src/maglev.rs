@@ -49,6 +49,7 @@ mod permutation;
 mod populate;
 
 use crate::partitions::ranges;
+use crate::plan::Holders;
 use crate::{Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
 
 /// The minimum share of the lightest node, in entries. Rounding can change its actual number of
@@ -203,5 +204,14 @@ impl<I: Identifier, M: AsRef<[I]>> Ranged for Maglev<I, M> {
     #[inline]
     fn piece_end(&self, position: u32) -> u32 {
         ranges::last_position(position, ranges::count(self.table()))
+    }
+
+    fn holders_after<const K: usize>(
+        &self,
+        previous: Holders<I, K>,
+        position: u32,
+    ) -> Holders<I, K> {
+        let key = Key::at(position);
+        Holders::walk(self.owner(key), || self.offers(key), K, Some(previous))
     }
 }

@@ -46,6 +46,7 @@ pub(crate) mod ranges;
 use core::marker::PhantomData;
 use core::ops::RangeInclusive;
 
+use crate::plan::Holders;
 use crate::{Basis, Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
 use bound::Quotas;
 
@@ -307,6 +308,15 @@ impl<I: Identifier, M: AsRef<[I]>, B: Basis> Ranged for Partitions<I, M, B> {
     #[inline]
     fn piece_end(&self, position: u32) -> u32 {
         ranges::last_position(position, self.count())
+    }
+
+    fn holders_after<const K: usize>(
+        &self,
+        previous: Holders<I, K>,
+        position: u32,
+    ) -> Holders<I, K> {
+        let key = Key::at(position);
+        Holders::walk(self.owner(key), || self.offers(key), K, Some(previous))
     }
 }
 

@@ -65,6 +65,12 @@ pub trait Placement {
     /// Every node once, in an order that does not depend on a key.
     fn nodes(&self) -> impl Iterator<Item = Self::Node>;
 
+    /// Every node at least once, in any order. A ring yields these from a short arc, whereas its
+    /// [`nodes`](Self::nodes) scans all points.
+    fn nodes_with_repeats(&self) -> impl Iterator<Item = Self::Node> {
+        self.nodes()
+    }
+
     /// The candidates for `key` in order of preference, starting with the owner.
     ///
     /// Every node appears at least once, and may be repeated. The module
@@ -79,8 +85,21 @@ pub trait Placement {
             .chain(self.nodes())
     }
 
+    /// The first of the [`offers`](Self::offers) for `key` that qualifies. If no node does, a ring
+    /// notices that without a walk over all points. `qualifies` may be called in any order.
+    fn find_offer(
+        &self,
+        key: Key,
+        mut qualifies: impl FnMut(Self::Node) -> bool,
+    ) -> Option<Self::Node> {
+        self.offers(key).find(|node| qualifies(*node))
+    }
+
     /// The nodes that store `K` copies of `key`: its first `K` distinct candidates
     /// ([`offers`](Self::offers)), or all nodes if there are fewer.
+    ///
+    /// The search ends at the last of them, which is far away if that node has a tiny share. With
+    /// fewer than `K` nodes, `Maglev` and `Partitions` scan their table.
     fn holders<const K: usize>(&self, key: Key) -> Holders<Self::Node, K> {
         Holders::first(self.owner(key), || self.offers(key))
     }
@@ -93,6 +112,20 @@ pub trait Placement {
 pub trait Ranged: Placement {
     /// The last position of the range ("piece") that contains `position`.
     fn piece_end(&self, position: u32) -> u32;
+
+    /// The [holders](Placement::holders) of the range that begins at `position`. `previous` must be
+    /// those of the range before it.
+    ///
+    /// Rings and tables use `previous` to shorten the search, which keeps a plan linear. A wrapper
+    /// that leaves their holders unchanged should forward this call.
+    fn holders_after<const K: usize>(
+        &self,
+        previous: Holders<Self::Node, K>,
+        position: u32,
+    ) -> Holders<Self::Node, K> {
+        let _ = previous;
+        self.holders(Key::at(position))
+    }
 }
 
 /// A reference to a placement is a placement too.
@@ -111,8 +144,18 @@ impl<P: Placement> Placement for &P {
     }
 
     #[inline]
+    fn nodes_with_repeats(&self) -> impl Iterator<Item = P::Node> {
+        P::nodes_with_repeats(self)
+    }
+
+    #[inline]
     fn offers(&self, key: Key) -> impl Iterator<Item = P::Node> {
         P::offers(self, key)
+    }
+
+    #[inline]
+    fn find_offer(&self, key: Key, qualifies: impl FnMut(P::Node) -> bool) -> Option<P::Node> {
+        P::find_offer(self, key, qualifies)
     }
 
     #[inline]
@@ -125,5 +168,14 @@ impl<P: Ranged> Ranged for &P {
     #[inline]
     fn piece_end(&self, position: u32) -> u32 {
         P::piece_end(self, position)
+    }
+
+    #[inline]
+    fn holders_after<const K: usize>(
+        &self,
+        previous: Holders<P::Node, K>,
+        position: u32,
+    ) -> Holders<P::Node, K> {
+        P::holders_after(self, previous, position)
     }
 }

@@ -26,8 +26,12 @@
 //!
 //! # Bounds
 //!
-//! A plan needs no memory of its own. One pass queries each placement for an owner and a range's
-//! end at most twice per range of either. `least` makes one pass per 16 nodes.
+//! A plan needs no memory of its own. One pass examines about `K` candidates per range of either
+//! placement, whatever the number of nodes and their weights. [`Chosen`] calls its function once
+//! per range, and [`Plan::sources`] is one lookup of [holders](crate::Placement::holders).
+//!
+//! `least` makes at most two passes if only one node gains data or only one loses data, and never
+//! more than one pass per 16 nodes.
 //!
 //! # Limits
 //!
@@ -39,18 +43,19 @@ mod change;
 mod chosen;
 mod holders;
 mod positions;
+mod sweep;
+mod tally;
 
 use core::iter;
 
 use crate::{Key, Ranged};
 use change::Change;
+use sweep::Sweep;
+use tally::Tally;
 
 pub use chosen::Chosen;
 pub use holders::Holders;
 pub use positions::{Positions, Share};
-
-/// How many nodes [`Plan::least`] accounts for in one pass.
-const NODES_PER_PASS: usize = 16;
 
 /// The transfer of a range of keys from one node to another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -152,111 +157,56 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
     /// The minimum that must move to give each node its share in the new placement.
     #[must_use]
     pub fn least(&self) -> Share {
-        let mut minimum = Share::default();
-        let mut nodes = self.new.nodes().fuse();
+        // Only a node's net gain has to be sent to it. So the minimum is the sum of all gains, less
+        // the part that losses of the same node offset.
+        let mut offset = 0;
+        let mut node_min = None;
         loop {
-            // Each balance is a node, the number of positions that it gains, and the number that it
-            // loses. Without an allocator, only a fixed number of nodes can be counted in one pass.
-            let mut balances = [(); NODES_PER_PASS].map(|()| Some((nodes.next()?, 0_u64, 0_u64)));
-            if balances.iter().all(Option::is_none) {
-                return minimum;
-            }
-
+            let mut gained = 0_u64;
+            let mut gains = Tally::new();
+            let mut losses = Tally::new();
             for change in self.changes() {
                 let size = change.positions.share().positions();
-                for (node, gained, lost) in balances.iter_mut().flatten() {
-                    match (change.before.contains(*node), change.after.contains(*node)) {
-                        (false, true) => *gained += size,
-                        (true, false) => *lost += size,
-                        (true, true) | (false, false) => {}
+                for node in change.after.without(&change.before) {
+                    gained += size;
+                    if Some(node) >= node_min {
+                        gains.add(node, size);
+                    }
+                }
+                for node in change.before.without(&change.after) {
+                    if Some(node) >= node_min {
+                        losses.add(node, size);
                     }
                 }
             }
 
-            // Only a node's net gain has to be sent to it.
-            for (_, gained, lost) in balances.into_iter().flatten() {
-                minimum = minimum.plus(Share(gained.saturating_sub(lost)));
+            offset += gains.overlap(&losses);
+            node_min = gains.resume_at(&losses);
+            if node_min.is_none() {
+                return Share(gained.saturating_sub(offset));
             }
         }
     }
 
     /// The move of the first replica, for the next change at or after `position`.
     pub(crate) fn move_from(&self, position: u32) -> Option<Move<Old::Node>> {
-        self.changes_from(position)
-            .find_map(|change| change.nth_move(0))
+        Sweep::new(self, position).find_map(|change| change.nth_move(0))
     }
 
     /// Returns the move of the replica with this index, or `None` if fewer replicas move. The
     /// holders must be the same throughout `positions`.
     pub(crate) fn move_at(&self, positions: Positions, index: usize) -> Option<Move<Old::Node>> {
-        let (holders, _) = self.holders_at(positions.first);
-        let (before, after) = holders?;
+        let key = Key::at(positions.first);
         let change = Change {
             positions,
-            before,
-            after,
+            before: self.old.holders::<K>(key),
+            after: self.new.holders(key),
         };
         change.nth_move(index)
     }
 
     /// Yields all ranges whose holders change, in order of position.
     fn changes(&self) -> impl Iterator<Item = Change<Old::Node, K>> {
-        self.changes_from(0)
-    }
-
-    fn changes_from(&self, position: u32) -> impl Iterator<Item = Change<Old::Node, K>> {
-        iter::successors(self.change_from(position), |change| {
-            self.change_from(change.positions.last.checked_add(1)?)
-        })
-    }
-
-    /// Returns the first range at or after `position` whose holders change, or `None` if there is
-    /// none.
-    fn change_from(&self, position: u32) -> Option<Change<Old::Node, K>> {
-        let mut first = position;
-        loop {
-            let (owners, mut last) = self.holders_at(first);
-            let Some((before, after)) = owners else {
-                // This range keeps its holders, so skip it.
-                first = last.checked_add(1)?;
-                continue;
-            };
-
-            // Merge the following ranges while they have the same old and new holders.
-            while let Some(next) = last.checked_add(1) {
-                let (next_owners, end) = self.holders_at(next);
-                if next_owners != owners {
-                    break;
-                }
-                last = end;
-            }
-            return Some(Change {
-                positions: Positions { first, last },
-                before,
-                after,
-            });
-        }
-    }
-
-    /// Returns the old and new holders at `position`, or `None` if they are the same nodes. The
-    /// second result is the last position that is in the same range as `position` in both
-    /// placements.
-    #[expect(clippy::type_complexity, reason = "callers destructure it at once")]
-    fn holders_at(
-        &self,
-        position: u32,
-    ) -> (Option<(Holders<Old::Node, K>, Holders<Old::Node, K>)>, u32) {
-        let key = Key::at(position);
-        let before = self.old.holders(key);
-        let after = self.new.holders(key);
-        let end = self
-            .old
-            .piece_end(position)
-            .min(self.new.piece_end(position));
-        // Guarantee progress even if a placement returns an end before `position`.
-        (
-            (!before.same_nodes(after)).then_some((before, after)),
-            end.max(position),
-        )
+        Sweep::new(self, 0)
     }
 }

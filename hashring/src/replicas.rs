@@ -19,7 +19,8 @@
 //! The only memory is the caller's slice, with one entry per replica. While there are enough zones,
 //! each replica takes a few offers. Beyond that, and for each fallback, it takes a scan of all
 //! nodes and at most one pass over the offers. Examining a node looks up its failure domains, and
-//! those of each node already chosen.
+//! those of each node already chosen. A ring finds its `n` equal nodes among about `n * ln(n)`
+//! points, but `Maglev` scans its table for them, and `Partitions` does so once per node.
 //!
 //! # Limits
 //!
@@ -229,7 +230,7 @@ where
         is_eligible: impl Fn(&P::Node) -> bool,
         others: impl Fn() -> O,
     ) -> Option<[usize; LEVELS]> {
-        let eligible = self.placement.nodes().filter(is_eligible);
+        let eligible = self.placement.nodes_with_repeats().filter(is_eligible);
         eligible.map(|node| self.sharing(node, others())).min()
     }
 

@@ -35,15 +35,19 @@
 //! It does not know which nodes are up. If the owner is down, fall back to the key's next candidate
 //! ([`offers`](Placement::offers)), or use [`replicas`](crate::replicas).
 
+mod census;
 mod point;
+mod search;
 mod sort;
 pub(crate) mod table;
 
 use core::fmt;
 use core::num::NonZeroU16;
 
+use crate::plan::Holders;
 use crate::{Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
 
+use census::Census;
 pub use point::Point;
 use point::Positions;
 use table::Table;
@@ -109,19 +113,25 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
     #[must_use]
     pub fn stored(memory: M, points: NonZeroU16) -> Option<Self> {
         let table = Table::sorted(memory)?;
-        let ring = Self { points, table };
+        let mut ring = Self { points, table };
 
         // Each node must have its points from number 0 on, for a whole number of units of weight.
         let mut verified = 0;
+        let mut census = Census::default();
         for node in ring.nodes() {
+            let mut position_min = u32::MAX;
             let point_count = points_of(node, u32::MAX)
                 .take_while(|point| ring.table.contains(*point))
+                .inspect(|point| position_min = position_min.min(point.position))
                 .count();
             if point_count % usize::from(points.get()) != 0 {
                 return None;
             }
             verified += point_count;
+            census.add(position_min);
         }
+        ring.table.census = census;
+
         // If any point was not counted, it is not part of a node's sequence.
         (verified == ring.table.len()).then_some(ring)
     }
@@ -251,9 +261,12 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
         if needed > self.table.len_max() + 1 {
             return Err(Refused::NoRoom { needed });
         }
+        let mut position_min = u32::MAX;
         for point in points_of(node.node, point_count) {
             self.table.insert(point);
+            position_min = position_min.min(point.position);
         }
+        self.table.census.add(position_min);
         Ok(())
     }
 
@@ -265,13 +278,13 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
     pub fn remove(&mut self, node: I) -> Result<(), Refused<I>> {
         let weight = self.weight(node).ok_or(Refused::Unknown(node))?;
         let point_count = Self::points_for(self.points, Weighted::new(node, weight))?;
-        // A node that has all the points is the last one.
-        if usize::try_from(point_count).is_ok_and(|point_count| point_count >= self.table.len()) {
+        if self.table.census.node_count <= 1 {
             return Err(Refused::NoNodes);
         }
         for point in points_of(node, point_count) {
             self.table.remove(point);
         }
+        self.table.census.node_count -= 1;
         Ok(())
     }
 }
@@ -300,6 +313,18 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Placement for Ring<I, M> {
             .points_from(key.position())
             .map(|point| point.node)
     }
+
+    fn nodes_with_repeats(&self) -> impl Iterator<Item = I> {
+        self.table.roster()
+    }
+
+    fn find_offer(&self, key: Key, qualifies: impl FnMut(I) -> bool) -> Option<I> {
+        self.table.find_node(key.position(), qualifies)
+    }
+
+    fn holders<const K: usize>(&self, key: Key) -> Holders<I, K> {
+        self.table.holders(key.position(), None)
+    }
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]>> Ranged for Ring<I, M> {
@@ -307,6 +332,14 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ranged for Ring<I, M> {
     /// first range.
     fn piece_end(&self, position: u32) -> u32 {
         self.table.next_position(position).unwrap_or(u32::MAX)
+    }
+
+    fn holders_after<const K: usize>(
+        &self,
+        previous: Holders<I, K>,
+        position: u32,
+    ) -> Holders<I, K> {
+        self.table.holders(position, Some(previous))
     }
 }
 

@@ -48,11 +48,13 @@ impl<P: Placement> Policy<P::Node> for BoundedLoad<P> {
     fn choose(&mut self, available: &mut Open<'_, P::Node, ()>, key: Key) -> Option<usize> {
         let limit = LoadLimit::of(available, self.excess_percent);
         // Try the key's candidates in order. `place` gives a node's index if it is available.
-        let preferred = self
-            .placement
-            .offers(key)
-            .filter_map(|id| available.place(id))
-            .find(|index| limit.has_room_at(available, *index));
+        let has_room = |id| {
+            available
+                .place(id)
+                .is_some_and(|index| limit.has_room_at(available, index))
+        };
+        let preferred = self.placement.find_offer(key, has_room);
+        let preferred = preferred.and_then(|id| available.place(id));
 
         // All nodes of the placement are full or unavailable, so take any node that has room.
         preferred.or_else(|| {

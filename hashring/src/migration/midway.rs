@@ -4,6 +4,8 @@
 //! high 32 bits of their hashes. `Migration::stop` returns the state that it has reached as a
 //! [`Midway`], which maps each key to the node that now has its data.
 
+use core::cmp::Ordering;
+
 use crate::plan::Holders;
 use crate::{Key, Placement, Ranged, basis};
 
@@ -50,8 +52,14 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
     /// Yields the nodes of the old placement, then those that only the new one has.
     fn nodes(&self) -> impl Iterator<Item = Old::Node> {
         let added = self.new.nodes();
-        let added = added.filter(|node| !self.old.nodes().any(|old| old == *node));
+        let added = added.filter(|node| !self.old.nodes_with_repeats().any(|old| old == *node));
         self.old.nodes().chain(added)
+    }
+
+    fn nodes_with_repeats(&self) -> impl Iterator<Item = Old::Node> {
+        self.old
+            .nodes_with_repeats()
+            .chain(self.new.nodes_with_repeats())
     }
 
     /// The key's candidates in the placement that applies to it, followed by the nodes of both.
@@ -87,5 +95,18 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>> Ranged for Midway<Old, New> {
             return self.new.piece_end(position).min(last);
         }
         self.old.piece_end(position)
+    }
+
+    fn holders_after<const K: usize>(
+        &self,
+        previous: Holders<Old::Node, K>,
+        position: u32,
+    ) -> Holders<Old::Node, K> {
+        match u64::from(position).cmp(&self.moved) {
+            Ordering::Less => self.new.holders_after(previous, position),
+            // The previous range belongs to the other placement.
+            Ordering::Equal => self.old.holders(Key::at(position)),
+            Ordering::Greater => self.old.holders_after(previous, position),
+        }
     }
 }

@@ -65,11 +65,9 @@ impl<'a, N: Copy> Quotas<'a, N> {
     where
         N: Into<Weighted<I>>,
     {
-        let mut candidates = source.offers(key(partition));
-        let node = candidates
-            .find(|node| {
-                self.remaining(*node)
-                    .is_some_and(|remaining| *remaining > 0)
+        let node = source
+            .find_offer(key(partition), |node| {
+                self.remaining(node).is_some_and(|remaining| *remaining > 0)
             })
             .or_else(|| self.first_with_room())?;
         *self.remaining(node)? -= 1;

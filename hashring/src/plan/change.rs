@@ -20,7 +20,7 @@ impl<I: Copy + PartialEq, const K: usize> Change<I, K> {
     /// node. Its source is the `index`-th node that loses the range. If there is none, because the
     /// range had fewer than `K` copies, the source is the old owner.
     pub(super) fn nth_move(&self, index: usize) -> Option<Move<I>> {
-        let to = self.after.without(self.before).nth(index)?;
+        let to = self.after.without(&self.before).nth(index)?;
         let from = self
             .nth_leaving(index)
             .or_else(|| self.before.iter().next())?;
@@ -33,6 +33,6 @@ impl<I: Copy + PartialEq, const K: usize> Change<I, K> {
 
     /// The `index`-th node that loses the range.
     pub(super) fn nth_leaving(&self, index: usize) -> Option<I> {
-        self.before.without(self.after).nth(index)
+        self.before.without(&self.after).nth(index)
     }
 }

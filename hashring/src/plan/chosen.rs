@@ -34,7 +34,7 @@ use crate::{Key, Placement, Ranged};
 /// // Put the second copy in another zone. A node's zone is the tens digit of its id.
 /// let apart = |ring: &&Ring, key, slots: &mut [u16; 2]| {
 ///     let [owner, second] = slots;
-///     *second = ring.offers(key).find(|node| node / 10 != *owner / 10).unwrap_or(*owner);
+///     *second = ring.find_offer(key, |node| node / 10 != *owner / 10).unwrap_or(*owner);
 /// };
 /// let plan = Plan::new(Chosen::new(&old, apart), Chosen::new(&new, apart)).copies::<2>();
 /// assert_eq!(plan.moves().count(), 0);
@@ -80,6 +80,10 @@ where
 
     fn nodes(&self) -> impl Iterator<Item = P::Node> {
         self.placement.nodes()
+    }
+
+    fn nodes_with_repeats(&self) -> impl Iterator<Item = P::Node> {
+        self.placement.nodes_with_repeats()
     }
 
     fn offers(&self, key: Key) -> impl Iterator<Item = P::Node> {

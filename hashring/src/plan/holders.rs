@@ -18,22 +18,49 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
         owner: I,
         candidates: impl FnOnce() -> O,
     ) -> Self {
-        let mut holders = [owner; K];
+        Self::walk(owner, candidates, K, None)
+    }
+
+    /// As `first`, for candidates that lie on a circle with at most `nodes_max` distinct nodes.
+    ///
+    /// `previous` is the result of the walk that began one candidate earlier. The two differ only
+    /// in the rank of the previous owner, so this walk ends where it meets that node again. Of a
+    /// series of such walks, at most `K` pass any one candidate.
+    pub(crate) fn walk<O: IntoIterator<Item = I>>(
+        owner: I,
+        candidates: impl FnOnce() -> O,
+        nodes_max: usize,
+        previous: Option<Self>,
+    ) -> Self {
+        let mut holders = Self([owner; K]);
         // A single copy needs only the owner, so the candidates are not even computed.
         if K > 1 {
             let mut candidates = candidates().into_iter();
             let mut filled = 1;
-            while filled < K {
+            while filled < K.min(nodes_max) {
                 let Some(node) = candidates.next() else { break };
-                if !holders.contains(&node)
-                    && let Some(slot) = holders.get_mut(filled)
+                holders.push(&mut filled, node);
+                if let Some(Self(previous)) = &previous
+                    && previous.first() == Some(&node)
                 {
-                    *slot = node;
-                    filled += 1;
+                    for node in previous {
+                        holders.push(&mut filled, *node);
+                    }
+                    break;
                 }
             }
         }
-        Self(holders)
+        holders
+    }
+
+    /// Puts `node` after the `filled` slots, if it is new and there is room.
+    fn push(&mut self, filled: &mut usize, node: I) {
+        if !self.contains(node)
+            && let Some(slot) = self.0.get_mut(*filled)
+        {
+            *slot = node;
+            *filled += 1;
+        }
     }
 
     /// Returns each node once, starting with the owner. There may be fewer than `K`.
@@ -60,12 +87,14 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
     }
 
     /// The nodes that are not in `others`.
-    pub(super) fn without(self, others: Self) -> impl Iterator<Item = I> {
-        self.iter().filter(move |node| !others.contains(*node))
+    pub(super) fn without(&self, others: &Self) -> impl Iterator<Item = I> {
+        let nodes = self.nodes().iter().copied();
+        nodes.filter(|node| !others.contains(*node))
     }
 
     /// Whether both have the same nodes, in any order.
     pub(crate) fn same_nodes(self, others: Self) -> bool {
-        self.without(others).next().is_none() && others.without(self).next().is_none()
+        let mut pairs = self.0.iter().zip(&others.0);
+        pairs.all(|(own, other)| others.contains(*own) && self.contains(*other))
     }
 }

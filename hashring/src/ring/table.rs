@@ -22,6 +22,7 @@
 use core::hash::{Hash, Hasher};
 use core::mem::replace;
 
+use super::census::Census;
 use super::sort::sort;
 use super::{Point, Refused};
 
@@ -46,6 +47,8 @@ pub(crate) struct Table<I, M> {
     end: usize,
     /// The node of the first point.
     first: I,
+    /// `new` counts the nodes. After `sorted`, `insert` and `remove`, the caller does.
+    pub(crate) census: Census,
 }
 
 impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
@@ -69,6 +72,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
             len: points.len(),
             end: points.len(),
             first,
+            census: Census::default(),
             slots,
         })
     }
@@ -122,6 +126,13 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         self.used_slots().get(self.slot_for(point)) == Some(&point)
     }
 
+    /// Whether more than one point is at `position`.
+    pub(super) fn is_shared(&self, position: u32) -> bool {
+        // Such points have one home, so no gap separates them.
+        let second = self.used_slots().get(self.find(position) + 1);
+        second.is_some_and(|point| point.position == position)
+    }
+
     /// All points in order.
     pub(crate) fn points(&self) -> impl Iterator<Item = Point<I>> {
         without_gaps(self.used_slots(), None)
@@ -153,8 +164,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
 }
 
 impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
-    /// Builds a table from points in any order. Duplicate points are stored once. If there are any,
-    /// the second result is the node of one of them.
+    /// Builds a table from points that are grouped by node. Duplicate points are stored once. If
+    /// there are any, the second result is the node of one of them.
     pub(crate) fn new(
         mut slots: M,
         points: impl Iterator<Item = Point<I>>,
@@ -178,6 +189,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         }
 
         let sorted = memory.get_mut(slot_count - len..).unwrap_or_default();
+        let census = Census::of(sorted);
         sort(sorted);
         let Some(&Point { node: first, .. }) = sorted.first() else {
             return Err(Refused::NoNodes);
@@ -192,6 +204,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             len,
             end: slot_count,
             first,
+            census,
         };
         if duplicate.is_some() {
             table.compact(slot_count - len);

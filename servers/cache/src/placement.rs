@@ -135,7 +135,7 @@ impl View {
         // The closure gives the failure domains of a node. The cache has none.
         let candidates = Candidates::new(ring, key, |_| []);
         let mut slots = [0; REPLICAS_MAX];
-        // A search for more nodes than there are would go all round the ring.
+        // This saves each request a search for a node that does not exist.
         let count = self.replicas.min(self.up.len());
         let slots = slots.get_mut(..count).unwrap_or_default();
         let preferred = candidates.preferred(slots);

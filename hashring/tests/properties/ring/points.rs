@@ -36,6 +36,8 @@ fn check(table: &Table<u8, Slots>, model: &BTreeSet<Point<u8>>) -> Result<(), Te
     prop_assert!(table.points().eq(model.iter().copied()));
     for point in model {
         prop_assert!(table.contains(*point));
+        let here = model.range(Point::new(point.position, 0)..=Point::new(point.position, u8::MAX));
+        prop_assert_eq!(table.is_shared(point.position), here.count() > 1);
         let other = Point::new(point.position, 99);
         prop_assert!(!table.contains(other));
     }
