@@ -248,7 +248,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         let mut above = WideSet::EMPTY;
         // The members whose values may still be the result.
         let mut candidates = self.members;
-        while let Some(pivot) = candidates.iter().next() {
+        while let Some(pivot) = Self::pivot(&candidates) {
             // Find the candidates that have reached the pivot's value, and those that exceed it.
             let pivot_value = value(pivot);
             let mut reached = WideSet::EMPTY;
@@ -275,6 +275,17 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
             }
         }
         committed
+    }
+
+    /// Chooses the next pivot. The first candidate is cheapest, but takes quadratic time if the
+    /// values are sorted, which matters only beyond 64 members.
+    #[inline]
+    fn pivot(candidates: &WideSet<WORDS>) -> Option<usize> {
+        if WORDS == 1 {
+            candidates.iter().next()
+        } else {
+            candidates.iter().nth(candidates.len() / 2)
+        }
     }
 }
 
