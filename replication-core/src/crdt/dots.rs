@@ -27,7 +27,7 @@ use crate::Member;
 pub(super) const RETIRED: u64 = u64::MAX;
 
 /// The unique id of a change: the slot of its replica, and its sequence number there.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Dot {
     pub(super) slot: usize,
     pub(super) number: u64,

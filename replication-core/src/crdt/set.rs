@@ -252,15 +252,20 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         // The additions that a mark has beaten must be stable too: another replica could still
         // replace the mark without them.
         let mut freed = 0;
+        // The entries before this dot must stay, so each search resumes there.
+        let mut resume_at = Dot { slot: 0, number: 0 };
         loop {
-            let can_forget = |(element, kind): &&(T, bool)| {
+            let can_forget = |(dot, (element, kind)): &(Dot, &(T, bool))| {
                 let is_unstable =
                     |(dot, old): (Dot, &(T, bool))| old.0 == *element && !is_stable(dot);
-                *kind == REMOVED && !self.0.iter().any(is_unstable)
+                *dot >= resume_at && *kind == REMOVED && !self.0.iter().any(is_unstable)
             };
-            let Some((element, _)) = self.0.values().find(can_forget).cloned() else {
+            let Some((dot, (element, _))) = self.0.iter().find(can_forget) else {
                 return Ok(freed);
             };
+            let element = element.clone();
+            resume_at = dot;
+
             // The whole call is one change of `me`, so only the first removal takes a dot.
             if freed == 0 {
                 self.0.remove(me, |old| old.0 == element)?;
