@@ -15,6 +15,7 @@ mod deadlock_probes;
 mod deadlock_simulation;
 mod election;
 mod election_faults;
+mod extremes;
 mod fence;
 mod golden;
 mod hazard_checks;

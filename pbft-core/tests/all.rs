@@ -5,6 +5,7 @@ extern crate test_tiers;
 
 mod batches;
 mod disk;
+mod extremes;
 mod golden;
 mod hazards;
 mod invariants;

@@ -21,6 +21,7 @@ mod damaged_snapshot;
 mod demotion;
 mod drafts;
 mod event_loop;
+mod extremes;
 mod failover;
 mod flow;
 mod found_by_simulation;

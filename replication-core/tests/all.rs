@@ -8,6 +8,7 @@ mod causal_simulation;
 mod chain;
 mod chain_simulation;
 mod crdt;
+mod extremes;
 mod golden;
 mod golden_copies;
 mod invariants;

@@ -10,6 +10,7 @@ mod bulkhead;
 mod client;
 mod deadline;
 mod example;
+mod extremes;
 mod golden;
 mod health;
 mod invariants;

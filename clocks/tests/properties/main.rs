@@ -8,6 +8,10 @@ mod atomic;
 #[cfg(feature = "bounded")]
 mod bounded;
 mod canonical;
+#[cfg(feature = "version")]
+mod example;
+#[cfg(all(feature = "vector", feature = "version"))]
+mod extremes;
 #[cfg(all(
     feature = "lamport",
     feature = "vector",

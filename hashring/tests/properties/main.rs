@@ -5,6 +5,8 @@ extern crate test_tiers;
 
 mod anchor;
 mod balance;
+mod example;
+mod extremes;
 mod golden;
 #[cfg(feature = "serde")]
 mod handoff;

@@ -6,6 +6,7 @@ extern crate test_tiers;
 
 mod awake;
 mod detectors;
+mod extremes;
 mod heartbeat;
 mod phi;
 mod simulation;

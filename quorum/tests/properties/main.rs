@@ -5,7 +5,9 @@ extern crate test_tiers;
 
 mod agreement;
 mod analysis;
+mod example;
 mod expression;
+mod extremes;
 mod intersection;
 mod joint;
 mod majority;
