@@ -10,6 +10,9 @@ use clocks::{BufferTooSmall, Canonical, DecodeError};
 /// It takes `L + 2` bytes in memory. Its encoding is a two-byte length followed by the contents.
 /// Encode a command with any serialiser, such as postcard, and propose its bytes.
 ///
+/// Creating, decoding or moving a value writes all `L` bytes, however short its contents are. With
+/// an allocator and an `L` of more than a few hundred, use [`HeapBytes`](crate::HeapBytes).
+///
 /// ```
 /// use paxos_core::Bytes;
 ///

@@ -167,6 +167,8 @@
 //! - The state must be small. It is kept in memory, and a snapshot must fit one frame. The whole
 //!   state is written about once per `W` commands of the busiest member, and up to once per command
 //!   while that member keeps its window full.
+//! - A node holds `(N + 1) · W` commands and the state inline, and a start copies it on the stack
+//!   several times. Keep long commands and parts on the heap, as in [`HeapBytes`](crate::HeapBytes).
 //! - The fast path has three writes in sequence: the proposal, the answers and the commit.
 //! - A command waits for the earlier commands of its owner, so under load a few conflicts delay
 //!   many commands. `bench/README.md` in the repository has figures.

@@ -109,3 +109,11 @@ impl<V> fmt::Display for multi::ProposeError<V> {
 }
 
 impl<V: fmt::Debug> Error for multi::ProposeError<V> {}
+
+impl fmt::Display for multi::MemoryTooSmall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the memory is shorter than the window; pass at least W elements")
+    }
+}
+
+impl Error for multi::MemoryTooSmall {}

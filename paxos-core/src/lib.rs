@@ -116,6 +116,7 @@ pub mod elect;
 mod enter;
 mod entry;
 mod errors;
+mod heap_bytes;
 pub mod multi;
 pub mod register;
 #[cfg(feature = "serde")]
@@ -130,6 +131,7 @@ pub use bytes::Bytes;
 pub use config::{Config, ConfigError};
 pub use durable::{ForeignTicket, Ticket, Write};
 pub use enter::EnterError;
+pub use heap_bytes::HeapBytes;
 
 /// The examples of the README run as doctests.
 #[cfg(doctest)]

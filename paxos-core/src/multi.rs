@@ -9,7 +9,8 @@
 //! proposes again whatever may have been chosen, and fills the gaps with no-ops.
 //!
 //! The window holds `W` slots. It advances when the application has made its state durable and
-//! calls [`Multi::compact`].
+//! calls [`Multi::compact`]. It is an array inside the node, or memory that the caller passes to
+//! [`Recovered::blank_in`].
 //!
 //! # Terms
 //!
@@ -61,10 +62,10 @@ mod stop;
 mod storage;
 mod survey;
 
-pub use crate::durable::log::{Recovered, Write};
+pub use crate::durable::log::{Recovered, SlotVote, WindowMemory, Write};
 pub use crate::entry::{Entry, Slot};
 pub use chain::{Chain, ChainError, Link};
-pub use error::{ProposeError, RestoreError};
+pub use error::{MemoryTooSmall, ProposeError, RestoreError};
 pub use frame::{FrameError, Refused, is_read_query, may_overtake};
 pub use node::{Chosen, Multi, Role};
 pub use poll::Frame;

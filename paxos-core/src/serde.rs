@@ -10,7 +10,7 @@ use serde::de::{Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::synod::{Memory, Vote};
-use crate::{Ballot, Bytes, Config, Epoch};
+use crate::{Ballot, Bytes, Config, Epoch, HeapBytes};
 
 impl<'de> Deserialize<'de> for Epoch {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -82,6 +82,19 @@ impl<const L: usize> Serialize for Bytes<L> {
 impl<'de, const L: usize> Deserialize<'de> for Bytes<L> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_bytes(BytesVisitor)
+    }
+}
+
+impl<H: AsRef<[u8]>, const L: usize> Serialize for HeapBytes<H, L> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self)
+    }
+}
+
+/// Unlike [`Canonical::take`], this collects the contents in `L` bytes on the stack.
+impl<'de, H: for<'a> From<&'a [u8]>, const L: usize> Deserialize<'de> for HeapBytes<H, L> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::new(&Bytes::<L>::deserialize(deserializer)?).map_err(D::Error::custom)
     }
 }
 

@@ -6,15 +6,19 @@
 //!
 //! A *stop* is the log entry that ends an *epoch*, a period of fixed membership.
 
+mod memory;
 mod stall;
 mod write;
 
 use core::hash::{Hash, Hasher};
+use core::marker::PhantomData;
 
 use super::{Durable, ForeignTicket, Ticket};
 use crate::Ballot;
 use crate::entry::{Entry, Slot};
+use memory::vote_at;
 
+pub use memory::{SlotVote, WindowMemory};
 pub use write::{Recovered, Write};
 
 /// Whether a vote or the promise is durable, unwritten (`Dirty`) or being written.
@@ -26,29 +30,6 @@ enum Durability {
     Dirty,
     /// The outstanding write has the current value.
     Writing,
-}
-
-/// The vote in one slot.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-#[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct SlotVote<V> {
-    /// The ballot of the vote as [unaligned bytes](Ballot::pack). All zeros if the slot is empty.
-    ballot: [u8; 8],
-    entry: Entry<V>,
-    durability: Durability,
-}
-
-impl<V> SlotVote<V> {
-    const EMPTY: Self = Self {
-        ballot: Ballot::pack(None),
-        entry: Entry::Noop,
-        durability: Durability::Durable,
-    };
-
-    #[inline]
-    const fn ballot(&self) -> Option<Ballot> {
-        Ballot::unpack(self.ballot)
-    }
 }
 
 /// A half-open range of slots.
@@ -83,7 +64,7 @@ impl SlotRange {
 /// An acceptor's promise and votes.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(crate) struct Log<V, const W: usize> {
+pub(crate) struct Log<V, const W: usize, M> {
     promised: Option<Ballot>,
     promise_durability: Durability,
     /// The first slot of the window.
@@ -97,7 +78,9 @@ pub(crate) struct Log<V, const W: usize> {
     durable_end: u64,
     /// This slot and all later ones are empty.
     end: u64,
-    votes: [SlotVote<V>; W],
+    /// At least `W` votes.
+    votes: M,
+    value: PhantomData<V>,
     /// The slots that the next write must store.
     dirty: SlotRange,
     /// The slots that the outstanding write stores.
@@ -114,15 +97,10 @@ pub(crate) struct Log<V, const W: usize> {
     write_count: u32,
 }
 
-impl<V: Clone + Eq, const W: usize> Log<V, W> {
-    /// Maps a slot number to its index in the ring buffer.
-    const MASK: u64 = {
-        assert!(W.is_power_of_two(), "a window has 1, 2, 4, 8 ... slots");
-        W as u64 - 1
-    };
-
-    pub(crate) const fn empty(incarnation: u32) -> Self {
-        Self {
+/// A log without a promise. A function would copy an array of votes on the stack, even if inlined.
+macro_rules! empty_log {
+    ($votes:expr) => {
+        Log {
             promised: None,
             promise_durability: Durability::Durable,
             base: 0,
@@ -130,15 +108,39 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             leader_chosen: 0,
             durable_end: 0,
             end: 0,
-            votes: [const { SlotVote::EMPTY }; W],
+            votes: $votes,
+            value: PhantomData,
             dirty: SlotRange(0, 0),
             writing: SlotRange(0, 0),
             is_writing: false,
             rounds_waited: 0,
             rounds_waited_max: u16::MAX,
-            incarnation,
+            incarnation: 0,
             write_count: 0,
         }
+    };
+}
+
+impl<V, const W: usize> Log<V, W, [SlotVote<V>; W]> {
+    const fn empty() -> Self {
+        empty_log!([const { SlotVote::EMPTY }; W])
+    }
+}
+
+impl<V: Clone + Eq, const W: usize, M: WindowMemory<V>> Log<V, W, M> {
+    /// Maps a slot number to its index in the ring buffer.
+    const MASK: u64 = {
+        assert!(W.is_power_of_two(), "a window has 1, 2, 4, 8 ... slots");
+        W as u64 - 1
+    };
+
+    /// A log without a promise. `votes` must be empty.
+    const fn empty_in(votes: M) -> Self {
+        empty_log!(votes)
+    }
+
+    pub(crate) fn into_memory(self) -> M {
+        self.votes
     }
 
     #[inline]
@@ -172,6 +174,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             durable_end,
             end,
             votes: _,
+            value: _,
             dirty,
             writing: _,
             is_writing,
@@ -193,7 +196,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         (*base..*end).for_each(|slot| self.slot_vote(slot).hash(hasher));
         // The position after the last slot may hold a stop that `park_stop` put there.
         let parked = usize::try_from(*end & Self::MASK);
-        let parked = parked.ok().and_then(|index| self.votes.get(index));
+        let parked = parked.ok().and_then(|index| self.votes.as_ref().get(index));
         parked.map(|vote| &vote.entry).hash(hasher);
     }
 
@@ -224,7 +227,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     #[inline]
     fn slot_vote(&self, slot: u64) -> Option<&SlotVote<V>> {
         let index = usize::try_from(slot & Self::MASK).ok()?;
-        let vote = self.votes.get(index)?;
+        let vote = self.votes.as_ref().get(index)?;
         (self.base <= slot && slot < self.end).then_some(vote)
     }
 
@@ -394,13 +397,13 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
 
     /// The next write, if one is needed and none is in flight.
     #[inline]
-    pub(crate) fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
+    pub(crate) fn poll_persist(&mut self) -> Option<Write<'_, V, W, M>> {
         let is_dirty = self.promise_durability == Durability::Dirty || !self.dirty.is_empty();
         (is_dirty && !self.is_writing).then_some(Write { log: self })
     }
 
     /// A write of the whole window, unless a write is in flight.
-    pub(crate) fn persist_everything(&mut self) -> Option<Write<'_, V, W>> {
+    pub(crate) fn persist_everything(&mut self) -> Option<Write<'_, V, W, M>> {
         (!self.is_writing).then(|| Write { log: self }.everything())
     }
 
@@ -505,12 +508,4 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             }
         }
     }
-}
-
-#[inline]
-fn vote_at<V, const W: usize>(
-    votes: &mut [SlotVote<V>; W],
-    index: u64,
-) -> Option<&mut SlotVote<V>> {
-    votes.get_mut(usize::try_from(index).ok()?)
 }

@@ -9,12 +9,15 @@ use core::hash::{Hash, Hasher};
 use clocks::Canonical;
 use quorum::System;
 
+use super::WindowMemory;
 use super::node::Multi;
 use super::phase::Phase;
 use crate::durable::log::Recovered;
 
-impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Hashes the state in its canonical form, without the fields that depend only on history.
     #[doc(hidden)]
@@ -51,7 +54,7 @@ impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, con
     }
 }
 
-impl<V: Canonical + Clone + Eq + Hash, const W: usize> Recovered<V, W> {
+impl<V: Canonical + Clone + Eq + Hash, const W: usize, M: WindowMemory<V>> Recovered<V, W, M> {
     /// Hashes the state in its canonical form, without the fields that depend only on history.
     #[doc(hidden)]
     pub fn canonical(&self, hasher: &mut impl Hasher) {

@@ -23,7 +23,7 @@ use quorum::System;
 
 use super::node::Multi;
 use super::phase::Phase;
-use super::{Chosen, Entry, ProposeError, Slot};
+use super::{Chosen, Entry, ProposeError, Slot, WindowMemory};
 use crate::Ballot;
 
 /// A command that is applied only if its leader's earlier commands were. Only a [`Chain`] can
@@ -104,7 +104,7 @@ impl Chain {
     /// [`ChainError`], which returns the command.
     pub fn propose<V, P, A, const N: usize, const W: usize>(
         &mut self,
-        node: &mut Multi<Link<V>, P, A, N, W>,
+        node: &mut Multi<Link<V>, P, A, N, W, impl WindowMemory<Link<V>>>,
         command: V,
     ) -> Result<Slot, ChainError<V>>
     where
@@ -126,7 +126,7 @@ impl Chain {
     /// [`ChainError`], which returns the value.
     pub fn stop<V, P, A, const N: usize, const W: usize>(
         &mut self,
-        node: &mut Multi<Link<V>, P, A, N, W>,
+        node: &mut Multi<Link<V>, P, A, N, W, impl WindowMemory<Link<V>>>,
         next: V,
     ) -> Result<Slot, ChainError<V>>
     where
@@ -138,12 +138,12 @@ impl Chain {
     }
 
     /// Wraps `value` in a link, and passes that to `propose`.
-    fn propose_link<V, P, A, const N: usize, const W: usize>(
+    fn propose_link<V, P, A, const N: usize, const W: usize, M: WindowMemory<Link<V>>>(
         &mut self,
-        node: &mut Multi<Link<V>, P, A, N, W>,
+        node: &mut Multi<Link<V>, P, A, N, W, M>,
         value: V,
         propose: impl FnOnce(
-            &mut Multi<Link<V>, P, A, N, W>,
+            &mut Multi<Link<V>, P, A, N, W, M>,
             Link<V>,
         ) -> Result<Slot, ProposeError<Link<V>>>,
     ) -> Result<Slot, ChainError<V>>

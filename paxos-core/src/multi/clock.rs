@@ -8,11 +8,14 @@
 use clocks::{Canonical, Duration, Instant, Reading};
 use quorum::System;
 
+use super::WindowMemory;
 use super::node::Multi;
 use super::phase::Phase;
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Records a clock reading. Every call that can set a timer or a lease does so.
     #[cfg_attr(target_pointer_width = "32", inline(never))]

@@ -1,4 +1,4 @@
-//! The errors of `restore` and `propose`.
+//! The errors of `blank_in`, `restore` and `propose`.
 //!
 //! The *window* is the fixed-size buffer of log slots that have not been compacted. An *epoch* is a
 //! period of fixed membership.
@@ -6,6 +6,12 @@
 use quorum::Member;
 
 use super::Slot;
+
+/// The memory has fewer elements than the window has slots. Pass at least `W` of them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct MemoryTooSmall;
 
 /// Why a member could not be restored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -9,12 +9,15 @@
 use clocks::{Canonical, Instant};
 use quorum::{Member, System};
 
+use super::WindowMemory;
 use super::node::Multi;
 use super::phase::Phase;
 use crate::Ballot;
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Reports evidence that the process of `peer` has ended: its connections have closed, and a new
     /// one was refused. Call it after the peer's last frames, and again after each refusal. If `peer`

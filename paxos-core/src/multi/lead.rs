@@ -9,14 +9,16 @@ use core::num::NonZeroU8;
 use clocks::{Canonical, Instant};
 use quorum::{Member, MemberSet, System};
 
-use super::Slot;
 use super::node::Multi;
 use super::peer::Peer;
 use super::phase::{Gap, Phase};
+use super::{Slot, WindowMemory};
 use crate::Ballot;
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Fires the timers that are due. Calling it early is harmless.
     ///

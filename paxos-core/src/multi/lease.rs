@@ -27,6 +27,7 @@
 use clocks::{Canonical, Duration, Instant};
 use quorum::System;
 
+use super::WindowMemory;
 use super::node::Multi;
 use super::phase::{Lease, Phase};
 use crate::Ballot;
@@ -43,8 +44,10 @@ impl Lease {
     }
 }
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Enables leader leases, for [reads without messages](Self::is_fresh). All members of an epoch
     /// must call this with the same length, at every start and before any other call.

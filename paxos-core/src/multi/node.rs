@@ -13,7 +13,7 @@ use super::frame::{FrameError, Header, Refused, check_entries};
 use super::peer::Peer;
 use super::phase::{Gap, Lease, PendingQueries, PendingReplies, Phase};
 use super::storage::PERSIST_TIMEOUT;
-use super::{Entry, Slot};
+use super::{Entry, Slot, SlotVote, WindowMemory};
 use crate::Ballot;
 use crate::config::Config;
 use crate::durable::log::{Log, Recovered};
@@ -45,6 +45,10 @@ pub struct Chosen<'a, V> {
 
 /// One node of a Multi-Paxos log. Every member's index must be below `N`. `W` is the length of the
 /// window, a power of two.
+///
+/// `M` is the window's memory. By default that is an array inside the node, which is copied on the
+/// stack several times during a start. For a window of more than about 64 KiB, provide the memory
+/// with [`Recovered::blank_in`].
 ///
 /// - *Inputs*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted),
@@ -90,9 +94,9 @@ pub struct Chosen<'a, V> {
 #[doc(alias("MultiPaxos", "Multi-Paxos"))]
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub struct Multi<V, P, A, const N: usize, const W: usize> {
+pub struct Multi<V, P, A, const N: usize, const W: usize, M = [SlotVote<V>; W]> {
     pub(super) config: Config<P, A>,
-    pub(super) log: Log<V, W>,
+    pub(super) log: Log<V, W, M>,
     pub(super) phase: Phase,
     pub(super) peers: [Peer; N],
     pub(super) pending: PendingReplies,
@@ -121,8 +125,10 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     pub(super) clock: Latest,
 }
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Restores a member from its replayed journal.
     ///
@@ -143,7 +149,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     )]
     pub fn restore(
         config: Config<P, A>,
-        mut recovered: Recovered<V, W>,
+        mut recovered: Recovered<V, W, M>,
         applied: Slot,
         defer_rounds: u8,
         seed: u64,
@@ -191,6 +197,12 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             clock: Latest::new(now),
             config,
         })
+    }
+
+    /// Stops the node and returns its memory, which [`Recovered::blank_in`] can use again.
+    #[must_use]
+    pub fn into_memory(self) -> M {
+        self.log.into_memory()
     }
 
     /// This member's current role.

@@ -10,7 +10,7 @@ use quorum::{Member, MemberSet, System};
 use super::frame::{HEADER_BYTES_MAX, Header, put_vote};
 use super::node::Multi;
 use super::phase::Phase;
-use super::{Entry, Slot};
+use super::{Entry, Slot, WindowMemory};
 use crate::{Ballot, elect};
 
 /// An outgoing frame and its recipient.
@@ -24,8 +24,10 @@ pub struct Frame<'a> {
     pub bytes: &'a [u8],
 }
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// The minimum buffer length, enough for any frame with a single entry.
     pub const FRAME_BYTES_MIN: usize = HEADER_BYTES_MAX + 8 + Entry::<V>::LEN_MAX;

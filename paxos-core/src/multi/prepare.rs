@@ -20,11 +20,13 @@ use super::frame::{FrameError, check_entries, take_vote};
 use super::node::Multi;
 use super::peer::Peer;
 use super::phase::{GAP_ROUNDS, Gap, Phase};
-use super::{Entry, Slot};
+use super::{Entry, Slot, WindowMemory};
 use crate::Ballot;
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Starts a campaign now, even if there is a working leader. This is for operators; the
     /// election campaigns by itself when needed.

@@ -10,9 +10,9 @@
 use clocks::Canonical;
 use quorum::{Member, MemberSet, System};
 
-use super::Slot;
 use super::node::Multi;
 use super::phase::Phase;
+use super::{Slot, WindowMemory};
 use crate::Ballot;
 
 /// A pending read: the heartbeat round and the slot that it waits for.
@@ -39,8 +39,10 @@ pub enum ReadState {
     Lost,
 }
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Starts a linearizable read. Any number can be pending, and reads that arrive together share
     /// a heartbeat round.

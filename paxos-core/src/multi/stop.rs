@@ -14,11 +14,13 @@ use quorum::System;
 
 use super::node::Multi;
 use super::phase::Phase;
-use super::{Entry, ProposeError, Recovered, Slot};
+use super::{Entry, ProposeError, Recovered, Slot, WindowMemory};
 use crate::{EnterError, Epoch};
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// Proposes to end this epoch, in order to change the membership. Once the [`Entry::Stop`] is
     /// chosen, no entry follows it. The members that its value names start the next epoch with
@@ -50,23 +52,27 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(slot)
     }
 
-    /// The state with which this running member starts `epoch`.
+    /// As [`enter`](Multi::enter), for a window in the caller's memory. Make `blank` with
+    /// [`Recovered::blank_in`].
     ///
-    /// `stop` is the slot that ended the previous epoch, and the application must have durably
-    /// stored a state that covers it. Pass the result to [`restore`](Self::restore) with the new
-    /// configuration and a new seed, and drop this node.
-    ///
-    /// A new member, which has no running node, calls [`Recovered::enter`].
+    /// A member with memory for only one window restarts instead: it calls
+    /// [`into_memory`](Self::into_memory), replays its journal, and passes the new configuration to
+    /// [`restore`](Self::restore).
     ///
     /// # Errors
     ///
-    /// [`EnterError::Entered`] if this member is already in `epoch` or a later one. Keep this node
-    /// then, because a new one would forget its promises and votes.
-    pub fn enter(&self, epoch: Epoch, stop: Slot) -> Result<Recovered<V, W>, EnterError> {
+    /// [`EnterError::Entered`] if this member is already in `epoch` or a later one. Keep this node.
+    pub fn enter_in(
+        &self,
+        epoch: Epoch,
+        stop: Slot,
+        mut blank: Recovered<V, W, M>,
+    ) -> Result<Recovered<V, W, M>, EnterError> {
         if self.config.epoch >= epoch {
             return Err(EnterError::Entered);
         }
-        Ok(Recovered::starting_at(stop.plus(1)))
+        blank.enter_in_place(epoch, stop)?;
+        Ok(blank)
     }
 
     /// Proposes the parked stop once all earlier slots are chosen. A later leader that finds the
@@ -99,5 +105,28 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// is a stop, but it does not know yet whether that vote was the chosen entry.
     pub(super) fn may_be_stopped(&self) -> bool {
         self.is_stopped || self.log.first_to_keep(self.applied) < self.applied
+    }
+}
+
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
+    Multi<V, P, A, N, W>
+{
+    /// The state with which this running member starts `epoch`.
+    ///
+    /// `stop` is the slot that ended the previous epoch, and the application must have durably
+    /// stored a state that covers it. Pass the result to [`restore`](Self::restore) with the new
+    /// configuration and a new seed, and drop this node.
+    ///
+    /// A new member, which has no running node, calls [`Recovered::enter`].
+    ///
+    /// # Errors
+    ///
+    /// [`EnterError::Entered`] if this member is already in `epoch` or a later one. Keep this node
+    /// then, because a new one would forget its promises and votes.
+    pub fn enter(&self, epoch: Epoch, stop: Slot) -> Result<Recovered<V, W>, EnterError> {
+        if self.config.epoch >= epoch {
+            return Err(EnterError::Entered);
+        }
+        Ok(Recovered::starting_at(stop.plus(1)))
     }
 }

@@ -9,28 +9,30 @@
 use clocks::{Canonical, Duration, Instant};
 use quorum::System;
 
-use super::Slot;
 use super::node::Multi;
 use super::phase::Phase;
+use super::{Slot, WindowMemory};
 use crate::durable::log::Write;
 use crate::durable::{ForeignTicket, Ticket};
 
 /// The default of [`Multi::with_persist_timeout`].
 pub(super) const PERSIST_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// The write that must be durable before promises and votes are sent.
     #[inline]
-    pub fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
+    pub fn poll_persist(&mut self) -> Option<Write<'_, V, W, M>> {
         self.log.poll_persist()
     }
 
     /// A write of the [whole log](Write::everything), even if nothing has changed. It lets an idle
     /// node replace its journal after [`compact`](Self::compact), which causes no write by itself.
     /// Returns `None` while another write is in flight.
-    pub fn persist_everything(&mut self) -> Option<Write<'_, V, W>> {
+    pub fn persist_everything(&mut self) -> Option<Write<'_, V, W, M>> {
         self.log.persist_everything()
     }
 

@@ -22,7 +22,7 @@ use quorum::{Member, MemberSet, System};
 use super::frame::{HEADER_BYTES_MAX, Header};
 use super::node::Multi;
 use super::phase::Phase;
-use super::{Entry, Frame, ReadState, Slot};
+use super::{Entry, Frame, ReadState, Slot, WindowMemory};
 use crate::Ballot;
 use crate::config::is_far_ahead;
 
@@ -109,7 +109,7 @@ impl Survey {
     pub fn read<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>(
         &mut self,
         now: Instant,
-        node: &Multi<V, P, A, N, W>,
+        node: &Multi<V, P, A, N, W, impl WindowMemory<V>>,
     ) -> SurveyTicket {
         let round = match self.stage {
             Stage::Unsent => {
@@ -145,7 +145,7 @@ impl Survey {
     >(
         &self,
         ticket: &mut SurveyTicket,
-        node: &Multi<V, P, A, N, W>,
+        node: &Multi<V, P, A, N, W, impl WindowMemory<V>>,
     ) -> ReadState {
         let is_answered = match self.stage {
             Stage::Unsent | Stage::InFlight => self.has_query_after(ticket.round),
@@ -180,7 +180,7 @@ impl Survey {
         now: Instant,
         from: Member,
         frame: &[u8],
-        node: &Multi<V, P, A, N, W>,
+        node: &Multi<V, P, A, N, W, impl WindowMemory<V>>,
     ) {
         self.correct_clock(now, node.config.patience);
         if let Ok((Header::ReadReply { round, end }, ballot, _)) = Header::take(frame)
@@ -204,7 +204,7 @@ impl Survey {
     >(
         &mut self,
         now: Instant,
-        node: &mut Multi<V, P, A, N, W>,
+        node: &mut Multi<V, P, A, N, W, impl WindowMemory<V>>,
     ) {
         self.correct_clock(now, node.config.patience);
         if self.poll_timeout().is_none_or(|timer| now < timer) {
@@ -263,7 +263,7 @@ impl Survey {
     >(
         &mut self,
         buffer: &'a mut [u8],
-        node: &Multi<V, P, A, N, W>,
+        node: &Multi<V, P, A, N, W, impl WindowMemory<V>>,
     ) -> Result<Option<Frame<'a>>, BufferTooSmall> {
         if buffer.len() < Self::FRAME_BYTES_MIN {
             return Err(BufferTooSmall);
@@ -293,7 +293,7 @@ impl Survey {
     >(
         &mut self,
         now: Instant,
-        node: &Multi<V, P, A, N, W>,
+        node: &Multi<V, P, A, N, W, impl WindowMemory<V>>,
     ) {
         self.round = self.round.wrapping_add(1);
         self.replied = MemberSet::single(node.config.me);
@@ -315,7 +315,7 @@ impl Survey {
     >(
         &mut self,
         now: Instant,
-        node: &Multi<V, P, A, N, W>,
+        node: &Multi<V, P, A, N, W, impl WindowMemory<V>>,
     ) {
         while node.config.rule.read().is_quorum(self.replied) {
             self.quorum_end = self.end;
@@ -336,8 +336,10 @@ impl Survey {
     }
 }
 
-impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
-    Multi<V, P, A, N, W>
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
+    Multi<V, P, A, N, W, M>
+where
+    M: WindowMemory<V>,
 {
     /// A placeholder ballot that identifies the sender and its epoch in quorum read frames.
     #[inline]

@@ -1,7 +1,7 @@
-//! `Bytes` behaves like a vector with a limit, and has one encoding.
+//! `Bytes` behaves like a vector with a limit, and has one encoding, which `HeapBytes` shares.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
-use paxos_core::Bytes;
+use paxos_core::{Bytes, HeapBytes};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -36,6 +36,30 @@ fn a_value_of_a_larger_type_is_refused_and_not_cut() {
     let mut buffer = [0; Bytes::<3>::LEN_MAX];
     Bytes::<3>::new(b"abc").unwrap().put(&mut buffer).unwrap();
     assert_eq!(Bytes::<2>::take(&buffer), Err(DecodeError::NotCanonical));
+}
+
+#[test]
+fn heap_bytes_agree_with_bytes_at_every_length() {
+    type Heap = HeapBytes<Box<[u8]>, 40>;
+    for len in 0..=42 {
+        let content = Vec::from_iter(0..len);
+        assert_eq!(
+            Heap::new(&content).as_deref(),
+            Bytes::<40>::new(&content).as_deref()
+        );
+
+        let encoded = [&[0, len], &content[..], &[7]].concat();
+        for end in 0..=encoded.len() {
+            let heap = Heap::take(&encoded[..end]);
+            let inline = Bytes::<40>::take(&encoded[..end]);
+            assert_eq!(format!("{heap:?}"), format!("{inline:?}"));
+            if let Ok(heap) = Heap::new(&content) {
+                let expected = encoded[..end].get(..2 + content.len());
+                assert_eq!(heap.to_bytes(&mut vec![0; end]).ok(), expected);
+            }
+        }
+    }
+    assert_ne!(Heap::new(&[1; 40]), Heap::new(&[2; 40]));
 }
 
 #[test]

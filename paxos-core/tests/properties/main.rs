@@ -14,6 +14,7 @@ mod egalitarian;
 mod elect;
 mod entering;
 mod epochs;
+mod extremes;
 mod failover;
 mod group;
 mod host;
@@ -40,6 +41,7 @@ mod synod;
 #[path = "../../examples/three_nodes.rs"]
 mod three_nodes;
 mod user_regressions;
+mod window_memory;
 mod wire;
 mod witness;
 mod wrong_clock;

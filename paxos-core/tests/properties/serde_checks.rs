@@ -3,7 +3,7 @@
 use clocks::Duration;
 use paxos_core::multi::Chain;
 use paxos_core::synod::{Acceptor, Memory, Message, Vote};
-use paxos_core::{Ballot, Bytes, Config, Epoch};
+use paxos_core::{Ballot, Bytes, Config, Epoch, HeapBytes};
 use quorum::systems::{ReadWrite, Threshold};
 use quorum::{Member, MemberSet};
 use serde::de::DeserializeOwned;
@@ -86,6 +86,10 @@ fn bytes_are_length_prefixed_and_round_trip_unless_too_long() {
     assert_eq!(postcard::to_slice(&bytes, &mut [0; 8]).unwrap(), b"\x03abc");
     assert_eq!(reread(&bytes), Bytes::<3>::new(b"abc").ok());
     assert_eq!(reread::<Bytes<2>>(&bytes), None);
+
+    let heap: HeapBytes<Box<[u8]>, 3> = reread(&bytes).unwrap();
+    assert_eq!(reread(&heap), Some(bytes));
+    assert_eq!(reread::<HeapBytes<Box<[u8]>, 2>>(&heap), None);
 
     let list = || SeqDeserializer::<_, Error>::new(b"abc".iter().copied());
     assert_eq!(Bytes::deserialize(list()), Ok(bytes));

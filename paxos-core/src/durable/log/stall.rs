@@ -8,7 +8,7 @@
 
 use clocks::Duration;
 
-use super::{Durability, Log};
+use super::{Durability, Log, WindowMemory};
 use crate::multi::Role;
 
 /// The lower bound of the persist timeout, in rounds. One round should be enough for a write.
@@ -28,7 +28,7 @@ fn rounds_in(timeout: Duration, round: Duration) -> u16 {
     quotient.saturating_add(1)
 }
 
-impl<V: Clone + Eq, const W: usize> Log<V, W> {
+impl<V: Clone + Eq, const W: usize, M: WindowMemory<V>> Log<V, W, M> {
     /// Sets the persist timeout, given the length of the shortest round.
     pub(crate) fn set_timeout(&mut self, timeout: Duration, round: Duration) {
         let rounds = rounds_in(timeout, round);

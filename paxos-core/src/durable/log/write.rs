@@ -7,9 +7,9 @@ use core::cmp::Ordering;
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
-use super::{Durability, Log, SlotRange};
+use super::{Durability, Log, SlotRange, SlotVote, WindowMemory};
 use crate::durable::Ticket;
-use crate::multi::{Entry, Slot};
+use crate::multi::{Entry, MemoryTooSmall, Slot};
 use crate::{Ballot, EnterError, Epoch, enter};
 
 /// A pending write with all changes that are not durable yet. Store it atomically.
@@ -22,11 +22,11 @@ use crate::{Ballot, EnterError, Epoch, enter};
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store it, then call into_ticket"]
-pub struct Write<'a, V, const W: usize> {
-    pub(super) log: &'a mut Log<V, W>,
+pub struct Write<'a, V, const W: usize, M = [SlotVote<V>; W]> {
+    pub(super) log: &'a mut Log<V, W, M>,
 }
 
-impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
+impl<'a, V: Clone + Eq, const W: usize, M: WindowMemory<V>> Write<'a, V, W, M> {
     /// The highest ballot that this acceptor has promised.
     #[inline]
     #[must_use]
@@ -57,7 +57,7 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
         let (base, end) = (self.log.base, self.log.end);
         self.log.dirty = SlotRange(base, end);
         for slot in base..end {
-            if let Some(vote) = super::vote_at(&mut self.log.votes, slot & Log::<V, W>::MASK) {
+            if let Some(vote) = super::vote_at(&mut self.log.votes, slot & Log::<V, W, M>::MASK) {
                 vote.durability = Durability::Dirty;
             }
         }
@@ -93,7 +93,7 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
         let log = self.log;
         let range = core::mem::take(&mut log.dirty);
         for slot in range.0.max(log.base)..range.1 {
-            if let Some(vote) = super::vote_at(&mut log.votes, slot & Log::<V, W>::MASK)
+            if let Some(vote) = super::vote_at(&mut log.votes, slot & Log::<V, W, M>::MASK)
                 && vote.durability == Durability::Dirty
             {
                 vote.durability = Durability::Writing;
@@ -112,24 +112,20 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
     }
 }
 
-/// An acceptor's state, rebuilt by replaying its journal.
+/// An acceptor's state, rebuilt by replaying its journal. `M` is the memory of its window.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub struct Recovered<V, const W: usize> {
-    pub(crate) log: Log<V, W>,
+pub struct Recovered<V, const W: usize, M = [SlotVote<V>; W]> {
+    pub(crate) log: Log<V, W, M>,
 }
 
 impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
-    /// The maximum length of a record: 24 bytes for the promise, the base and the chosen prefix,
-    /// and then `W` entries, each with its slot and ballot.
-    pub const RECORD_BYTES_MAX: usize = 24 + W * (16 + Entry::<V>::LEN_MAX);
-
     /// The empty state of an acceptor that has **never** taken part. An acceptor that forgets a
     /// promise can cause two values to be chosen.
     #[doc(alias = "empty")]
     #[must_use]
     pub const fn blank() -> Self {
-        Self { log: Log::empty(0) }
+        Self { log: Log::empty() }
     }
 
     /// The state with which this member starts `epoch`, after the previous epoch ended at slot
@@ -150,16 +146,10 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
         Ok(Self::starting_at(stop.plus(1)))
     }
 
-    /// The ballot and the entry of the vote in a slot. The entry is not necessarily chosen.
-    #[must_use]
-    pub fn vote(&self, slot: Slot) -> Option<(Ballot, &Entry<V>)> {
-        self.log.vote(slot)
-    }
-
     /// No promise and no vote, with everything before `first` decided.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn starting_at(first: Slot) -> Self {
-        let mut log = Log::empty(0);
+        let mut log = Log::empty();
         log.install(first);
         Self { log }
     }
@@ -173,6 +163,58 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     #[must_use]
     pub fn after(stop: Slot) -> Self {
         Self::starting_at(stop.plus(1))
+    }
+}
+
+impl<V: Canonical + Clone + Eq, const W: usize, M: WindowMemory<V>> Recovered<V, W, M> {
+    /// The maximum length of a record: 24 bytes for the promise, the base and the chosen prefix,
+    /// and then `W` entries, each with its slot and ballot.
+    pub const RECORD_BYTES_MAX: usize = 24 + W * (16 + Entry::<V>::LEN_MAX);
+
+    /// As [`blank`](Recovered::blank), with the window in the first `W` elements of `memory`, which
+    /// are cleared. The node then has the same small size for every `W`.
+    ///
+    /// ```
+    /// use paxos_core::multi::{Recovered, SlotVote};
+    ///
+    /// let recovered = Recovered::<u64, 65_536, _>::blank_in(vec![SlotVote::EMPTY; 65_536])?;
+    /// assert!(size_of_val(&recovered) < 256);
+    /// # Ok::<(), paxos_core::multi::MemoryTooSmall>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`MemoryTooSmall`] if `memory` has fewer than `W` elements.
+    pub fn blank_in(mut memory: M) -> Result<Self, MemoryTooSmall> {
+        let votes = memory.as_mut().get_mut(..W).ok_or(MemoryTooSmall)?;
+        votes.fill_with(|| SlotVote::EMPTY);
+        Ok(Self {
+            log: Log::empty_in(memory),
+        })
+    }
+
+    /// Returns the memory, for example to start again after a record was refused.
+    #[must_use]
+    pub fn into_memory(self) -> M {
+        self.log.into_memory()
+    }
+
+    /// As [`enter`](Recovered::enter), but the result replaces this state, in the same memory.
+    ///
+    /// # Errors
+    ///
+    /// [`EnterError::Entered`] if the member has already entered that epoch. Nothing has changed.
+    pub fn enter_in_place(&mut self, epoch: Epoch, stop: Slot) -> Result<(), EnterError> {
+        enter::check(self.log.promised(), epoch)?;
+        self.log.forget_epoch();
+        self.log.install(stop.plus(1));
+        Ok(())
+    }
+
+    /// The ballot and the entry of the vote in a slot. The entry is not necessarily chosen.
+    #[must_use]
+    pub fn vote(&self, slot: Slot) -> Option<(Ballot, &Entry<V>)> {
+        self.log.vote(slot)
     }
 
     /// Replays the next record that [`Write::record`] produced. Replaying a record, or all records,

@@ -7,6 +7,23 @@ const LOG: &str = "\
 type Log = multi::Multi<[u8; 16], quorum::Majority, quorum::Majority, 3, 8>;
 type Linked = multi::Multi<multi::Link<[u8; 16]>, quorum::Majority, quorum::Majority, 3, 8>;";
 
+/// A window that the caller provides.
+const MEMORY: &str = "type Memory = &'static mut [multi::SlotVote<[u8; 16]>];";
+
+/// Stands in for `Box<[u8]>`, which needs an allocator.
+const BOXED: &str = "\
+struct Boxed(&'static [u8]);
+impl From<&[u8]> for Boxed {
+    fn from(_: &[u8]) -> Self {
+        Self(black_box(&[]))
+    }
+}
+impl AsRef<[u8]> for Boxed {
+    fn as_ref(&self) -> &[u8] {
+        self.0
+    }
+}";
+
 /// A command of 16 bytes for Egalitarian Paxos, which replaces one of four parts.
 const SET: &str = "\
 #[derive(Clone)]
@@ -260,6 +277,33 @@ pub(super) const PIECES: &[Piece] = &[
         ],
     )
     .rest(),
+    piece(
+        "paxos-core",
+        "multi::Multi<[u8; 16], quorum::Majority, quorum::Majority, 3, 8, Memory>",
+        &[
+            "restore",
+            "propose",
+            "enter_in",
+            "into_memory",
+            "multi::Recovered::<[u8; 16], 8, Memory>::blank_in",
+            "multi::Recovered::<[u8; 16], 8, Memory>::enter_in_place",
+            "multi::Recovered::<[u8; 16], 8, Memory>::into_memory",
+        ],
+    )
+    .with(MEMORY)
+    .noted(", only to start and propose in a borrowed window"),
+    piece(
+        "paxos-core",
+        "HeapBytes<Boxed, 4096>",
+        &[
+            "new",
+            "<State as core::ops::Deref>::deref",
+            "<State as clocks::Canonical>::from_bytes",
+            "<State as clocks::Canonical>::to_bytes",
+        ],
+    )
+    .with(BOXED)
+    .noted(", without the allocator"),
     piece(
         "paxos-core",
         "Bytes<64>",
