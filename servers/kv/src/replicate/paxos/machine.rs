@@ -9,12 +9,9 @@
 //! The functions at the end translate slots and ballots into Raft's indexes and terms, for the code
 //! that both engines share.
 
-use std::panic::resume_unwind;
-use std::thread;
-
 use anyhow::{Context, anyhow};
 use clocks::{Duration, Instant};
-use paxos_core::multi::{Multi, Recovered, Slot};
+use paxos_core::multi::{Multi, Recovered, Slot, SlotVote};
 use paxos_core::{Ballot, Epoch};
 use quorum::NodeId;
 use raft_core::LogIndex;
@@ -31,25 +28,17 @@ pub(super) const SLOTS: usize = 16 * 1024;
 /// leader decides for itself whether to use them.
 const LEASE: Duration = Duration::from_micros(3 * ELECTION_TIMEOUT.as_micros());
 
-/// Room for several copies of a machine, which is moved while it is built.
-const STACK_BYTES: usize = 64 * 1024 * 1024;
-
+/// The memory of the window.
+type Window = Vec<SlotVote<Batch>>;
 /// A node's state machine, which identifies members by their *rank* in id order. It has one spare
 /// rank, which a node uses while it is not a member.
-pub(super) type Machine = Multi<Batch, Rule, Rule, { MEMBERS_MAX + 1 }, SLOTS>;
+pub(super) type Machine = Multi<Batch, Rule, Rule, { MEMBERS_MAX + 1 }, SLOTS, Window>;
 /// The promise and the votes that replaying a journal yields.
-pub(super) type RecoveredLog = Recovered<Batch, SLOTS>;
+pub(super) type RecoveredLog = Recovered<Batch, SLOTS, Window>;
 
-/// Runs `work` on a thread with a large stack. A machine is large, and cannot be built in place.
-///
-/// # Errors
-/// The thread cannot be spawned.
-pub(super) fn with_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
-    thread::scope(|scope| {
-        let builder = thread::Builder::new().stack_size(STACK_BYTES);
-        let thread = builder.spawn_scoped(scope, work)?;
-        Ok(thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
-    })
+/// Allocates a window without a promise or votes.
+pub(super) fn blank_log() -> RecoveredLog {
+    RecoveredLog::blank_in(vec![SlotVote::EMPTY; SLOTS]).expect("the memory has SLOTS elements")
 }
 
 /// Builds the machine of a node whose map contains the slots before `applied`.
@@ -98,18 +87,16 @@ pub(super) fn begin(
     now: Instant,
     timing: Timing,
 ) -> anyhow::Result<Box<Machine>> {
-    with_large_stack(|| {
-        // The last applied slot is passed as the stop of the previous epoch.
-        let recovered = match applied.number().checked_sub(1) {
-            Some(stop) => {
-                let epoch = Epoch::new(members.epoch()).context("the epochs are used up")?;
-                let entered = old.enter(epoch, Slot::new(stop));
-                entered.map_err(|error| anyhow!(error))?
-            }
-            None => RecoveredLog::blank(),
-        };
-        restore(recovered, (members, applied), node, now, timing)
-    })?
+    // The last applied slot is passed as the stop of the previous epoch.
+    let recovered = match applied.number().checked_sub(1) {
+        Some(stop) => {
+            let epoch = Epoch::new(members.epoch()).context("the epochs are used up")?;
+            let entered = old.enter_in(epoch, Slot::new(stop), blank_log());
+            entered.map_err(|error| anyhow!(error))?
+        }
+        None => blank_log(),
+    };
+    restore(recovered, (members, applied), node, now, timing)
 }
 
 /// Returns the position of a write among all writes: its slot in the high bits, and its `number` in

@@ -17,7 +17,7 @@ use raft_core::{GroupId, Identity, Incarnation, Snapshot};
 
 use super::batch::{self, Batch};
 use super::format::Records;
-use super::machine::{self, Machine, RecoveredLog, with_large_stack};
+use super::machine::{self, Machine, blank_log};
 use super::state::{Members, State};
 use crate::base::version::Version;
 use crate::io::settings::{Kind, Settings, Timing};
@@ -157,52 +157,50 @@ pub(crate) fn replay(
     (group, incarnation): (u64, u32),
     timing: Timing,
 ) -> anyhow::Result<(RestoredNode, Index, Snapshot)> {
-    with_large_stack(|| {
-        let mut recovered = RecoveredLog::blank();
-        let mut state = State::default();
-        let mut version = Version::FIRST;
-        let mut base = Snapshot::default();
-        let mut epoch_start = 0;
+    let mut recovered = blank_log();
+    let mut state = State::default();
+    let mut version = Version::FIRST;
+    let mut base = Snapshot::default();
+    let mut epoch_start = 0;
 
-        let index = directory.replay(&Records, |record| {
-            let (recorded, rest) = State::take(record).context("a record is invalid")?;
-            base = Records.base(record).unwrap_or_default().snapshot;
-            if recorded.members.epoch() > state.members.epoch() {
-                // Promises and votes of one epoch mean nothing in the next.
-                recovered = RecoveredLog::blank();
-                epoch_start = base.last.index.value();
-            }
-            state = recorded;
-            // A new node's first record has only the state.
-            if !rest.is_empty() {
-                recovered.replay(rest).map_err(|error| anyhow!(error))?;
-                version = version.max(version_in(record));
-            }
-            Ok(())
-        })?;
+    let index = directory.replay(&Records, |record| {
+        let (recorded, rest) = State::take(record).context("a record is invalid")?;
+        base = Records.base(record).unwrap_or_default().snapshot;
+        if recorded.members.epoch() > state.members.epoch() {
+            // Promises and votes of one epoch mean nothing in the next.
+            recovered = blank_log();
+            epoch_start = base.last.index.value();
+        }
+        state = recorded;
+        // A new node's first record has only the state.
+        if !rest.is_empty() {
+            recovered.replay(rest).map_err(|error| anyhow!(error))?;
+            version = version.max(version_in(record));
+        }
+        Ok(())
+    })?;
 
-        // The restored map will contain all slots before the base of the last record.
-        let applied = Slot::new(base.last.index.value());
-        let own = Identity::new(NodeId::new(settings.id), Incarnation::new(incarnation));
-        let machine = machine::restore(
-            recovered,
-            (&state.members, applied),
-            own.node,
-            Instant::ZERO,
-            timing,
-        )
-        .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
-        let node = RestoredNode {
-            own,
-            group: GroupId::new(group),
-            state,
-            machine,
-            epoch_start,
-            version,
-            timing,
-        };
-        Ok((node, index, base))
-    })?
+    // The restored map will contain all slots before the base of the last record.
+    let applied = Slot::new(base.last.index.value());
+    let own = Identity::new(NodeId::new(settings.id), Incarnation::new(incarnation));
+    let machine = machine::restore(
+        recovered,
+        (&state.members, applied),
+        own.node,
+        Instant::ZERO,
+        timing,
+    )
+    .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
+    let node = RestoredNode {
+        own,
+        group: GroupId::new(group),
+        state,
+        machine,
+        epoch_start,
+        version,
+        timing,
+    };
+    Ok((node, index, base))
 }
 
 /// Returns the latest version of an operation in a record. The node may have to send these
