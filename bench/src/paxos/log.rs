@@ -1,13 +1,14 @@
-//! The Paxos log, [`Multi`], with values of the payload's length.
+//! The Paxos log, [`Multi`], with arrays of the payload's length, or with room for 4 KiB.
 //!
-//! A member keeps its log inside the state machine, so the window size is part of its type. It has
+//! A member keeps its window on the heap, and the window's size is part of its type. It has
 //! as many slots as the other contenders have entries when they compact. The leader announces each
 //! chosen value immediately, in a separate message.
 
 use core::array;
 
-use clocks::Instant;
-use paxos_core::multi::{Entry, Multi, Recovered, Role, Slot};
+use clocks::{Canonical, Instant};
+use paxos_core::HeapBytes;
+use paxos_core::multi::{Entry, Multi, Recovered, Role, Slot, SlotVote};
 use quorum::{Majority, Member};
 
 use super::carrier::{self, Cluster};
@@ -24,11 +25,11 @@ pub(crate) const CONTENDERS: &[Registered] = &[
         side: Side::Ours,
         style: CommitStyle::Explicit,
         build: |load| match (load.members, load.payload_bytes, load.log_entries_max()) {
-            (3, 16, 2048) => replication::<16, 3, 2048>(load, CommitStyle::Explicit),
-            (5, 16, 2048) => replication::<16, 5, 2048>(load, CommitStyle::Explicit),
-            (3, 256, 2048) => replication::<256, 3, 2048>(load, CommitStyle::Explicit),
-            (3, 4096, 256) => replication::<4096, 3, 256>(load, CommitStyle::Explicit),
-            (3, 4096, 2048) => replication::<4096, 3, 2048>(load, CommitStyle::Explicit),
+            (3, 16, 2048) => replication::<[u8; 16], 3, 2048>(load, CommitStyle::Explicit),
+            (5, 16, 2048) => replication::<[u8; 16], 5, 2048>(load, CommitStyle::Explicit),
+            (3, 256, 2048) => replication::<[u8; 256], 3, 2048>(load, CommitStyle::Explicit),
+            (3, 4096, 256) => replication::<[u8; 4096], 3, 256>(load, CommitStyle::Explicit),
+            (3, 4096, 2048) => replication::<[u8; 4096], 3, 2048>(load, CommitStyle::Explicit),
             _ => panic!("the machine has a type for each load, and none for this one"),
         },
     },
@@ -38,11 +39,23 @@ pub(crate) const CONTENDERS: &[Registered] = &[
         side: Side::Ours,
         style: CommitStyle::Piggybacked,
         build: |load| match (load.members, load.payload_bytes, load.log_entries_max()) {
-            (3, 16, 2048) => replication::<16, 3, 4096>(load, CommitStyle::Piggybacked),
-            (5, 16, 2048) => replication::<16, 5, 4096>(load, CommitStyle::Piggybacked),
-            (3, 256, 2048) => replication::<256, 3, 4096>(load, CommitStyle::Piggybacked),
-            (3, 4096, 256) => replication::<4096, 3, 512>(load, CommitStyle::Piggybacked),
-            (3, 4096, 2048) => replication::<4096, 3, 4096>(load, CommitStyle::Piggybacked),
+            (3, 16, 2048) => replication::<[u8; 16], 3, 4096>(load, CommitStyle::Piggybacked),
+            (5, 16, 2048) => replication::<[u8; 16], 5, 4096>(load, CommitStyle::Piggybacked),
+            (3, 256, 2048) => replication::<[u8; 256], 3, 4096>(load, CommitStyle::Piggybacked),
+            (3, 4096, 256) => replication::<[u8; 4096], 3, 512>(load, CommitStyle::Piggybacked),
+            (3, 4096, 2048) => replication::<[u8; 4096], 3, 4096>(load, CommitStyle::Piggybacked),
+            _ => panic!("the machine has a type for each load, and none for this one"),
+        },
+    },
+    // What the README advises for commands of any length on a server.
+    Registered {
+        name: "paxos-core, room for 4 KiB",
+        side: Side::Ours,
+        style: CommitStyle::Explicit,
+        build: |load| match (load.members, load.log_entries_max()) {
+            (3, 256) => replication::<Command, 3, 256>(load, CommitStyle::Explicit),
+            (3, 2048) => replication::<Command, 3, 2048>(load, CommitStyle::Explicit),
+            (5, 2048) => replication::<Command, 5, 2048>(load, CommitStyle::Explicit),
             _ => panic!("the machine has a type for each load, and none for this one"),
         },
     },
@@ -52,8 +65,8 @@ pub(crate) const CONTENDERS: &[Registered] = &[
 pub(crate) const HEARTBEAT: Registered =
     Registered::alone("paxos-core (full mesh)", Side::Ours, |load| {
         match load.members {
-            3 => Box::new(Heartbeats(Group::<16, 3, 2048>::new(load))),
-            _ => Box::new(Heartbeats(Group::<16, 5, 2048>::new(load))),
+            3 => Box::new(Heartbeats(Group::<[u8; 16], 3, 2048>::new(load))),
+            _ => Box::new(Heartbeats(Group::<[u8; 16], 5, 2048>::new(load))),
         }
     });
 
@@ -66,8 +79,27 @@ pub(crate) const ELECTION: Registered =
         }
     });
 
-struct Node<const BYTES: usize, const N: usize, const W: usize> {
-    multi: Box<Multi<[u8; BYTES], Majority, Majority, N, W>>,
+type Command = HeapBytes<Box<[u8]>, 4096>;
+
+/// A type of the log's values.
+trait Payload: Canonical + Clone + Eq + AsRef<[u8]> + 'static {
+    fn copied_from(bytes: &[u8]) -> Self;
+}
+
+impl<const BYTES: usize> Payload for [u8; BYTES] {
+    fn copied_from(bytes: &[u8]) -> Self {
+        bytes.try_into().expect("a payload of this length")
+    }
+}
+
+impl Payload for Command {
+    fn copied_from(bytes: &[u8]) -> Self {
+        Self::new(bytes).expect("at most 4 KiB")
+    }
+}
+
+struct Node<V: Payload, const N: usize, const W: usize> {
+    multi: Multi<V, Majority, Majority, N, W, Vec<SlotVote<V>>>,
     now: Instant,
     applied: Applied,
     /// Room for the longest record.
@@ -78,21 +110,16 @@ struct Node<const BYTES: usize, const N: usize, const W: usize> {
     style: CommitStyle,
 }
 
-impl<const BYTES: usize, const N: usize, const W: usize> Node<BYTES, N, W> {
+impl<V: Payload, const N: usize, const W: usize> Node<V, N, W> {
     fn new(at: usize) -> Self {
-        let build = move || {
-            let (config, now) = (config(at, N), Instant::ZERO);
-            let blank = Recovered::blank();
-            Multi::restore(config, blank, Slot::ZERO, 0, at as u64 + 1, now).map(Box::new)
-        };
-        // On its way into the box it stands on the stack, more than once: up to 8 MiB each time.
-        let builder = std::thread::Builder::new().stack_size(128 << 20);
-        let built = builder.spawn(build).expect("a thread").join();
+        let blank = Recovered::blank_in(vec![SlotVote::EMPTY; W]).expect("W slots");
+        let seed = at as u64 + 1;
+        let restored = Multi::restore(config(at, N), blank, Slot::ZERO, 0, seed, Instant::ZERO);
         Self {
-            multi: built.expect("memory").expect("a sound configuration"),
+            multi: restored.expect("a sound configuration"),
             now: Instant::ZERO,
             applied: Applied::default(),
-            record: vec![0; Recovered::<[u8; BYTES], W>::RECORD_BYTES_MAX],
+            record: vec![0; Recovered::<V, W>::RECORD_BYTES_MAX],
             next: Slot::ZERO,
             base: Slot::ZERO,
             style: CommitStyle::Explicit,
@@ -120,7 +147,7 @@ impl<const BYTES: usize, const N: usize, const W: usize> Node<BYTES, N, W> {
     }
 }
 
-impl<const BYTES: usize, const N: usize, const W: usize> carrier::Node for Node<BYTES, N, W> {
+impl<V: Payload, const N: usize, const W: usize> carrier::Node for Node<V, N, W> {
     fn begin_turn(&mut self) -> bool {
         self.persist();
         self.style == CommitStyle::Explicit
@@ -137,7 +164,7 @@ impl<const BYTES: usize, const N: usize, const W: usize> carrier::Node for Node<
         while let Some(chosen) = self.multi.poll_chosen() {
             self.next = chosen.slot.plus(1);
             if let Entry::Command(payload) = chosen.entry {
-                self.applied.apply(payload);
+                self.applied.apply(payload.as_ref());
             }
         }
     }
@@ -148,18 +175,18 @@ impl<const BYTES: usize, const N: usize, const W: usize> carrier::Node for Node<
     }
 }
 
-struct Group<const BYTES: usize, const N: usize, const W: usize> {
-    cluster: Cluster<Node<BYTES, N, W>>,
+struct Group<V: Payload, const N: usize, const W: usize> {
+    cluster: Cluster<Node<V, N, W>>,
     load: Load,
     source: Source,
 }
 
-impl<const BYTES: usize, const N: usize, const W: usize> Group<BYTES, N, W> {
+impl<V: Payload, const N: usize, const W: usize> Group<V, N, W> {
     /// A group that follows its first member.
     fn new(load: Load) -> Self {
-        assert_eq!((N, BYTES), (load.members, load.payload_bytes));
-        // The whole window, and some room for what is said besides.
-        let frame_bytes = load.window * (BYTES + 1) + (4 << 10);
+        assert_eq!(N, load.members);
+        // The whole window with tags and lengths, and some room for what is said besides.
+        let frame_bytes = load.window * (load.payload_bytes + 3) + (8 << 10);
         let mut group = Self {
             cluster: Cluster::new((0..N).map(Node::new).collect(), frame_bytes),
             load,
@@ -181,9 +208,9 @@ impl<const BYTES: usize, const N: usize, const W: usize> Group<BYTES, N, W> {
     fn commit(&mut self, at: usize) {
         let leader = &mut self.cluster.nodes[at].multi;
         for _ in 0..self.load.window {
-            let payload = self.source.next().first_chunk();
+            let payload = V::copied_from(self.source.next());
             // Not `expect`: with a refusal that gives 4 KiB back, it takes minutes to compile.
-            let proposed = leader.propose(*payload.expect("a payload of this length"));
+            let proposed = leader.propose(payload);
             assert!(proposed.is_ok(), "a leader with room");
         }
         self.cluster.settle(at);
@@ -199,20 +226,20 @@ impl<const BYTES: usize, const N: usize, const W: usize> Group<BYTES, N, W> {
     }
 }
 
-struct Replication<const BYTES: usize, const N: usize, const W: usize>(Group<BYTES, N, W>);
+struct Replication<V: Payload, const N: usize, const W: usize>(Group<V, N, W>);
 
-fn replication<const BYTES: usize, const N: usize, const W: usize>(
+fn replication<V: Payload, const N: usize, const W: usize>(
     load: Load,
     style: CommitStyle,
 ) -> Box<dyn Contender> {
-    let mut group = Group::<BYTES, N, W>::new(load);
+    let mut group = Group::<V, N, W>::new(load);
     for node in &mut group.cluster.nodes {
         node.style = style;
     }
     Box::new(Replication(group))
 }
 
-impl<const BYTES: usize, const N: usize, const W: usize> Contender for Replication<BYTES, N, W> {
+impl<V: Payload, const N: usize, const W: usize> Contender for Replication<V, N, W> {
     fn run(&mut self, batches: usize) {
         for _ in 0..batches {
             self.0.commit(0);
@@ -224,7 +251,7 @@ impl<const BYTES: usize, const N: usize, const W: usize> Contender for Replicati
     }
 }
 
-struct Heartbeats<const N: usize>(Group<16, N, 2048>);
+struct Heartbeats<const N: usize>(Group<[u8; 16], N, 2048>);
 
 impl<const N: usize> Contender for Heartbeats<N> {
     fn run(&mut self, batches: usize) {
@@ -246,7 +273,7 @@ impl<const N: usize> Contender for Heartbeats<N> {
 }
 
 struct Elections<const N: usize> {
-    group: Group<16, N, 2048>,
+    group: Group<[u8; 16], N, 2048>,
     leader: usize,
 }
 
