@@ -14,6 +14,7 @@ mod egalitarian;
 mod elect;
 mod entering;
 mod epochs;
+mod example;
 mod extremes;
 mod failover;
 mod group;
@@ -38,7 +39,7 @@ mod stable_leader;
 mod stalled;
 mod stored;
 mod synod;
-#[path = "../../examples/three_nodes.rs"]
+#[path = "../../examples/three_nodes/main.rs"]
 mod three_nodes;
 mod user_regressions;
 mod window_memory;
