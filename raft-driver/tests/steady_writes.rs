@@ -44,6 +44,50 @@ fn voter_catches_up_from_a_snapshot_while_writes_go_on() {
     assert!(lag(&world, leader, follower) < 30);
 }
 
+/// Writes until the node has saved a snapshot, which waits for a member that is down.
+fn fill_until_waiting(world: &mut World, leader: usize, place: usize) {
+    for _ in 0..500 {
+        write(world, leader, 1, 8);
+        if world.node(place).raft().unwrap().is_log_filled(55) {
+            return;
+        }
+    }
+    panic!("node {place} does not wait");
+}
+
+#[test]
+fn checkpoint_does_not_wait_for_a_member_that_is_down() {
+    let (mut world, leader, follower) = World::settled();
+    world.cut = vec![follower];
+    fill_until_waiting(&mut world, leader, leader);
+    world.with(leader, |node, _, _| assert!(node.checkpoint().unwrap()));
+    world.serve(leader);
+    let raft = world.node(leader).raft().unwrap();
+    assert_eq!(raft.base().index, raft.delivered());
+}
+
+#[test]
+fn node_that_waits_for_a_dead_member_still_takes_a_snapshot_from_others() {
+    let mut world = World::new(5, 5, 1);
+    world.settle();
+    world.run(100);
+    let leader = world.leader().unwrap();
+    let dead = (leader + 1) % 5;
+    // On Raft only a leader waits.
+    let waiting = by_protocol!(leader, (leader + 2) % 5);
+    world.nodes[dead] = None;
+    fill_until_waiting(&mut world, leader, waiting);
+
+    world.cut = vec![waiting];
+    world.run(1_500);
+    let leader = world.leader().unwrap();
+    write(&mut world, leader, 400, 2);
+    world.cut.clear();
+    world.run(1_500);
+    assert!(world.sent.iter().any(is_chunk));
+    assert_eq!(lag(&world, leader, waiting), 0);
+}
+
 raft_only! {
     #[test]
     fn leader_names_a_voter_that_cannot_catch_up() {
