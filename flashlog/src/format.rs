@@ -308,6 +308,7 @@ impl Layout {
 
     /// The most that a segment holds if it skips the `bad` pages. A segment that skips any always
     /// ends with a blank field.
+    #[inline(never)]
     pub(crate) fn usable_bytes(&self, bad: &BadPages) -> u32 {
         let pages = self.pages.saturating_sub(bad.count) / 2;
         let bytes = pages * (self.page_bytes - self.header_bytes());

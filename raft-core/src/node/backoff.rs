@@ -60,6 +60,7 @@ impl Node {
     }
 
     /// On a leader: a member that has answered no round since this time counts as silent.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn silence_cutoff(&self) -> Instant {
         self.now
             .saturating_sub(match self.sending.backoff.doublings {

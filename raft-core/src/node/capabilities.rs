@@ -69,6 +69,7 @@ impl Slot {
 
 impl Node {
     /// This node's capabilities.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn own_capabilities(&self) -> Capacity {
         // Half of the window, because up to half can be wasted where the ring buffer wraps.
         let half_window = u32::try_from(self.window.entry_bytes_max()).unwrap_or(u32::MAX);

@@ -82,6 +82,7 @@ impl Window {
     }
 
     /// Copies a configuration to `start`, and returns its length.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn store_configuration(
         &self,
         memory: &mut [u8],
