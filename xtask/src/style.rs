@@ -5,6 +5,7 @@
 
 mod advice;
 mod deprecated;
+mod extremes;
 mod foreign_source;
 mod length;
 mod no_panic;
@@ -71,6 +72,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let no_std = libraries.iter().filter(|library| library.is_no_std);
     let no_std: Vec<_> = no_std.map(|library| library.folder.as_str()).collect();
     findings.extend(no_panic::check(&files, &no_std));
+    findings.extend(extremes::check(&files, &CORE_CRATES));
     findings.extend(advice::check(&files));
     findings.extend(deprecated::check(&files));
     findings.extend(secrets::check(&files));
