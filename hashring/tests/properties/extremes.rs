@@ -147,14 +147,14 @@ fn shortened_walks_find_the_same_holders() {
 
 #[test]
 fn coinciding_points_do_not_mislead_a_shortened_walk() {
-    let ring = ring([(8_065, 8), (10_441, 8), (0, 8), (1, 8), (2, 8)].into_iter());
-    assert_eq!(
-        starts(&ring).count(),
-        ring.point_count(),
-        "two points coincide"
-    );
-    assert_holders::<3>(&ring);
-    assert_holders::<5>(&ring);
+    // The first two nodes have a point in common. The smaller one owns it, and is heavy so that a
+    // walk meets it again before the other.
+    for third in 0..4 {
+        let ring = ring([(8_065, 100), (10_441, 8), (third, 30)].into_iter());
+        assert_eq!(starts(&ring).count(), ring.point_count());
+        assert_holders::<2>(&ring);
+        assert_holders::<3>(&ring);
+    }
 }
 
 #[test]
