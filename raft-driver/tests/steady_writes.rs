@@ -4,7 +4,7 @@
 use raft_driver::protocol::Protocol as _;
 
 use crate::snapshots::is_chunk;
-use crate::world::{World, name};
+use crate::world::{RECORDS_MAX, World, name};
 
 /// Executes commands with a pause after each, and checks that all but the latest are done.
 fn write(world: &mut World, leader: usize, commands: usize, pause_ms: u64) {
@@ -30,6 +30,26 @@ fn lost_frames_cost_no_snapshot() {
     assert!(world.node(leader).raft().unwrap().base().index.value() > 700);
     assert_eq!(world.sent.iter().filter(|frame| is_chunk(frame)).count(), 0);
     assert!(lag(&world, leader, follower) < 30);
+}
+
+#[test]
+fn lost_frames_cost_no_snapshot_when_the_disk_asks_for_compaction() {
+    RECORDS_MAX.set(40);
+    lost_frames_cost_no_snapshot();
+}
+
+#[test]
+fn disk_that_asks_for_compaction_waits_only_briefly_for_a_dead_member() {
+    let (mut world, leader, follower) = World::settled();
+    let base = |world: &World| world.node(leader).raft().unwrap().base().index;
+    let before = base(&world);
+    world.cut = vec![follower];
+    write(&mut world, leader, 2, 8);
+    RECORDS_MAX.set(2);
+    write(&mut world, leader, 60, 8);
+    assert_eq!(base(&world), before);
+    write(&mut world, leader, 10, 8);
+    assert!(base(&world) > before);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 #[allow(unused_imports, reason = "Raft has these methods itself")]
 use raft_driver::protocol::Protocol as _;
 use raft_driver::{
-    Change, Config, ConfigBuilder, Duration, Entry, Flash, Instant, Node, NodeId, Origin, Outcome,
-    Output, Place, Sink, Source, State,
+    Change, Config, ConfigBuilder, Disk, Duration, Entry, EntryId, Flash, Instant, Node, NodeId,
+    Origin, Outcome, Output, Part, Place, Sink, Snapshot, Source, State, Stored,
 };
 
 /// The applied commands, in order. The answer to a command is its position.
@@ -20,6 +20,8 @@ thread_local! {
     pub(crate) static LOADS: Cell<u32> = const { Cell::new(0) };
     /// Lists behave like an older program that does not know the format.
     pub(crate) static REFUSES_SNAPSHOTS: Cell<bool> = const { Cell::new(false) };
+    /// Disks ask for a snapshot after this many records, as `Files` does when its journal is long.
+    pub(crate) static RECORDS_MAX: Cell<u32> = const { Cell::new(u32::MAX) };
 }
 
 impl State for List {
@@ -60,13 +62,52 @@ pub(crate) type Medium = simulator::contract::Flash<4, 4096>;
 const SNAPSHOT_BYTES: usize = 16_384;
 pub(crate) type Machine = Node<
     List,
-    Flash<Medium, Vec<u8>, SNAPSHOT_BYTES>,
+    CountingDisk<Flash<Medium, Vec<u8>, SNAPSHOT_BYTES>>,
     Client,
     Vec<u8>,
     [Place<Client>; 32],
     5,
     256,
 >;
+
+/// Counts the records since the last full one, for `RECORDS_MAX`.
+pub(crate) struct CountingDisk<D> {
+    disk: D,
+    records: u32,
+}
+
+impl<D: Disk<List>> Disk<List> for CountingDisk<D> {
+    type Error = D::Error;
+
+    fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), D::Error> {
+        self.disk.open(each)
+    }
+
+    fn append(&mut self, record: &[&[u8]], rewrite: Option<&Snapshot>) -> Result<Stored, D::Error> {
+        self.records = rewrite.map_or(self.records + 1, |_| 0);
+        self.disk.append(record, rewrite)
+    }
+
+    fn save(&mut self, state: &List, last: EntryId) -> Result<Stored<Snapshot>, D::Error> {
+        self.disk.save(state, last)
+    }
+
+    fn keep(&mut self, part: &Part<'_>) -> Result<Stored, D::Error> {
+        self.disk.keep(part)
+    }
+
+    fn read(&mut self, of: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, D::Error> {
+        self.disk.read(of, offset, into)
+    }
+
+    fn has_room(&mut self, record_bytes: usize) -> bool {
+        self.disk.has_room(record_bytes)
+    }
+
+    fn wants_snapshot(&self) -> bool {
+        self.records >= RECORDS_MAX.get()
+    }
+}
 
 /// The network's faults. A rate of N affects one frame in N.
 #[derive(Clone, Copy)]
@@ -214,7 +255,10 @@ impl World {
             .quiet_after
             .into_iter()
             .fold(settings, ConfigBuilder::quiet_after);
-        let disk = disk(&self.flashes[place]);
+        let disk = CountingDisk {
+            disk: disk(&self.flashes[place]),
+            records: 0,
+        };
         let memory = (vec![0; self.window_bytes], <[Place<Client>; 32]>::default());
         let origin = Origin::Seeds(&self.seeds);
         let node = Node::start(settings, origin, disk, memory, self.noise, self.now);
