@@ -30,6 +30,7 @@ impl Replica {
     fn add(&mut self, item: &'static str) -> Result<(), Box<dyn Error>> {
         // A read returns all siblings, and a context that says which writes they include.
         let context = self.carts.context().clone();
+        // A union is right only because items are never removed. Removals need tombstones.
         let mut cart: Cart = self.carts.values().flatten().copied().collect();
         cart.insert(item);
 

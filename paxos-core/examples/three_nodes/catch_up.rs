@@ -9,7 +9,8 @@
 //! has, so the entries after that snapshot are still there at the end.
 //!
 //! One packet is in flight at a time, so `PACKET_BYTES` per round trip must be at least twice the
-//! rate of writes. For more, raise that size and use a stream transport.
+//! rate of writes, and each lost packet costs up to a tick more. If that is too slow, raise the
+//! size and use a stream transport.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

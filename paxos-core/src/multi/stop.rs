@@ -62,6 +62,7 @@ where
     /// # Errors
     ///
     /// [`EnterError::Entered`] if this member is already in `epoch` or a later one. Keep this node.
+    /// An error drops `blank`, so check the epoch first if its memory is a static.
     pub fn enter_in(
         &self,
         epoch: Epoch,
