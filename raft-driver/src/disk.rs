@@ -148,6 +148,17 @@ pub trait Disk<S> {
         false
     }
 
+    /// Whether the node may go on appending before a record names the snapshot that it has saved.
+    /// The node then keeps the entries that other members lack, so that a lost frame does not cost
+    /// them a snapshot.
+    ///
+    /// Return `true` while there is space, if the saved snapshot survives those records. They can
+    /// include full records that still name the older snapshot. A disk that wraps another one
+    /// passes the call on.
+    fn can_defer_compaction(&self) -> bool {
+        false
+    }
+
     /// Whether an error of [`read`](Disk::read) means that only the snapshot is damaged, so that a
     /// node may fetch it again from its peers. A disk that wraps another one passes the call on.
     fn is_damage(&self, _error: &Self::Error) -> bool {

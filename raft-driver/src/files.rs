@@ -394,6 +394,14 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
             || shared.is_short_of_space.load(Ordering::SeqCst)
     }
 
+    fn can_defer_compaction(&self) -> bool {
+        let shared = self.lazy.shared();
+        // The journal may outgrow the size at which a snapshot is due by a quarter.
+        let due_bytes = self.journal_bytes_max();
+        shared.journal_bytes.load(Ordering::SeqCst) <= due_bytes.saturating_add(due_bytes / 4)
+            && !shared.is_short_of_space.load(Ordering::SeqCst)
+    }
+
     fn is_damage(&self, error: &Self::Error) -> bool {
         error.kind() == io::ErrorKind::InvalidData
     }

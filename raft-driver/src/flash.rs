@@ -196,6 +196,10 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         Ok(chunk.map(|chunk| into.copy_from_slice(chunk)).is_some())
     }
 
+    fn can_defer_compaction(&self) -> bool {
+        true
+    }
+
     fn has_room(&mut self, record_bytes: usize) -> bool {
         // The overhead is the tag plus the most that the journal adds to a record. It counts twice,
         // because the snapshot is a record too.

@@ -283,6 +283,10 @@ where
         }
     }
 
+    fn can_defer_compaction(&self) -> bool {
+        self.disk.can_defer_compaction()
+    }
+
     fn wants_snapshot(&self) -> bool {
         self.disk.wants_snapshot()
     }

@@ -63,6 +63,10 @@ impl<D: Disk<Applied>> Disk<Applied> for Slow<D> {
         self.disk.keep(&Part { of, offset, bytes })
     }
 
+    fn can_defer_compaction(&self) -> bool {
+        self.disk.can_defer_compaction()
+    }
+
     fn wants_snapshot(&self) -> bool {
         self.disk.wants_snapshot()
     }

@@ -291,6 +291,29 @@ fn on_a_full_disk_the_node_compacts_into_its_reserve() {
 }
 
 #[test]
+fn a_long_journal_lets_compaction_wait_a_little_and_a_full_disk_not_at_all() {
+    let append_until = |disk: &mut dyn Disk<List, Error = _>,
+                        is_over: fn(&dyn Disk<List, Error = _>) -> bool| {
+        (0..100).any(|_| {
+            let _ = disk.append(&[&[7; 3_000]], None).unwrap();
+            is_over(disk)
+        })
+    };
+
+    let (_, mut disk) = opened();
+    assert!(append_until(&mut disk, |disk| disk.wants_snapshot()));
+    assert!(Disk::<List>::can_defer_compaction(&disk));
+    assert!(append_until(&mut disk, |disk| !disk.can_defer_compaction()));
+
+    let directory = SimulatedDirectory::new();
+    let mut disk = Files::with_options(directory.clone(), Options::new());
+    records(&mut disk).unwrap();
+    directory.set_capacity(Some(bytes(&directory)));
+    assert!(append_until(&mut disk, |disk| disk.wants_snapshot()));
+    assert!(!Disk::<List>::can_defer_compaction(&disk));
+}
+
+#[test]
 fn without_any_space_the_error_says_what_to_do_and_the_disk_opens_again() {
     let (directory, mut disk) = opened();
     directory.set_capacity(Some(0));

@@ -39,17 +39,13 @@ fn lost_frames_cost_no_snapshot_when_the_disk_asks_for_compaction() {
 }
 
 #[test]
-fn disk_that_asks_for_compaction_waits_only_briefly_for_a_dead_member() {
+fn disk_can_end_the_wait_for_a_dead_member() {
     let (mut world, leader, follower) = World::settled();
-    let base = |world: &World| world.node(leader).raft().unwrap().base().index;
-    let before = base(&world);
     world.cut = vec![follower];
-    write(&mut world, leader, 2, 8);
-    RECORDS_MAX.set(2);
-    write(&mut world, leader, 60, 8);
-    assert_eq!(base(&world), before);
-    write(&mut world, leader, 10, 8);
-    assert!(base(&world) > before);
+    fill_until_waiting(&mut world, leader, leader);
+    RECORDS_MAX.set(10);
+    world.serve(leader);
+    assert!(!world.node(leader).raft().unwrap().is_log_filled(50));
 }
 
 #[test]

@@ -21,6 +21,7 @@ thread_local! {
     /// Lists behave like an older program that does not know the format.
     pub(crate) static REFUSES_SNAPSHOTS: Cell<bool> = const { Cell::new(false) };
     /// Disks ask for a snapshot after this many records, as `Files` does when its journal is long.
+    /// After twice as many, they no longer let compaction wait.
     pub(crate) static RECORDS_MAX: Cell<u32> = const { Cell::new(u32::MAX) };
 }
 
@@ -102,6 +103,10 @@ impl<D: Disk<List>> Disk<List> for CountingDisk<D> {
 
     fn has_room(&mut self, record_bytes: usize) -> bool {
         self.disk.has_room(record_bytes)
+    }
+
+    fn can_defer_compaction(&self) -> bool {
+        self.disk.can_defer_compaction() && self.records / 2 < RECORDS_MAX.get()
     }
 
     fn wants_snapshot(&self) -> bool {

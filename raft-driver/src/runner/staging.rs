@@ -303,6 +303,10 @@ impl<'a, S: StateMachine> Disk<StateRef<'a, S>> for Staging<'a, S> {
         Ok(Stored::Done(descriptor))
     }
 
+    fn can_defer_compaction(&self) -> bool {
+        true
+    }
+
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, ()> {
         self.fresh_descriptor = None;
         let offset = usize::try_from(part.offset).unwrap_or(usize::MAX);

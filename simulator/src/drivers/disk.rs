@@ -95,6 +95,10 @@ impl<S: State> Disk<S> for Slow {
         Ok(Stored::Later)
     }
 
+    fn can_defer_compaction(&self) -> bool {
+        true
+    }
+
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, Self::Error> {
         self.incoming.truncate(part.offset as usize);
         self.incoming.extend_from_slice(part.bytes);
