@@ -3,7 +3,7 @@
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::error::TransferError;
-use raft_core::{Change, Event, Role};
+use raft_core::{Change, Event, Identity, Incarnation, Role};
 
 use crate::support::past::{Past, identity, voters};
 use crate::support::solo::{Msg, Solo, ack, append};
@@ -176,6 +176,27 @@ fn removed_member_is_told_once_by_the_leader_that_commits() {
         .collect();
     assert_eq!(named, [1, 2, 3]);
     assert_eq!(voters(&named).len(), 3);
+}
+
+/// A node with a wiped disk is removed and added again. If the notice for its old incarnation were
+/// still sent, the new one would take it for its own.
+#[test]
+fn new_incarnation_gets_no_removal_notice_of_the_old_one() {
+    let mut solo = Past::new(1).voters(&[1, 2, 3]).log(&[1]).establish();
+    let (term, node) = (solo.term(), NodeId::new(3));
+    let reborn = Identity::new(node, Incarnation::new(33));
+    // Nothing is sent between the two changes.
+    for change in [Change::Remove(node), Change::AddLearner(reborn)] {
+        solo.raft.reconfigure(&[change]).unwrap();
+        while solo.commit() < solo.last().0 {
+            solo.drain();
+            solo.hear(2, term, &ack(solo.last().0, 1));
+        }
+    }
+    assert!(solo.raft.members().any(|seat| seat.identity == reborn));
+    let sent = solo.drain().to(3);
+    let is_notice = |msg: &Msg| matches!(msg, Msg::Removed { .. });
+    assert!(!sent.iter().any(is_notice), "{sent:?}");
 }
 
 // ----- transfer targets -----

@@ -31,7 +31,6 @@ use crate::configuration::{Change, Encoded, Seat, Standing, configuration_bytes_
 use crate::entry::{ENTRY_HEADER_BYTES, EntryKind};
 use crate::error::{Fault, ReconfigureError};
 use crate::event::Event;
-use crate::slices::move_to_end;
 use crate::slot::{Progress, Replies, Slot, find_identity};
 use crate::types::{EntryId, LogIndex};
 use crate::wire::APPEND_HEADER_BYTES;
@@ -142,22 +141,19 @@ impl Node {
                 continue;
             }
             let Seat { identity, standing } = seat;
-            // Keep any replies that were queued for this node before it became a member.
-            let is_same_node = |non_member: &NonMember| non_member.identity == identity;
-            let non_member = self
-                .non_members
-                .iter()
-                .position(is_same_node)
-                .and_then(|position| {
-                    move_to_end(&mut self.non_members, position);
-                    self.non_members.pop()
-                });
+            // Keep any replies that were queued for this node before it became a member. Drop those
+            // for its other incarnations: it would take their removal notice for its own.
+            let mut replies = Replies::default();
+            self.non_members.retain(|non_member| {
+                if non_member.identity == identity {
+                    replies = non_member.replies;
+                }
+                non_member.identity.node != identity.node
+            });
             let slot = Slot {
                 identity,
                 standing,
-                replies: non_member
-                    .map(|non_member| non_member.replies)
-                    .unwrap_or_default(),
+                replies,
                 progress: initial_progress,
                 capacity,
                 overtaken: Hint(0),
