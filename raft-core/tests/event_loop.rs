@@ -104,6 +104,17 @@ fn is_first_chunk(frame: &[u8]) -> bool {
 }
 
 #[test]
+fn restart_refuses_to_bootstrap() {
+    let mut group = Group::new(1);
+    group.cluster.crash(ONE);
+    let again = cluster::Cluster::bootstrap(ONE, group.disks[&ONE].clone(), 2);
+    let error = again.err().unwrap().to_string();
+    assert!(error.contains("start with Join("), "{error}");
+    group.start(ONE);
+    group.cluster.verify().unwrap();
+}
+
+#[test]
 fn lost_frame_costs_a_distant_voter_no_snapshot() {
     let mut group = Group::new(1);
     group.delays.insert(THREE, 10);
@@ -133,6 +144,7 @@ fn stranded_voter_is_reported_and_catches_up_in_a_pause() {
     assert_eq!(group.stranded(), None, "the first transfer proves nothing");
     group.run_without_refusals(250);
     assert_eq!(group.stranded(), Some(THREE));
+    assert_eq!(group.cluster.alarms.first(), Some(&THREE));
 
     for _ in 0..600 {
         group.cluster.commands_per_step = u32::from(group.stranded().is_none());

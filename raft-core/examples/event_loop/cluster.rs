@@ -53,6 +53,8 @@ pub(crate) struct Cluster<D: Directory> {
     pub(crate) commands_per_step: u32,
     /// The numbers of the commands that were reported as applied.
     pub(crate) acknowledged: Vec<u64>,
+    /// The members that a leader has reported as unable to catch up.
+    pub(crate) alarms: Vec<NodeId>,
     /// The numbers of the commands that wait for an outcome.
     waiting: HashMap<(NodeId, EntryId), u64>,
     next_number: u64,
@@ -75,6 +77,7 @@ impl<D: Directory> Cluster<D> {
             loss_percent: 0,
             commands_per_step: 5,
             acknowledged: Vec::new(),
+            alarms: Vec::new(),
             waiting: HashMap::new(),
             next_number: 0,
             woken: BTreeSet::from([id]),
@@ -134,6 +137,7 @@ impl<D: Directory> Cluster<D> {
                 Output::Applied(entry) => {
                     self.acknowledged.extend(self.waiting.remove(&(id, entry)));
                 }
+                Output::Stranded(member) => self.alarms.push(member),
                 Output::Unknown(entry) => {
                     self.waiting.remove(&(id, entry));
                 }

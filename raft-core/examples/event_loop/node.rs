@@ -36,12 +36,14 @@ pub(crate) trait StateMachine: Default {
     fn restore(snapshot: &[u8]) -> Result<Self>;
 }
 
-/// What a node does if its storage is empty.
-#[derive(Clone, Copy, Debug)]
+/// How a node gets its group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Origin {
-    /// Creates a group. Use it for one start of one node, or a lost disk creates a second group.
+    /// Creates a group, at the first start of the first node. A restart refuses it: left in the
+    /// settings, it would create a second group after the loss of that node's disk.
     Bootstrap,
-    /// Waits until the leader of this group calls [`Node::add_voter`] for it.
+    /// For every other start. A node with empty storage waits until the leader of this group calls
+    /// [`Node::add_voter`] for it.
     Join(GroupId),
 }
 
@@ -55,6 +57,8 @@ pub(crate) enum Output<'a> {
     /// This node has lost the leadership, and the proposal may or may not take effect. Retry it only
     /// if it is idempotent, or use `raft_core::session`.
     Unknown(EntryId),
+    /// Raise an alarm: at this rate of writes, the window is too small for this member to catch up.
+    Stranded(NodeId),
 }
 
 pub(crate) struct Node<S, D: Directory> {
@@ -73,7 +77,7 @@ pub(crate) struct Node<S, D: Directory> {
 }
 
 impl<S: StateMachine, D: Directory> Node<S, D> {
-    /// Starts or restarts a node. Take a new `seed` each time, such as `node_io::random()`.
+    /// Starts or restarts a node. Take a new `seed` each time, such as `node_io::random()?`.
     pub(crate) fn start(
         id: NodeId,
         origin: Origin,
@@ -98,7 +102,12 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
                 recovered.replay(record)?;
             }
             // The state starts empty, so the snapshot and all later commands are delivered again.
-            Raft::restore(config, recovered, LogIndex::ZERO, seed, now)?
+            let raft = Raft::restore(config, recovered, LogIndex::ZERO, seed, now)?;
+            let expected = Origin::Join(raft.group());
+            if origin != expected {
+                return Err(format!("this storage has a group: start with {expected:?}").into());
+            }
+            raft
         };
 
         let mut node = Self {
@@ -171,6 +180,9 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
             if !self.compact()? {
                 return Ok(());
             }
+            if let Some(member) = self.raft.stranded_member() {
+                output(Output::Stranded(member));
+            }
         }
     }
 
@@ -237,7 +249,8 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
     }
 
     /// Takes the next step to make a node a voter. Call it at the current leader until it returns
-    /// `true`. An error says why the step is not possible now.
+    /// `true`. An error says why the step is not possible now. `AlreadyMember` means that the node
+    /// has lost its storage, so `remove` it first.
     pub(crate) fn add_voter(&mut self, now: Instant, node: Identity) -> Result<bool, ChangeError> {
         let member = self.raft.members().find(|member| member.identity == node);
         let change = match member.map(|member| member.standing) {
