@@ -20,8 +20,7 @@ fn lag(world: &World, leader: usize, follower: usize) -> usize {
     world.node(leader).state().0.len() - world.node(follower).state().0.len()
 }
 
-#[test]
-fn lost_frames_cost_no_snapshot() {
+fn assert_retransmissions_suffice() {
     let (mut world, leader, follower) = World::settled();
     // The follower misses 20 ms in every 70.
     world.is_lost =
@@ -33,9 +32,14 @@ fn lost_frames_cost_no_snapshot() {
 }
 
 #[test]
+fn lost_frames_cost_no_snapshot() {
+    assert_retransmissions_suffice();
+}
+
+#[test]
 fn lost_frames_cost_no_snapshot_when_the_disk_asks_for_compaction() {
     RECORDS_MAX.set(40);
-    lost_frames_cost_no_snapshot();
+    assert_retransmissions_suffice();
 }
 
 #[test]
