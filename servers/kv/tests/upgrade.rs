@@ -330,6 +330,15 @@ fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
 fn replace_in_order(protocol: &str, order: &[usize]) {
     let mut nodes = released_trio(protocol);
     let version = version_read_by(&nodes[0]).min(Writer::VERSION_MAX);
+    // From release 5 on, a node tells its release, and a new group raises its version by itself.
+    let group_version = if field(&nodes[0], "release").is_some() {
+        wait_until("the version of a new group", || {
+            field(&nodes[0], "version").as_deref() == Some("7")
+        });
+        7
+    } else {
+        version
+    };
     let writer = Writer::start(&nodes, version);
     writer.go_on();
     // The way back is open until the last node has run this release.
@@ -357,7 +366,7 @@ fn replace_in_order(protocol: &str, order: &[usize]) {
     }
     let count = writer.end(&nodes);
     for node in &nodes {
-        assert_eq!(field(node, "version"), Some(version.to_string()));
+        assert_eq!(field(node, "version"), Some(group_version.to_string()));
     }
     for log in nodes.iter().map(Node::log) {
         assert!(!log.contains("damaged"), "{log}");
