@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::background::{Background, Job, Zeroing, is_unlinked};
+use crate::{descriptors, private};
 
 /// A file of at most this length is freed at once, because another thread would save no time.
 const SMALL_FILE_BYTES_MAX: u64 = 1 << 20;
@@ -66,6 +67,11 @@ pub trait Directory {
 /// A locked folder starts one thread when it first has background work, and its last clone joins
 /// that thread. A write that finds the disk full ends that work, and is tried again.
 ///
+/// While the process has no free file descriptor, a locked folder warns and waits for one.
+///
+/// On Unix, only the owner may read a new directory and its files. New files get the mode of the
+/// file `lock`, less the umask, so a directory that others could read stays readable to them.
+///
 /// On Unix, [`remove_gradually`](Directory::remove_gradually) shortens a large file in steps. A
 /// file with another hard link stays whole, and so does one from [`open_file`](Self::open_file)
 /// until it is closed. Another program that still reads the file needs a shared `flock` on it.
@@ -78,6 +84,8 @@ pub struct Folder {
     lock: Option<Arc<Lock>>,
     /// Whether only the owner may access the files that are written.
     is_private: bool,
+    /// Opens a file for writing, and gives a new one its mode.
+    options: fs::OpenOptions,
 }
 
 /// A file that is kept open between calls.
@@ -115,11 +123,9 @@ impl Folder {
     /// Any I/O error, or [`ErrorKind::ResourceBusy`] if another process holds the lock.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
-        create(&path, sync_names)?;
+        create(&path, |parent| Self::unlocked(parent).sync_names())?;
 
-        let mut options = File::options();
-        let options = options.create(true).truncate(false).write(true);
-        let lock = options.open(path.join("lock"))?;
+        let lock = private::options().create(true).open(path.join("lock"))?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => {
                 let why = format!(
@@ -132,6 +138,8 @@ impl Folder {
             TryLockError::Error(error) => error,
         })?;
         Ok(Folder {
+            #[cfg(unix)]
+            options: options_like(&lock)?,
             lock: Some(Arc::new(Lock {
                 file: lock,
                 background: Background::default(),
@@ -153,11 +161,12 @@ impl Folder {
             files: BTreeMap::new(),
             lock: None,
             is_private: false,
+            options: private::options(),
         }
     }
 
     /// Restricts the files that this folder and its later clones write to their owner, for secrets.
-    /// On Unix their mode is 0600 from the first byte; elsewhere this changes nothing.
+    /// On Unix their mode is 0600 from the first byte, even where others may read the directory.
     #[must_use]
     pub fn private(mut self) -> Self {
         self.is_private = true;
@@ -175,7 +184,7 @@ impl Folder {
     ///
     /// It is missing, or cannot be opened or locked.
     pub fn open_file(&self, name: &str) -> Result<File> {
-        let file = File::open(self.path.join(name))?;
+        let file = self.with_descriptor(|| File::open(self.path.join(name)))?;
         let locked = file.try_lock_shared();
         // It may have been removed and shortened before it was locked.
         if is_unlinked(&file)? {
@@ -183,6 +192,15 @@ impl Folder {
         }
         locked?;
         Ok(file)
+    }
+
+    /// Calls `open`. A node cannot go on without its own directory, so that one waits for a free
+    /// descriptor. A backup or background work can fail instead.
+    fn with_descriptor<T>(&self, mut open: impl FnMut() -> Result<T>) -> Result<T> {
+        match self.lock {
+            Some(_) => descriptors::wait(open),
+            None => open(),
+        }
     }
 
     /// Passes a job to the background thread. An unlocked folder has none, and drops the job.
@@ -214,13 +232,15 @@ impl Folder {
         if !self.files.contains_key(name) {
             // An open file would keep its space after a clone has removed it.
             self.files.retain(|_, open| !open.is_synced);
-            let mut options = File::options();
-            let options = options.read(true).write(true).create(true).truncate(false);
-            let file = if self.is_private {
-                open_private(options, &self.path.join(name))?
-            } else {
-                options.open(self.path.join(name))?
-            };
+            let mut options = self.options.clone();
+            options.read(true).create(true).truncate(false);
+            let file = self.with_descriptor(|| {
+                if self.is_private {
+                    open_private(&mut options, &self.path.join(name))
+                } else {
+                    options.open(self.path.join(name))
+                }
+            })?;
             let is_synced = false;
             self.files.insert(name.to_owned(), Open { file, is_synced });
         }
@@ -236,6 +256,7 @@ impl Clone for Folder {
             files: BTreeMap::new(),
             lock: self.lock.clone(),
             is_private: self.is_private,
+            options: self.options.clone(),
         }
     }
 }
@@ -245,18 +266,21 @@ impl Clone for Folder {
 fn create(path: &Path, mut sync: impl FnMut(&Path) -> Result<()>) -> Result<()> {
     let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
     let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
-    fs::create_dir_all(path)?;
+    // The ancestors get the usual mode, because other users may keep directories there.
+    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    // The second call accepts an existing directory, and otherwise repeats the error.
+    private::create_dir(path).or_else(|_| fs::create_dir_all(path))?;
     let mut parents = missing.into_iter().filter_map(Path::parent);
     parents.try_for_each(&mut sync)
 }
 
-/// Syncs the directory at `path`, so that its entries are durable. Only Unix supports this.
-fn sync_names(path: &Path) -> Result<()> {
-    if cfg!(unix) {
-        let is_current = path.as_os_str().is_empty();
-        File::open(if is_current { Path::new(".") } else { path })?.sync_all()?;
-    }
-    Ok(())
+/// Options for writing, with which a new file gets the mode of `model`.
+#[cfg(unix)]
+fn options_like(model: &File) -> Result<fs::OpenOptions> {
+    use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+    let mut options = private::options();
+    options.mode(0o600 | (model.metadata()?.mode() & 0o066));
+    Ok(options)
 }
 
 /// Opens a file with the mode 0600.
@@ -294,7 +318,9 @@ impl Directory for Folder {
     fn names(&mut self) -> Result<Vec<String>> {
         let name =
             |entry: Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
-        fs::read_dir(&self.path)?.map(name).collect()
+        self.with_descriptor(|| fs::read_dir(&self.path))?
+            .map(name)
+            .collect()
     }
 
     fn len(&mut self, name: &str) -> Result<Option<u64>> {
@@ -306,7 +332,7 @@ impl Directory for Folder {
     }
 
     fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> Result<()> {
-        let mut file = File::open(self.path.join(name))?;
+        let mut file = self.with_descriptor(|| File::open(self.path.join(name)))?;
         file.seek(SeekFrom::Start(offset))?;
         file.read_exact(into).or_else(|error| {
             if is_unlinked(&file)? {
@@ -353,7 +379,12 @@ impl Directory for Folder {
     }
 
     fn sync_names(&mut self) -> Result<()> {
-        sync_names(&self.path)
+        if cfg!(unix) {
+            // Only the `open` is repeated. After a failed sync, another one could succeed falsely.
+            self.with_descriptor(|| File::open(&self.path))?
+                .sync_all()?;
+        }
+        Ok(())
     }
 
     fn remove_gradually(&mut self, name: &str) -> Result<()> {

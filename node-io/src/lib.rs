@@ -11,6 +11,8 @@
 //! | large files with checksums, as streams | [`snapshot`] |
 //! | small files that are replaced atomically | [`file`](mod@file) |
 //! | connections that refuse foreign, duplicate, rolled-back and replaced nodes | [`peer`] |
+//! | TCP sockets with keepalive, and names that outlast their name server | [`net`] |
+//! | other files and directories that only their owner may read | [`private`] |
 //! | whether a group can commit, and whether a node may be stopped | [`health`] |
 //! | an operator's passwords and certificates, as editors save them | [`text`] |
 //!
@@ -22,13 +24,16 @@
 
 mod background;
 mod complaints;
+mod descriptors;
 mod directory;
 mod error;
 pub mod file;
 pub mod health;
 mod identity;
 pub mod journal;
+pub mod net;
 pub mod peer;
+pub mod private;
 pub mod snapshot;
 #[cfg(feature = "testing")]
 pub mod testing;

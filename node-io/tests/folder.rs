@@ -151,3 +151,32 @@ fn a_journal_on_real_files_rolls_recycles_and_restarts() {
     }
     assert!(!root.path().join("segment-0000000001").exists());
 }
+
+#[test]
+#[cfg(unix)]
+fn new_directories_are_private_and_existing_ones_keep_their_modes() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let root = tempfile::tempdir().unwrap();
+    let path = |name| root.path().join(name);
+    let mode = |name| fs::metadata(path(name)).unwrap().permissions().mode() & 0o777;
+    fs::create_dir(path("empty")).unwrap();
+    fs::create_dir(path("old")).unwrap();
+    fs::write(path("old/lock"), "").unwrap();
+    let before = ["old", "old/lock"].map(mode);
+
+    for name in ["new", "empty", "old"] {
+        Folder::open(path(name))
+            .unwrap()
+            .write("data", 0, b"1")
+            .unwrap();
+    }
+    Folder::unlocked(path("old"))
+        .write("backup", 0, b"1")
+        .unwrap();
+    assert_eq!(mode("new"), 0o700);
+    assert_eq!(
+        ["new/data", "empty/data", "old/backup"].map(mode),
+        [0o600; 3]
+    );
+    assert_eq!(["old", "old/data"].map(mode), before);
+}

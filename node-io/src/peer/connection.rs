@@ -86,6 +86,8 @@ pub struct Connection {
     peer: Option<Greeting>,
     /// A probe ends after the acceptor's greeting, and its failures do not count as refusals.
     is_probe: bool,
+    /// The dialer has taken the address from memory, because the name server gave no answer.
+    pub(super) is_remembered: bool,
     /// Whether a frame or a ping has arrived since the handshake and the last tick. The first frame
     /// after a tick counts as a ping, since a dialer that sends frames leaves its pings out.
     is_heard: bool,
@@ -169,6 +171,7 @@ impl Connection {
             legacy: None,
             peer: None,
             is_probe: false,
+            is_remembered: false,
             is_heard: false,
             last_cluster: None,
             has_sent: false,

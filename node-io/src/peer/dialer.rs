@@ -1,15 +1,21 @@
 //! When to dial a peer again, and with which handshake.
 //!
 //! A transport keeps one `Dialer` for each peer, and reports how each attempt has ended. The dialer
-//! does no I/O. It computes the backoff, and falls back to the *legacy* handshake, that of the
-//! program's earlier releases, if the peer hangs up on the current one.
+//! opens no socket. It computes the backoff and the time for a dial, and falls back to the *legacy*
+//! handshake, that of the program's earlier releases, if the peer hangs up on the current one.
+//!
+//! For this crate's transports it also looks up the peer's name, and tells its [`Resolver`] at which
+//! address the handshake has succeeded or found another node.
 
+use std::io;
 use std::net::SocketAddr;
+use std::task::{Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
 use quorum::NodeId;
 
-use super::{Closed, Connection, Peers};
+use super::{Closed, Connection, Peers, Refusal};
+use crate::net::{Addresses, Resolver};
 
 /// The first backoff is the longest one divided by this.
 const BACKOFF_RATIO: u32 = 32;
@@ -23,12 +29,21 @@ pub struct Dialer {
     /// The attempts and connections that have ended since a handshake last succeeded.
     failures: u32,
     attempt: Attempt,
-    /// The address of the latest handshake.
+    /// The address of the handshake in progress.
     dialled: Option<SocketAddr>,
     /// The address of the latest handshake that succeeded.
     opened: Option<SocketAddr>,
     /// The address in `opened` has refused a connection in this attempt.
     is_refused: bool,
+    /// A dial has timed out since a handshake last succeeded.
+    has_timed_out: bool,
+    resolver: Resolver,
+    /// The name that the latest attempt has looked up.
+    name: String,
+    /// Since when the attempt waits for its addresses.
+    asked: Option<Instant>,
+    /// Whether the attempt dials a [remembered](Addresses::Remembered) address.
+    pub(super) is_remembered: bool,
 }
 
 /// Which handshake the latest attempt uses.
@@ -55,12 +70,43 @@ impl Dialer {
             dialled: None,
             opened: None,
             is_refused: false,
+            has_timed_out: false,
+            resolver: Resolver::default(),
+            name: String::new(),
+            asked: None,
+            is_remembered: false,
         }
     }
 
     /// The node's shared state.
     pub fn peers(&self) -> &Peers {
         &self.peers
+    }
+
+    /// Begins an attempt, and returns the addresses to dial; see [`Resolver::poll`].
+    pub(super) fn poll_addresses(
+        &mut self,
+        now: Instant,
+        name: &str,
+        waker: &Waker,
+    ) -> Poll<io::Result<Addresses>> {
+        let asked = *self.asked.get_or_insert(now);
+        let found = ready!(self.resolver.poll(now, name, asked, waker));
+        self.asked = None;
+        name.clone_into(&mut self.name);
+        self.is_remembered = matches!(found, Ok(Addresses::Remembered(_)));
+        if let Ok(Addresses::Remembered(address)) = found {
+            tracing::debug!("the lookup of {name:?} fails or lags; dialling {address} as before");
+        }
+        Poll::Ready(found)
+    }
+
+    /// How long the next socket may take to connect. After a timeout that is the connection's whole
+    /// timeout. More would not help, because a longer round trip counts as silence.
+    #[cfg(all(any(feature = "tcp", feature = "tokio"), not(target_family = "wasm")))]
+    pub(super) fn dial_time_max(&self) -> Duration {
+        let usual = self.peers.settings().dial_time_max();
+        if self.has_timed_out { 2 * usual } else { usual }
     }
 
     /// Begins the handshake on a socket that has connected to `remote`. `application` is the
@@ -73,13 +119,23 @@ impl Dialer {
         self.attempt = legacy
             .as_ref()
             .map_or(Attempt::Current, |_| Attempt::Legacy);
-        Connection::dial(now, &self.peers, (self.to, remote), application, legacy)
+        let mut connection =
+            Connection::dial(now, &self.peers, (self.to, remote), application, legacy);
+        connection.is_remembered = self.is_remembered;
+        connection
     }
 
     /// Reports that the handshake has succeeded, which resets the backoff.
     pub fn handle_open(&mut self) {
         self.failures = 0;
-        self.opened = self.dialled;
+        self.has_timed_out = false;
+        if let Some(address) = self.dialled.take() {
+            self.opened = Some(address);
+            // A legacy handshake may succeed without an answer, and so proves nothing.
+            if self.attempt == Attempt::Current {
+                self.resolver.remember(&self.name, address);
+            }
+        }
     }
 
     /// Whether the attempt that has just failed is evidence that the peer's process has ended. Ask
@@ -105,6 +161,12 @@ impl Dialer {
 
     /// Counts a failure, and returns the backoff before the next attempt.
     pub(super) fn pause(&mut self, closed: &Closed) -> Duration {
+        if let Some(address) = self.dialled.take()
+            && is_mismatch(closed)
+        {
+            self.resolver.forget(&self.name, address);
+        }
+
         let was_legacy = self.attempt == Attempt::Legacy;
         self.attempt = Attempt::None;
         self.is_refused = false;
@@ -134,10 +196,11 @@ impl Dialer {
         &mut self,
         now: Instant,
         remote: SocketAddr,
-        error: &std::io::Error,
+        error: &io::Error,
     ) -> Closed {
-        let is_refused = error.kind() == std::io::ErrorKind::ConnectionRefused;
+        let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
         self.is_refused |= is_refused && self.opened == Some(remote);
+        self.has_timed_out |= error.kind() == io::ErrorKind::TimedOut;
         self.unreachable(now, remote, error)
     }
 
@@ -148,7 +211,7 @@ impl Dialer {
         &self,
         now: Instant,
         address: impl std::fmt::Display,
-        error: &std::io::Error,
+        error: &io::Error,
     ) -> Closed {
         const QUIET_ATTEMPTS: u32 = 8;
         if self.failures >= QUIET_ATTEMPTS {
@@ -163,10 +226,31 @@ impl Dialer {
 
     /// Reports that the peer has hung up on a handshake. Returns whether to try the legacy one now.
     pub(super) fn fall_back(&mut self) -> bool {
-        let is_next = self.attempt == Attempt::Current && self.peers.legacy().is_some();
+        // The legacy handshake could not tell whether a remembered address is still the peer's.
+        let is_next = self.attempt == Attempt::Current
+            && !self.is_remembered
+            && self.peers.legacy().is_some();
         if is_next {
             self.attempt = Attempt::FallingBack;
         }
         is_next
     }
 }
+
+/// Whether a handshake that has ended in this way may have met another node than the peer.
+fn is_mismatch(closed: &Closed) -> bool {
+    match closed {
+        // A broken connection causes these too. With TLS, another node is sent nothing anyway.
+        Closed::Refused(Refusal::Slow | Refusal::Tls(_)) => false,
+        Closed::Refused(_) | Closed::RefusedByPeer(_) => true,
+        Closed::Lost(_)
+        | Closed::Silent
+        | Closed::Replaced
+        | Closed::Unanswered
+        | Closed::Deferred
+        | Closed::Stop(_) => false,
+    }
+}
+
+#[cfg(all(test, feature = "tokio"))]
+mod tests;

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -72,7 +72,7 @@ fn is_foreign(peers: &Peers, name: impl ToSocketAddrs) -> bool {
 /// Runs one probe's handshake, and returns how it ended. The `Connection` itself acts on the
 /// answer, and stops this node if it has to.
 fn probe(peers: &Peers, remote: SocketAddr) -> io::Result<Closed> {
-    let mut stream = TcpStream::connect_timeout(&remote, TIMEOUT)?;
+    let mut stream = crate::net::connect_blocking(remote, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
 

@@ -297,7 +297,9 @@ impl<P: Port> Sessions<P> {
                 if session.connection.phase() == Phase::Handshake {
                     // The hello or its answer was lost, or the peer runs an earlier release.
                     session.send_greeting(&mut self.port, HELLO);
-                    outgoing.legacy.get_or_insert(session.remote.clone());
+                    if !outgoing.dialer.is_remembered {
+                        outgoing.legacy.get_or_insert(session.remote.clone());
+                    }
                 }
             }
             outgoing.advance(now, &mut self.port);
@@ -309,6 +311,11 @@ impl<P: Port> Sessions<P> {
             .filter(|(_, outgoing)| outgoing.session.is_none() && now >= outgoing.next_dial)
             .map(|(node, _)| *node)
             .collect()
+    }
+
+    /// The dialer for `node`, while frames are sent to it.
+    pub(super) fn dialer(&mut self, node: NodeId) -> Option<&mut Dialer> {
+        Some(&mut self.outgoing.get_mut(&node)?.dialer)
     }
 
     /// Begins a session with `node` at the next of its addresses, or backs off if it has none.

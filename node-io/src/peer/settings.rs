@@ -59,7 +59,7 @@ pub struct Settings {
     ///
     /// All other timers derive from this timeout. An end that sends no frames pings every eighth of
     /// it, and a failed dial is repeated within a quarter of it. A dial may take half of the
-    /// timeout, and a handshake twice the timeout.
+    /// timeout, or all of it after one has timed out, and a handshake twice the timeout.
     pub timeout: Duration,
     /// The longest frame that this node accepts. A longer frame ends its connection before memory
     /// is allocated for it. The default is 1 MiB.

@@ -62,6 +62,7 @@ use tokio::time::{Sleep, sleep, sleep_until, timeout};
 
 use super::handler::HANDSHAKES_MAX;
 use super::{Closed, Connection, Contact, Greeting, Peers, Phase, Stop};
+use crate::net;
 
 pub use dialling::{dial, handshake_failures};
 
@@ -142,7 +143,7 @@ impl Listener {
             std::task::ready!(pause.as_mut().poll(context));
             self.pause = None;
         }
-        match std::task::ready!(self.listener.poll_accept(context)) {
+        match std::task::ready!(net::tokio::poll_accept(&self.listener, context)) {
             Ok((stream, remote)) => self.spawn_handshake(stream, remote),
             Err(error) => {
                 // An error such as a lack of descriptors may last, so pause before the retry.
@@ -205,9 +206,6 @@ pub struct Link {
 
 impl Link {
     fn new(stream: TcpStream, connection: Connection) -> Self {
-        // Frames are already batched, so Nagle's algorithm would only delay them. If this fails, so
-        // does the next call on the socket.
-        let _ = stream.set_nodelay(true);
         Self {
             stream,
             timer: Box::pin(sleep_until(connection.poll_timeout().into())),

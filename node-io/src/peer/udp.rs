@@ -16,8 +16,9 @@
 //! datagrams.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
@@ -162,6 +163,22 @@ fn wake(socket: &UdpSocket) {
     }
 }
 
+/// Dials `node` from the address `local`. While its name is being looked up, the node stays due.
+fn dial(sessions: &mut Sessions, node: NodeId, name: Option<&str>, local: SocketAddr) {
+    let now = Instant::now();
+    let mut addresses = Vec::new();
+    if let Some((dialer, name)) = sessions.dialer(node).zip(name) {
+        match dialer.poll_addresses(now, name, Waker::noop()) {
+            Poll::Ready(Ok(found)) => addresses.extend_from_slice(found.as_slice()),
+            Poll::Ready(Err(_)) => {}
+            Poll::Pending => return,
+        }
+    }
+    // An IPv4 socket cannot send to an IPv6 address.
+    addresses.retain(|address| address.is_ipv4() || local.is_ipv6());
+    sessions.dial(now, node, &addresses);
+}
+
 /// The transport's thread. It returns when the node stops or the transport is dropped. The result
 /// is always `None`; the `Option` only lets `?` end the loop.
 ///
@@ -175,20 +192,12 @@ fn run(
     let mut buffer = vec![0; 1 << 16];
     let mut arrived = Vec::new();
     let program = peers.identity().program;
-    let is_ipv4 = socket.local_addr().ok()?.is_ipv4();
+    let local = socket.local_addr().ok()?;
     loop {
         // Run the timers, and dial the nodes that are due.
         for node in shared.with(|sessions| sessions.handle_timeout(Instant::now()))? {
-            let found = handler
-                .address(node)
-                .and_then(|name| name.to_socket_addrs().ok());
-            // An IPv4 socket cannot send to an IPv6 address.
-            let usable = found
-                .into_iter()
-                .flatten()
-                .filter(|address| address.is_ipv4() || !is_ipv4);
-            let addresses: Vec<SocketAddr> = usable.collect();
-            shared.with(|sessions| sessions.dial(Instant::now(), node, &addresses))?;
+            let name = handler.address(node);
+            shared.with(|sessions| dial(sessions, node, name.as_deref(), local))?;
         }
 
         if let Some(stop) = peers.stop() {

@@ -7,7 +7,7 @@
 use std::boxed::Box;
 use std::format;
 use std::io::Result;
-use std::net::{TcpListener, UdpSocket};
+use std::net::UdpSocket;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -135,7 +135,7 @@ impl Carrier {
             let transport = udp::Transport::start(&peers, socket, |_| reception)?;
             (local, Kind::Udp(transport, queue))
         } else {
-            let socket = TcpListener::bind(listen).map_err(bind_error)?;
+            let socket = node_io::net::listen(listen).map_err(bind_error)?;
             let local = socket.local_addr()?;
             let reactor = Box::new(tcp::Reactor::new(&peers, socket)?);
             (local, Kind::Tcp(reactor, reception))
@@ -143,7 +143,7 @@ impl Carrier {
 
         // Outside loopback a dial may get no answer at all, and then takes its whole timeout.
         if !local.ip().is_loopback() {
-            dial_time_max = dial_time_max.saturating_add(setup.timeout / 2);
+            dial_time_max = dial_time_max.saturating_add(setup.timeout);
         }
         Ok(Carrier {
             kind,

@@ -200,6 +200,13 @@ impl Connection {
         };
         self.channel.input.take(len);
 
+        // Addresses are reused, so a node at a remembered one need not have the member's name. It
+        // must neither count as a successor, nor be drawn into this cluster.
+        if self.is_remembered && answer.identity.cluster != own.identity.cluster {
+            let why = "it has a member's former address, but is not in this cluster";
+            return Err(Refusal::Application(why.to_owned()).into());
+        }
+
         let found = answer.node();
         // Only a probe or a dial to a current member can reveal a successor. The address of a
         // former member may belong to a mere copy of the cluster by now.

@@ -6,25 +6,24 @@
 //! have failed, or an open connection ends, the queued frames are dropped and a backoff begins.
 
 use std::io::ErrorKind;
-use std::net::{SocketAddr, ToSocketAddrs as _};
-use std::sync::mpsc::{Receiver, TryRecvError, channel};
-use std::thread;
+use std::net::SocketAddr;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use mio::net::TcpStream;
 use quorum::NodeId;
 
 use super::reactor::Context;
 use super::socket::Socket;
 use super::{BUSY_BYTES, QUEUE_BYTES_MAX};
+use crate::net::{self, Resolver};
 use crate::peer::{Closed, Connection, Contact, Dialer, Handler, Peers, Phase, push_frame, socket};
 
 /// How far the current attempt to connect has come.
 enum Step {
     /// There is no socket. The next dial is due at the deadline.
     Waiting,
-    /// A thread resolves the name, because that may take seconds.
-    Resolving(Receiver<Result<Vec<SocketAddr>, String>>),
+    /// This name is being looked up.
+    Resolving(String),
     /// The TCP handshake is in progress.
     Connecting(Socket, SocketAddr),
     /// The socket is connected. The peers' own handshake may still be in progress.
@@ -201,44 +200,29 @@ impl Outgoing {
         context: &mut Context,
         handler: &mut dyn Handler,
     ) -> Result<(), Closed> {
-        let unresolved = Closed::Lost(ErrorKind::NotFound);
         match &mut self.step {
             Step::Waiting if now < self.deadline => Ok(()),
-            Step::Waiting if self.addresses.is_empty() => self.resolve(now, context, handler),
+            Step::Waiting if self.addresses.is_empty() => {
+                let name = handler.address(self.node);
+                self.resolve(now, name.ok_or(Closed::Lost(ErrorKind::NotFound))?, context)
+            }
             Step::Waiting => self.connect(now, context),
-            Step::Resolving(result) => match result.try_recv() {
-                Ok(Ok(addresses)) => {
-                    self.addresses = addresses;
-                    self.addresses.reverse();
-                    self.connect(now, context)
-                }
-                Ok(Err(text)) => {
-                    context.peers.complaints().report(now, &text);
-                    Err(unresolved)
-                }
-                Err(TryRecvError::Empty) => {
-                    // The resolving thread interrupts the wait, so this is only a fallback.
-                    self.deadline = now + context.peers.settings().tick();
-                    Ok(())
-                }
-                Err(TryRecvError::Disconnected) => Err(unresolved),
-            },
+            Step::Resolving(name) => {
+                let name = std::mem::take(name);
+                self.resolve(now, name, context)
+            }
             Step::Connecting(socket, remote) if !socket.is_writable => {
                 if now < self.deadline {
                     Ok(())
                 } else {
                     let timed_out = ErrorKind::TimedOut.into();
-                    Err(self.dialer.unreachable(now, remote, &timed_out))
+                    Err(self.dialer.handle_failed(now, *remote, &timed_out))
                 }
             }
             Step::Connecting(socket, remote) => {
                 // A socket becomes writable both when its connect succeeds and when it fails.
-                let connected = match socket.stream.take_error() {
-                    Ok(None) => socket.stream.peer_addr(),
-                    Ok(Some(error)) | Err(error) => Err(error),
-                };
-                match connected {
-                    Ok(_) => {
+                match net::mio::finish_connect(&socket.stream) {
+                    Ok(()) => {
                         self.begin_handshake(now);
                         self.advance(now, context, handler)
                     }
@@ -274,38 +258,25 @@ impl Outgoing {
         }
     }
 
-    /// Begins an attempt. A numeric address is dialled at once, and a name is resolved first.
-    fn resolve(
-        &mut self,
-        now: Instant,
-        context: &mut Context,
-        handler: &mut dyn Handler,
-    ) -> Result<(), Closed> {
-        let name = handler.address(self.node);
-        let name = name.ok_or(Closed::Lost(ErrorKind::NotFound))?;
-        if let Ok(address) = name.parse() {
-            self.addresses = vec![address];
-            return self.connect(now, context);
-        }
-
-        let (found, result) = channel();
-        let waker = context.waker.clone();
-        let resolve = move || {
-            let addresses = name.to_socket_addrs().map(Iterator::collect);
-            let explain = |error| format!("cannot resolve {name:?}: {error}; check that address");
-            if found.send(addresses.map_err(explain)).is_ok() {
-                waker.interrupt();
+    /// Begins an attempt, as soon as the addresses of `name` are known.
+    fn resolve(&mut self, now: Instant, name: String, context: &mut Context) -> Result<(), Closed> {
+        let waker = context.waker.interrupter();
+        match self.dialer.poll_addresses(now, &name, &waker) {
+            Poll::Ready(Ok(found)) => {
+                self.addresses = found.as_slice().iter().rev().copied().collect();
+                self.connect(now, context)
             }
-        };
-
-        let spawned = thread::Builder::new().name("resolve".into()).spawn(resolve);
-        if let Err(error) = spawned {
-            let text = format!("cannot start a thread to resolve a peer's name: {error}");
-            context.peers.complaints().report(now, &text);
-            return Err(Closed::Lost(error.kind()));
+            Poll::Ready(Err(error)) => {
+                let text = format!("cannot resolve {name:?}: {error}; check that address");
+                context.peers.complaints().report(now, &text);
+                Err(Closed::Lost(ErrorKind::NotFound))
+            }
+            Poll::Pending => {
+                self.step = Step::Resolving(name);
+                self.deadline = now + Resolver::LOOKUP_WAIT;
+                Ok(())
+            }
         }
-        self.step = Step::Resolving(result);
-        Ok(())
     }
 
     /// Begins a non-blocking connect to the last of `addresses`.
@@ -314,10 +285,10 @@ impl Outgoing {
             .addresses
             .last()
             .ok_or(Closed::Lost(ErrorKind::NotFound))?;
-        let socket = TcpStream::connect(remote).and_then(|stream| Socket::new(stream, context));
+        let socket = net::mio::connect(remote).and_then(|stream| Socket::new(stream, context));
         let socket = socket.map_err(|error| self.dialer.handle_failed(now, remote, &error))?;
         self.step = Step::Connecting(socket, remote);
-        self.deadline = now + context.peers.settings().dial_time_max();
+        self.deadline = now + self.dialer.dial_time_max();
         Ok(())
     }
 

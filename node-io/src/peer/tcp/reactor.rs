@@ -292,7 +292,7 @@ impl Reactor {
                 return;
             }
 
-            let accepted = self.listener.accept().and_then(|(stream, remote)| {
+            let accepted = crate::net::mio::accept(&self.listener).and_then(|(stream, remote)| {
                 Socket::new(stream, &mut self.context).map(|socket| (socket, remote))
             });
             let peers = &self.context.peers;

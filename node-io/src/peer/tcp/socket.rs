@@ -56,9 +56,6 @@ impl Socket {
             .registry()
             .register(&mut stream, token, interest)?;
 
-        // Frames are already batched, so Nagle's algorithm would only delay them. If this fails, so
-        // does the next call on the socket.
-        let _ = stream.set_nodelay(true);
         Ok(Self {
             stream,
             token,

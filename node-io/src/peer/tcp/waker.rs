@@ -6,6 +6,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::task::{self, Wake};
 
 use mio::{Registry, Token};
 
@@ -29,6 +30,17 @@ struct Shared {
     state: AtomicU8,
 }
 
+impl Wake for Shared {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        // If this fails, the reactor wakes at its next tick.
+        let _ = self.waker.wake();
+    }
+}
+
 impl Waker {
     pub(super) fn new(registry: &Registry, token: Token) -> io::Result<Self> {
         Ok(Self(Arc::new(Shared {
@@ -40,14 +52,13 @@ impl Waker {
     /// Wakes the reactor. This is a system call only if the reactor is waiting.
     pub fn wake(&self) {
         if self.0.state.swap(WOKEN, Ordering::AcqRel) == WAITING {
-            self.interrupt();
+            self.0.wake_by_ref();
         }
     }
 
-    /// Makes the reactor serve its connections, without making `poll` return.
-    pub(super) fn interrupt(&self) {
-        // If this fails, the reactor wakes at its next tick.
-        let _ = self.0.waker.wake();
+    /// A waker that makes the reactor serve its connections, without making `poll` return.
+    pub(super) fn interrupter(&self) -> task::Waker {
+        Arc::clone(&self.0).into()
     }
 
     /// Marks the reactor as waiting. Returns whether it was woken since its last wait.

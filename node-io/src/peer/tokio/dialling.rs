@@ -4,16 +4,17 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
-use tokio::time::timeout;
+use tokio::net::{ToSocketAddrs, lookup_host};
 use tracing::instrument::WithSubscriber as _;
 use tracing::subscriber::NoSubscriber;
 
 use super::Link;
+use crate::net::tokio::{connect, wait_for_addresses};
 use crate::peer::{Closed, Dialer, History, Peers, Refusal, Security, Settings, socket};
 use crate::{Error, Identity, NodeId};
 
 /// Dials `address`, a `host:port` that is resolved now, and tries each of its addresses in turn.
+/// While lookups fail or lag, it dials the address at which `dialer` last reached the peer.
 /// A peer that hangs up on the current handshake is dialled again with the legacy one.
 ///
 /// # Errors
@@ -26,10 +27,10 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
         return Err(Closed::Stop(stop));
     }
 
-    let found = lookup_host(address).await;
+    let found = wait_for_addresses(|now, waker| dialer.poll_addresses(now, address, waker)).await;
     let unresolved = |error| dialer.unreachable(Instant::now(), address.escape_debug(), &error);
     let remotes = found.map_err(unresolved)?;
-    dial_each(dialer, remotes, application).await
+    dial_each(dialer, remotes.as_slice().to_vec(), application).await
 }
 
 /// Returns why a handshake as `identity` fails at each address of `name`, and logs nothing.
@@ -105,8 +106,7 @@ async fn dial_one(
     let settings = peers.settings();
     // This repeats only to fall back to the legacy handshake.
     loop {
-        let connected = timeout(settings.dial_time_max(), TcpStream::connect(remote)).await;
-        let stream = connected.map_err(io::Error::from).flatten();
+        let stream = connect(remote, dialer.dial_time_max()).await;
         let stream =
             stream.map_err(|error| dialer.handle_failed(Instant::now(), remote, &error))?;
 
