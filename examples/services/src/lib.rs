@@ -5,6 +5,7 @@ mod admin;
 mod hosts;
 mod http;
 mod options;
+mod port;
 
 use std::io::{self, IsTerminal as _};
 use std::process::{self, ExitCode};
@@ -13,7 +14,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use axum::{Router, middleware};
 use raft_driver::server::{Call, Handle, StateMachine, Stop};
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing_subscriber::EnvFilter;
@@ -21,9 +21,12 @@ use tracing_subscriber::EnvFilter;
 pub use hosts::run_host;
 pub use http::{Consistency, Failure, Reply, execute};
 pub use options::Options;
+use port::Port;
 
 /// How long the requests in flight may take after SIGTERM.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit of open files that the process asks for.
+const OPEN_FILES: u64 = 20_000;
 
 /// The routes of a service.
 pub struct Routes {
@@ -92,12 +95,15 @@ async fn serve<S: StateMachine>(
 
 /// For clients and for operators. They come first, so that a mistake in them leaves the directory
 /// untouched.
-struct Ports(TcpListener, TcpListener);
+struct Ports(Port, Port);
 
 impl Ports {
     async fn open(options: &Options) -> Result<Self> {
-        let clients = listen("--http", &options.http).await?;
-        Ok(Ports(clients, listen("--admin", &options.admin).await?))
+        // A quarter of the descriptors is left for the node's files and peers.
+        let files = rlimit::increase_nofile_limit(OPEN_FILES)?.min(OPEN_FILES) as usize;
+        let clients = Port::open("--http", &options.http, files / 2).await?;
+        let admin = Port::open("--admin", &options.admin, files / 4).await?;
+        Ok(Ports(clients, admin))
     }
 
     /// Serves until a signal or a stop, and then lets the requests in flight end.
@@ -128,18 +134,6 @@ impl Ports {
         }
         Ok(stop)
     }
-}
-
-async fn listen(flag: &str, address: &str) -> Result<TcpListener> {
-    let listener = TcpListener::bind(address).await;
-    let listener =
-        listener.with_context(|| format!("cannot listen at {address:?}; choose another {flag}"))?;
-    let address = listener.local_addr()?;
-    match address.ip().is_loopback() {
-        true => tracing::info!("{flag} listens at {address}"),
-        false => tracing::warn!("{flag} listens at {address}, without authentication or TLS"),
-    }
-    Ok(listener)
 }
 
 /// Catches the signals from this call on, so that one during the start is not lost.

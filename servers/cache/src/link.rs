@@ -24,7 +24,10 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::operation::Outcome;
 
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
+/// The time for connecting and for the handshake.
+const CONNECT_TIME: Duration = Duration::from_secs(1);
+/// That time after an attempt has run out of it.
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(2);
 /// The time between connection attempts, and between checks for an overdue answer.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// With more unsent bytes than this, the node counts as overloaded, and new requests fail.
@@ -157,10 +160,15 @@ impl Link {
 
     /// Connects, and connects again whenever the connection breaks.
     pub async fn run(self: Rc<Self>, handshake: impl Handshake) {
+        let mut connect_time = CONNECT_TIME;
         loop {
-            let connecting = timeout(CONNECT_TIME_MAX, self.connect(&handshake));
+            let connected = timeout(connect_time, self.connect(&handshake)).await;
+            connect_time = match connected {
+                Ok(_) => CONNECT_TIME,
+                Err(_) => CONNECT_TIME_MAX,
+            };
             let mut lost = Lost::Unsent;
-            if let Ok(Ok(stream)) = connecting.await {
+            if let Ok(Ok(stream)) = connected {
                 self.state.set(State::Open);
                 // The link reconnects however the connection ended, so the error is not needed.
                 let _ = self.exchange(stream).await;
@@ -181,8 +189,7 @@ impl Link {
 
     /// Opens a connection, and performs the handshake.
     async fn connect(&self, handshake: &impl Handshake) -> io::Result<TcpStream> {
-        let mut stream = TcpStream::connect(self.address).await?;
-        stream.set_nodelay(true)?;
+        let mut stream = node_io::net::tokio::connect(self.address, CONNECT_TIME_MAX).await?;
         stream.write_all(&handshake.request()).await?;
 
         let mut arrived = Vec::new();

@@ -19,7 +19,6 @@ use ring::{digest, hmac};
 use s3s::dto::{Timestamp, TimestampFormat};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
@@ -184,10 +183,10 @@ impl Client {
     }
 
     async fn connect(&self) -> Result<SendRequest<Full<Bytes>>> {
+        const CONNECT_TIME_MAX: Duration = Duration::from_secs(30);
         // A URL has an IPv6 address in brackets.
         let host = self.host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, self.port)).await?;
-        stream.set_nodelay(true)?;
+        let stream = node_io::net::tokio::connect((host, self.port), CONNECT_TIME_MAX).await?;
         let socket: Box<dyn Socket> = match &self.tls {
             Some(tls) => Box::new(tls.connect(host.to_owned().try_into()?, stream).await?),
             None => Box::new(stream),

@@ -39,7 +39,6 @@ use node_io::{Complaints, Folder, Identity};
 use raft_driver::server::{Builder, Handle, Settings, Stop};
 use server_kit::port::Port;
 use server_kit::process;
-use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -351,7 +350,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         original::ensure_stopped(&identity, &settings, &recorded.own.peer).await?;
     }
 
-    let socket = TcpListener::bind(&address).await;
+    let socket = node_io::net::tokio::listen(&address).await;
     let socket = socket.with_context(|| {
         format!("cannot listen at {address}; free the port, or choose another --peer")
     })?;

@@ -51,10 +51,8 @@ impl Member {
             .map(Password::read)
             .transpose()?;
 
-        let connected = timeout(5 * CONNECT_TIME_MAX, TcpStream::connect(address)).await;
-        let stream = connected.map_err(std::io::Error::from).flatten();
+        let stream = node_io::net::tokio::connect(address, 5 * CONNECT_TIME_MAX).await;
         let stream = stream.with_context(|| format!("cannot reach a node at {address}"))?;
-        stream.set_nodelay(true)?;
         let is_protected =
             stream.peer_addr()?.ip().is_loopback() || self.tls_ca.is_some() || self.insecure;
         let mut connection = Connection::new(self.secure(stream).await?);

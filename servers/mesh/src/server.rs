@@ -21,7 +21,7 @@ use server_kit::password::Password;
 use server_kit::port::{Port, Ticket};
 use server_kit::process;
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::select;
 use tokio::sync::Notify;
 use tokio::task::{spawn_local, yield_now};
@@ -220,7 +220,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
 
     let clients_max = clients_max(options.max_clients);
     let client_port = Port::open(options.listen, "clients", clients_max, TOO_MANY_CLIENTS).await?;
-    let bound = TcpListener::bind(options.peer_listen).await;
+    let bound = node_io::net::tokio::listen(options.peer_listen).await;
     let peer_port =
         bound.with_context(|| format!("cannot listen at {} for nodes", options.peer_listen))?;
     let client_address = client_port.address()?;
@@ -298,7 +298,6 @@ async fn serve_client(
     tls: Option<TlsAcceptor>,
     ticket: Ticket,
 ) -> io::Result<()> {
-    stream.set_nodelay(true)?;
     let Some(tls) = tls else {
         return client::serve(&server, stream, ticket).await;
     };

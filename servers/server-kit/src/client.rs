@@ -9,6 +9,7 @@
 use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
+use std::io::ErrorKind;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -58,12 +59,11 @@ impl Connection {
     /// # Errors
     /// The node refuses the connection, or does not answer in time.
     pub async fn open(address: SocketAddr) -> Result<Self, Lost> {
-        let failed = |error| Lost(format!("{address}: {error}"));
-        let stream = timeout(CONNECT_TIME_MAX, TcpStream::connect(address))
-            .await
-            .map_err(|_| Lost(format!("{address} does not answer")))?
-            .map_err(failed)?;
-        stream.set_nodelay(true).map_err(failed)?;
+        let connected = node_io::net::tokio::connect(address, CONNECT_TIME_MAX).await;
+        let stream = connected.map_err(|error| match error.kind() {
+            ErrorKind::TimedOut => Lost(format!("{address} does not answer")),
+            _ => Lost(format!("{address}: {error}")),
+        })?;
         Ok(Self::new(stream))
     }
 }

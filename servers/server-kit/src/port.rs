@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use anyhow::Context;
-use node_io::Complaints;
+use node_io::{Complaints, net};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::sleep;
@@ -47,7 +47,7 @@ impl Port {
         connections_max: usize,
         refusal: &'static [u8],
     ) -> anyhow::Result<Self> {
-        let bound = TcpListener::bind(address).await;
+        let bound = net::tokio::listen(address).await;
         let listener =
             bound.with_context(|| format!("cannot listen at {address} for {audience}"))?;
         Ok(Self {
@@ -81,7 +81,7 @@ impl Port {
         let audience = self.audience;
         let unproven = Unproven::default();
         loop {
-            let (stream, address) = match self.listener.accept().await {
+            let (stream, address) = match net::tokio::accept(&self.listener).await {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     let text =

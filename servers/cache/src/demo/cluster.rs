@@ -10,7 +10,6 @@ use anyhow::{Context, bail};
 use loopback::Node;
 use resp::reply::Reply;
 use server_kit::client::Connection;
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 /// The timeout for a node to start, and for the cluster to settle.
@@ -96,7 +95,7 @@ impl Cluster {
     /// It does not answer, or refuses.
     pub async fn ask(&self, id: u16, words: &[&str]) -> anyhow::Result<String> {
         let (_, address) = self.nodes.get(&id).context("no such node")?;
-        let mut connection = Connection::new(TcpStream::connect(address).await?);
+        let mut connection = Connection::open(*address).await?;
         let args: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
         let as_text = |reply: &Reply<'_>| match reply {
             Reply::Simple(text) | Reply::Bulk(text) => Ok(String::from_utf8_lossy(text).into()),

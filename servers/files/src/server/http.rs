@@ -86,7 +86,6 @@ impl Server {
         ticket: &Cell<Option<Ticket>>,
         answer: impl AsyncFn(Request<Incoming>) -> Response<Body>,
     ) -> anyhow::Result<()> {
-        stream.set_nodelay(true)?;
         let mut closing = self.closing.subscribe();
         let signed = Signed::default();
         let stall = StallTimer::new(self.client_timeout);

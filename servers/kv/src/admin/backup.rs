@@ -156,7 +156,7 @@ async fn request_snapshot(node: &mut Connection) -> anyhow::Result<Origin> {
 /// Writes the header line and the snapshot to `path`, verifies the checksum, and syncs the file.
 async fn download(node: &mut Connection, origin: &Origin, path: &Path) -> anyhow::Result<()> {
     // This overwrites any partial file that an earlier attempt has left.
-    let mut file = File::create(path)?;
+    let mut file = node_io::private::create_file(path)?;
     file.write_all(format!("{MAGIC}{origin}\n").as_bytes())?;
 
     let snapshot = origin.snapshot;

@@ -8,8 +8,9 @@ use core::task::{Context, Poll};
 use core::time::Duration;
 use std::io;
 
+use node_io::net::{self, Keepalive};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::{TcpStream, ToSocketAddrs};
 use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
@@ -18,8 +19,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 const TLS_HANDSHAKE: u8 = 0x16;
 /// The timeout for the TLS handshake of an incoming connection.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
-/// The timeout for one attempt to open a TCP connection.
-const DIAL_TIME_MAX: Duration = Duration::from_millis(500);
+/// The timeout for opening a TCP connection at one address.
+const DIAL_TIME_MAX: Duration = Duration::from_secs(2);
 /// How long a closing connection waits for the peer to receive the last reply.
 const LINGER_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -42,8 +43,6 @@ impl Stream {
         stream: TcpStream,
         secure: Option<&(TlsAcceptor, Vec<u8>)>,
     ) -> io::Result<Self> {
-        // The server batches its replies itself, so Nagle's algorithm would only delay them.
-        stream.set_nodelay(true)?;
         let Some((acceptor, hint)) = secure else {
             return Ok(Self::Plain(stream));
         };
@@ -59,11 +58,10 @@ impl Stream {
     /// # Errors
     /// The server is unreachable, or its certificate is not valid.
     pub async fn connect(
-        address: &str,
+        address: impl ToSocketAddrs,
         secure: Option<(&TlsConnector, ServerName<'static>)>,
     ) -> io::Result<Self> {
-        let stream = dial(address).await?;
-        stream.set_nodelay(true)?;
+        let stream = net::tokio::connect(address, DIAL_TIME_MAX).await?;
         let Some((connector, name)) = secure else {
             return Ok(Self::Plain(stream));
         };
@@ -76,22 +74,20 @@ impl Stream {
             Err(error) => Err(error),
         }
     }
-}
 
-/// Resolves `address`, and connects to the first result that answers.
-///
-/// Each attempt has a short timeout, because trying again is faster than waiting for the kernel to
-/// retransmit a lost SYN.
-pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
-    let mut failure = io::Error::other("that is not a valid address");
-    for address in lookup_host(address).await? {
-        match timeout(DIAL_TIME_MAX, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => failure = error,
-            Err(_) => failure = io::ErrorKind::TimedOut.into(),
+    /// The underlying socket.
+    pub(crate) fn socket(&self) -> &TcpStream {
+        match self {
+            Self::Plain(socket) => socket,
+            Self::Tls(stream) => stream.get_ref().0,
         }
     }
-    Err(failure)
+
+    /// Sets how soon the connection ends after the other end has vanished.
+    pub(crate) fn set_keepalive(&self, keepalive: Keepalive) {
+        // This fails only if the connection has ended, which its next read or write reports.
+        let _ = keepalive.apply(self.socket());
+    }
 }
 
 async fn accept_tls(

@@ -11,11 +11,13 @@ use std::time::Instant as Clock;
 use anyhow::bail;
 use resilience_core::client::{Client, Rules};
 use resilience_core::{Deadline, Duration, Instant, retry};
+use tokio::net::ToSocketAddrs;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
 use crate::base::endpoint::Endpoint;
 use crate::base::protection::{Password, Protection, Trust};
+use crate::base::tls::explain;
 use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
@@ -64,7 +66,21 @@ impl Access {
     /// The node is unreachable, has an invalid certificate or refuses the password, or the password
     /// would be exposed.
     pub async fn open(&self, member: &Endpoint) -> anyhow::Result<Connection> {
-        let is_exposed = self.password.is_some() && self.tls.is_none() && !member.is_loopback();
+        self.open_at(member, member.as_str()).await
+    }
+
+    /// Whether a password goes to whichever server answers, because no certificate is checked.
+    pub(crate) fn has_bare_password(&self) -> bool {
+        self.password.is_some() && self.tls.is_none()
+    }
+
+    /// As [`open`](Self::open), for a caller that knows the addresses of `member`.
+    pub(crate) async fn open_at(
+        &self,
+        member: &Endpoint,
+        remote: impl ToSocketAddrs,
+    ) -> anyhow::Result<Connection> {
+        let is_exposed = self.has_bare_password() && !member.is_loopback();
         if is_exposed && self.trust == Trust::Machine {
             bail!(
                 "any host on the path to {member} could read the password: give --tls-ca and, to \
@@ -72,7 +88,8 @@ impl Access {
             );
         }
 
-        let mut connection = Connection::open_with(member, self.tls.as_ref()).await?;
+        let mut connection =
+            Connection::open_at(member, remote, self.tls.as_ref(), explain).await?;
         let Some(password) = &self.password else {
             return Ok(connection);
         };

@@ -7,16 +7,21 @@
 
 use core::net::SocketAddr;
 use core::ops::{Deref, DerefMut};
+use core::time::Duration;
 use std::io;
 
+use server_kit::client;
 pub use server_kit::client::Lost;
-use server_kit::client::{self, CONNECT_TIME_MAX};
+use tokio::net::ToSocketAddrs;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::base::endpoint::Endpoint;
 use crate::base::stream::Stream;
 use crate::base::tls::explain;
+
+/// The time for the lookup, the dial and the TLS handshake together.
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// A connection to one node: a [`server_kit::client::Connection`] over a [`Stream`].
 #[derive(Debug)]
@@ -47,11 +52,22 @@ impl Connection {
         tls: Option<&TlsConnector>,
         explain: fn(&io::Error) -> String,
     ) -> io::Result<Self> {
+        Self::open_at(address, address.as_str(), tls, explain).await
+    }
+
+    /// As [`Connection::open_explaining`], but dials `remote`. The certificate must still be valid
+    /// for `address`.
+    pub(crate) async fn open_at(
+        address: &Endpoint,
+        remote: impl ToSocketAddrs,
+        tls: Option<&TlsConnector>,
+        explain: fn(&io::Error) -> String,
+    ) -> io::Result<Self> {
         let secure = match tls {
             Some(connector) => Some((connector, address.server_name()?)),
             None => None,
         };
-        let connecting = timeout(CONNECT_TIME_MAX, Stream::connect(address.as_str(), secure));
+        let connecting = timeout(CONNECT_TIME_MAX, Stream::connect(remote, secure));
         let connected = connecting
             .await
             .map_err(|_| io::Error::other(format!("{address} does not answer")))?;

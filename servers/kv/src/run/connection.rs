@@ -25,6 +25,7 @@ use core::time::Duration;
 use std::io;
 use std::rc::Rc;
 
+use node_io::net::Keepalive;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tracing::debug;
@@ -186,6 +187,8 @@ struct Connection {
     forwarder: Option<Box<Forwarder>>,
     /// The client is a forwarding node, and has been sent the last line; see `send_farewell`.
     has_sent_farewell: bool,
+    /// The socket's current setting.
+    keepalive: Keepalive,
 }
 
 impl Connection {
@@ -209,6 +212,7 @@ impl Connection {
             routing,
             forwarder: None,
             has_sent_farewell: false,
+            keepalive: Keepalive::Client,
         }
     }
 
@@ -269,6 +273,7 @@ impl Connection {
             };
 
             self.lift_limits_if_authenticated();
+            self.watch_forwarder();
             self.send_farewell();
 
             // Send the replies that are ready.
@@ -337,6 +342,15 @@ impl Connection {
 
         self.outbox.finish_job();
         None
+    }
+
+    /// Makes a forwarding node's connection end soon after that node, because its blocked pop would
+    /// take an element that no client gets.
+    fn watch_forwarder(&mut self) {
+        if self.session.is_forwarder() && self.keepalive == Keepalive::Client {
+            self.keepalive = Keepalive::FromNode;
+            self.stream.set_keepalive(self.keepalive);
+        }
     }
 
     /// Once the client has authenticated, cancels its timeout and protects it from eviction.

@@ -216,7 +216,7 @@ impl Forwarder {
         if !is_dialing
             && now >= *next
             && let (Some(leader), Some(access)) = (leader, &self.routing.forward)
-            && let Some(dial) = node.look(|engine| Link::dial(leader, engine, access, node.tls()))
+            && let Some(dial) = node.look(|engine| Link::dial(leader, engine, access, node))
         {
             *next = now + SEARCH_INTERVAL.max((now - *since) / 8);
             self.upstream = Upstream::Dialing(leader, dial);

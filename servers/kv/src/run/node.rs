@@ -17,6 +17,7 @@ pub mod incoming;
 pub mod network;
 mod outgoing;
 mod peers;
+mod routes;
 mod turns;
 
 use core::cell::{Cell, RefCell};
@@ -51,6 +52,7 @@ use crate::replicate::replica::Replica;
 use crate::run::shard::{Sharding, status};
 use effort::Effort;
 use network::Network;
+use routes::Routes;
 use turns::Turns;
 
 /// How long the loop sleeps when nothing is due.
@@ -66,6 +68,8 @@ pub struct Node {
     pub(crate) password: Option<Password>,
     /// The state that the node's peer connections share.
     pub(crate) network: Network,
+    /// Where other nodes are dialled while lookups fail.
+    pub(crate) routes: Rc<Routes>,
     /// The engine has had input since its last turn, or has work left.
     is_due: Cell<bool>,
     /// Wakes the event loop.
@@ -118,6 +122,7 @@ impl Node {
             group,
             password,
             network,
+            routes: Rc::default(),
             is_due: Cell::new(true),
             loop_waker: RefCell::new(Waker::noop().clone()),
             stalled: RefCell::default(),

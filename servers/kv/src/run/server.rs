@@ -295,7 +295,7 @@ impl Ports {
         let clients_max = files::clients_max(OTHERS_MAX, 1 + usize::from(options.forwards))?;
         let mut clients = Port::open(settings.listen, "clients", clients_max, refusal).await?;
         let at = settings.peer_listen;
-        let peers = TcpListener::bind(at).await;
+        let peers = node_io::net::tokio::listen(at).await;
         let peers = peers.with_context(|| format!("cannot listen at {at} for other nodes"))?;
         let mut metrics = match options.metrics {
             Some(at) => Some(Port::open(at, "metrics", http::CONNECTIONS_MAX, b"").await?),

@@ -89,7 +89,7 @@ pub fn write(path: &Path, group: u64, last: EntryId, store: &mut Store) -> anyho
     };
 
     let write = || {
-        let mut file = fs::File::create_new(path)?;
+        let mut file = node_io::private::options().create_new(true).open(path)?;
         writeln!(file, "{MAGIC}{}", Origin { group, snapshot })?;
         file.write_all(&map)?;
         file.sync_all()

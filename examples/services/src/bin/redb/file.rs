@@ -42,7 +42,7 @@ pub(crate) fn open(path: &Path) -> Result<(Database, File)> {
 /// A crash leaves no half-made file under the final name.
 fn create(path: &Path) -> Result<()> {
     let new = path.with_extension("new");
-    File::create(&new)?;
+    node_io::private::create_file(&new)?;
     drop(Database::create(&new)?);
     fs::rename(&new, path)?;
     #[cfg(unix)]

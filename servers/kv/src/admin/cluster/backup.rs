@@ -58,7 +58,8 @@ impl Cluster<'_> {
 
         self.wait(Survey::check_serving).await?;
         discard(part);
-        fs::create_dir(part).with_context(|| format!("cannot create {}", part.display()))?;
+        node_io::private::create_dir(part)
+            .with_context(|| format!("cannot create {}", part.display()))?;
 
         let saved = self.save_paused(part).await;
         for shard in self.shards.values() {
@@ -113,7 +114,7 @@ impl Cluster<'_> {
         check_files(&files, &self.shards.keys().copied().collect())
             .context("the cluster changed during the backup, so repeat it")?;
 
-        let mut out = File::create(directory.join(MANIFEST))?;
+        let mut out = node_io::private::create_file(directory.join(MANIFEST))?;
         out.write_all(manifest.as_bytes())?;
         out.sync_all()?;
         File::open(directory)?.sync_all()?;

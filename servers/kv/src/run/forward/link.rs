@@ -6,15 +6,19 @@
 
 use core::pin::Pin;
 use core::task::{Context, Poll};
+use std::io;
+use std::rc::Rc;
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
-use node_io::tls::Tls;
+use node_io::net::{Addresses, Keepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::queue::Queue;
+use crate::base::endpoint::Endpoint;
 use crate::base::stream::Stream;
 use crate::io::access::Access;
+use crate::io::client::Lost;
 use crate::io::frame::Framer;
 use crate::io::session::FORWARDER;
 use crate::replicate::gate;
@@ -55,38 +59,38 @@ impl Link {
         node: u64,
         engine: &dyn Replica,
         access: &Access,
-        tls: Option<&Tls>,
+        own: &Node,
     ) -> Option<Dial> {
         let address = engine.store().address(node)?.client.parse().ok()?;
         let name = engine.topology().name(node);
         let mut access = access.clone();
-        access.tls = tls.map(|tls| tls.for_nodes().1.into());
+        access.tls = own.tls().map(|tls| tls.for_nodes().1.into());
+        let routes = Rc::clone(&own.routes);
 
         let opening = async move {
-            let mut connection = access.open(&address).await?;
-            // This name marks the connection as a forwarder's, so that its requests are not
-            // forwarded again.
-            connection.push([&b"CLIENT"[..], b"SETINFO", b"LIB-NAME", FORWARDER].into_iter());
-            // An address that is meant for clients may lead to another server from this machine, so
-            // check who answers.
-            connection.push([&b"CLUSTER"[..], b"MYID"].into_iter());
-            connection.send().await?;
+            let found = routes.client_port(node, &address, &access).await;
+            let found = found.with_context(|| format!("cannot resolve {address}"))?;
+            let opened = open(&access, &address, &found, &name).await;
+            if let (Addresses::Remembered(remote), Err(error)) = (&found, &opened)
+                && !error.is::<io::Error>()
+                && !error.is::<Lost>()
+            {
+                // The network has worked, so another server has answered.
+                routes.resolver.forget(address.as_str(), *remote);
+            }
+            let stream = opened?;
+            routes
+                .resolver
+                .remember(address.as_str(), stream.socket().peer_addr()?);
+            stream.set_keepalive(Keepalive::ToNode);
 
-            let reply = connection.receive(|reply| reply.to_string()).await?;
-            ensure!(reply == "+OK", "{address} answers {reply:?}");
-            let reply = connection.receive(|reply| reply.to_string()).await?;
-            ensure!(
-                reply == name,
-                "another server is at {address}: check --announce"
-            );
-
-            Ok(Self {
+            anyhow::Ok(Self {
                 node,
                 led_at: Instant::now(),
                 heard_at: Instant::now(),
                 is_finishing: false,
                 is_finished: false,
-                stream: connection.into_stream(),
+                stream,
                 out: Vec::new(),
                 sent: 0,
                 arrived: Vec::new(),
@@ -172,4 +176,29 @@ impl Link {
         }
         Ok(())
     }
+}
+
+/// Connects to the client port `address` at one of `found`, and checks that the node `name` answers.
+async fn open(
+    access: &Access,
+    address: &Endpoint,
+    found: &Addresses,
+    name: &str,
+) -> anyhow::Result<Stream> {
+    let mut connection = access.open_at(address, found.as_slice()).await?;
+    // This name marks the connection as a forwarder's, so that its requests are not forwarded again.
+    connection.push([&b"CLIENT"[..], b"SETINFO", b"LIB-NAME", FORWARDER].into_iter());
+    // An address that is meant for clients may lead to another server from this machine, so check
+    // who answers.
+    connection.push([&b"CLUSTER"[..], b"MYID"].into_iter());
+    connection.send().await?;
+
+    let reply = connection.receive(|reply| reply.to_string()).await?;
+    ensure!(reply == "+OK", "{address} answers {reply:?}");
+    let reply = connection.receive(|reply| reply.to_string()).await?;
+    ensure!(
+        reply == name,
+        "another server is at {address}: check --announce"
+    );
+    Ok(connection.into_stream())
 }

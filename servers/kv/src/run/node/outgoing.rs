@@ -56,6 +56,7 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
 
                 let closed = send(&mut connection, &link).await;
                 link.disconnect();
+                node.routes.handle_disconnected(peer.value());
                 node.record_failure(node.with_engine(|engine| engine.unreachable(peer)));
                 last_connected = Instant::now();
                 attempt = 0;
@@ -115,6 +116,11 @@ async fn connect(
         );
         connection.refuse(&reason).await;
         return Err(Refusal::Application(reason).into());
+    }
+    // A legacy connection has no pings, so it may outlast its peer.
+    if !connection.peer().is_legacy() {
+        node.routes
+            .handle_connected(peer.value(), address, connection.remote());
     }
     Ok((connection, welcome))
 }

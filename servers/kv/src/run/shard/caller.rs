@@ -6,6 +6,8 @@
 //!
 //! A *view* is one shard's knowledge of the cluster. An error is the text of a RESP error.
 
+use core::net::SocketAddr;
+
 use tokio::time::timeout;
 
 use super::Answer;
@@ -35,6 +37,8 @@ pub(super) struct Caller<'a> {
     next_contact: usize,
     /// The connection to the node that has answered the last call.
     link: Option<Link>,
+    /// The name and the address of the latest link, until its first response.
+    dialled: Option<(String, SocketAddr)>,
     /// A member has answered that it does not lead, so the shard is running.
     has_met_follower: bool,
 }
@@ -60,6 +64,7 @@ impl<'a> Caller<'a> {
             contacts,
             next_contact: 0,
             link: None,
+            dialled: None,
             has_met_follower: false,
         }
     }
@@ -129,7 +134,9 @@ impl<'a> Caller<'a> {
             };
 
             let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-            match Response::take(&mut &reply[..]).map_err(unreadable)? {
+            let response = Response::take(&mut &reply[..]).map_err(unreadable)?;
+            self.verify_address(&response);
+            match response {
                 Response::Done { body } => {
                     self.link = Some(link);
                     return Ok(body.into());
@@ -180,12 +187,35 @@ impl<'a> Caller<'a> {
             self.contacts.get(next).cloned()
         })?;
 
-        let dialing = Link::dial(self.node.id.value(), (id, &address), self.node.tls());
+        let dialing = self.dial(id, &address);
         Some(
             with_timeout(dialing)
                 .await
                 .map_err(|error| format!("{address}: {error}")),
         )
+    }
+
+    /// Connects to the node with this id and peer address.
+    async fn dial(&mut self, id: u64, address: &str) -> anyhow::Result<Link> {
+        let routes = &self.node.routes;
+        let stream = routes.dial_shard(address).await?;
+        self.dialled = Some((address.to_owned(), stream.peer_addr()?));
+        Link::dial(stream, self.node.id.value(), id, self.node.tls()).await
+    }
+
+    /// Takes the first response on a link as evidence about its address. A node of another cluster
+    /// or shard never carries out a request.
+    fn verify_address(&mut self, response: &Response<'_>) {
+        let Some((name, address)) = self.dialled.take() else {
+            return;
+        };
+        let resolver = &self.node.routes.resolver;
+        match response {
+            Response::Done { .. } => resolver.remember(&name, address),
+            // A node that does not know its cluster yet answers this to any caller.
+            Response::NotLeader { .. } => {}
+            Response::Failed { .. } => resolver.forget(&name, address),
+        }
     }
 }
 

@@ -59,14 +59,13 @@ async fn check_parameters(stream: &mut TcpStream, tls: Option<&Tls>) -> anyhow::
 }
 
 impl Link {
-    /// Connects to the node with this id and peer address. `own` is this node's id.
+    /// Runs the dialer's side of the handshake with the node `node`. `own` is this node's id.
     pub(super) async fn dial(
+        mut stream: TcpStream,
         own: u64,
-        (node, address): (u64, &str),
+        node: u64,
         tls: Option<&Tls>,
     ) -> anyhow::Result<Self> {
-        let mut stream = stream::dial(address).await?;
-        stream.set_nodelay(true)?;
         let hello = [&[DIVERTED][..], &parameters(tls), &own.to_le_bytes()].concat();
         stream.write_all(&hello).await?;
         check_parameters(&mut stream, tls).await?;
@@ -83,7 +82,6 @@ impl Link {
 
     /// Runs the acceptor's side of the handshake.
     pub(super) async fn accept(mut stream: TcpStream, tls: Option<&Tls>) -> anyhow::Result<Self> {
-        stream.set_nodelay(true)?;
         // Skip the byte by which the peer port has diverted this connection.
         stream.read_u8().await?;
         // Reply even after a mismatch, so that the dialer can report the reason too.
