@@ -27,9 +27,9 @@ impl Complaints {
     /// Warns that a connection from `address` was refused.
     pub fn warn(&self, now: Instant, address: IpAddr, text: &str) {
         if self.should_warn(now, Some(address), text) {
-            tracing::warn!("refused {address}: {text}");
+            crate::log!(warn, "refused {address}: {text}");
         } else {
-            tracing::debug!("refused {address}: {text}");
+            crate::log!(debug, "refused {address}: {text}");
         }
     }
 
@@ -37,9 +37,9 @@ impl Complaints {
     /// to vary `text`.
     pub fn report(&self, now: Instant, text: &str) {
         if self.should_warn(now, None, text) {
-            tracing::warn!("{text}");
+            crate::log!(warn, "{text}");
         } else {
-            tracing::debug!("{text}");
+            crate::log!(debug, "{text}");
         }
     }
 

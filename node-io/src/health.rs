@@ -18,9 +18,13 @@
 //! assert!(health.ok_to_stop(NodeId::new(3), SmallGroups::Protect).is_ok());
 //! ```
 
+mod directory;
+
 use std::fmt;
 
 use quorum::NodeId;
+
+pub use directory::DirectoryWatch;
 
 /// The voters of a group, and which of them are sound. The default has no voters, so it cannot
 /// commit and lets no node stop.

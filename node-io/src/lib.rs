@@ -31,6 +31,7 @@ pub mod file;
 pub mod health;
 mod identity;
 pub mod journal;
+mod log;
 pub mod net;
 pub mod peer;
 pub mod private;

@@ -204,6 +204,33 @@ where
         self.peers
             .iter_mut()
             .for_each(|peer| peer.is_status_due = true);
+        #[cfg(feature = "std")]
+        self.skip_fellow_learners();
+    }
+
+    /// On a server's learner: cancels the statuses for the other learners, which may be dozens.
+    ///
+    /// Their statuses are still answered. One that leads or is ahead may have been promoted without
+    /// this node's knowledge, so it stays in contact.
+    #[cfg(feature = "std")]
+    fn skip_fellow_learners(&mut self) {
+        if self.acceptor.is_none() || self.is_voter() {
+            return;
+        }
+        let commit = self.commit_index();
+        let oldest = self
+            .clock
+            .now()
+            .saturating_sub(self.settings.election_timeout_max);
+        for (seat, peer) in self.configuration.members.iter().zip(&mut self.peers) {
+            if seat.standing == raft_core::Standing::Learner {
+                // The version and the limits in a status hold only while it is renewed.
+                peer.status = peer.status.filter(|_| peer.heard >= oldest);
+                peer.is_status_due = peer
+                    .status
+                    .is_some_and(|status| status.leads || peer.commit > commit);
+            }
+        }
     }
 
     /// Reads the clock. After a backward correction, all timers restart from the corrected time.

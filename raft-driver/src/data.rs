@@ -160,7 +160,10 @@ impl Data {
     /// Stores a marker file. The node is stopping, so a failure is only logged.
     fn mark(&mut self, marker: &str) {
         if let Err(error) = file::store(&mut self.folder, marker, b"") {
-            tracing::error!("do not restart this node from its directory: {error}");
+            node_io::log!(
+                error,
+                "do not restart this node from its directory: {error}"
+            );
         }
     }
 

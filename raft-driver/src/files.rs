@@ -197,7 +197,10 @@ impl<D: Directory> Files<D> {
 
         let mut written = write(&mut self.journal);
         if written.as_ref().is_err_and(Error::is_full) {
-            tracing::warn!("the disk is full, so the journal uses its reserve; free some space");
+            node_io::log!(
+                warn,
+                "the disk is full, so the journal uses its reserve; free some space"
+            );
             shared.is_short_of_space.store(true, Ordering::SeqCst);
             self.journal.release_space();
             written = write(&mut self.journal);
@@ -235,7 +238,10 @@ impl<D: Directory> Files<D> {
 
     /// Frees the journal's reserve and spare segments, to make room for a snapshot.
     fn release_space(&mut self) {
-        tracing::warn!("the disk is full, so a snapshot uses the reserve; free some space");
+        node_io::log!(
+            warn,
+            "the disk is full, so a snapshot uses the reserve; free some space"
+        );
         let segments = &self.lazy.shared().segments;
         let last_rewrite = lock(segments);
         // Another clone may have rewritten the journal, so this one has to learn which segments are
@@ -381,7 +387,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
             match self.directory().len(&snapshots::file_of(of)) {
                 Ok(None) => Ok(false),
                 Ok(Some(_)) | Err(_) => {
-                    tracing::warn!("{error}");
+                    node_io::log!(warn, "{error}");
                     Err(to_disk_error(error))
                 }
             }

@@ -171,6 +171,8 @@ pub(crate) struct Network {
     reviewed: Option<View>,
     /// When the next review is due, even if the view has not changed.
     next_review: Instant,
+    /// There was a review since the last `poll_reviewed`.
+    has_reviewed: bool,
 }
 
 /// The facts whose change causes a review: the index of the configuration, whether it is committed,
@@ -204,6 +206,7 @@ impl Network {
             roster: Roster::new(id, seeds),
             reviewed: None,
             next_review: Instant::ZERO,
+            has_reviewed: false,
         })
     }
 
@@ -329,9 +332,23 @@ impl Network {
             self.reviewed = view;
             self.next_review = now.saturating_add(REVIEW_INTERVAL);
             self.review(now, raft);
+            self.has_reviewed = true;
         }
 
         self.bootstrap.as_ref().map_or(Ok(()), Bootstrap::check)
+    }
+
+    /// Whether [`update_cluster`](Self::update_cluster) has passed the members to the transport
+    /// since the last call. If so, call [`set_on_demand`](Self::set_on_demand) before the next wait.
+    pub(crate) fn poll_reviewed(&mut self) -> bool {
+        std::mem::take(&mut self.has_reviewed)
+    }
+
+    /// Names the members that are dialled only when there is a frame for them.
+    pub(crate) fn set_on_demand(&self, members: impl Iterator<Item = NodeId>) {
+        if let Some(peers) = &self.carrier.peers {
+            peers.set_on_demand(members);
+        }
     }
 
     /// Like `update_cluster`, for a host of many groups, which knows all hosts and their addresses.

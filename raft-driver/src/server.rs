@@ -58,6 +58,7 @@ mod machine;
 #[cfg(test)]
 mod models;
 pub(crate) mod offline;
+mod open_calls;
 mod position;
 pub(crate) mod replica;
 mod roster;

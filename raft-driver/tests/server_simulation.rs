@@ -15,6 +15,7 @@ mod leases;
 mod ledger;
 mod operator;
 mod preference;
+mod readiness;
 mod regressions;
 mod replicas;
 mod run;
@@ -60,6 +61,8 @@ enum Invariant {
     Answers,
     /// No node reports better health than is true, for longer than it takes to notice a fault.
     HonestHealth,
+    /// No node stays ready while it cannot reach a leader with a majority, or lags in applying.
+    HonestReadiness,
     /// Without faults all voters are sound again, and `ok_to_stop` says yes.
     HealthReturns,
     /// A majority of the voters keeps its data, although the operator empties all that it may.
@@ -117,11 +120,13 @@ enum Operation {
     Refusals,
     /// The operator stops or empties the nodes that `ok_to_stop` allows.
     Retirements,
+    /// One node's `apply` is slow, although no single batch takes long enough to count as hung.
+    SlowApply,
 }
 
 impl Operation {
     /// Each operation, with the runs per thousand that include it. The rarest are costly.
-    const ALL: [(Self, u64); 12] = [
+    const ALL: [(Self, u64); 13] = [
         (Self::Snapshots, 300),
         (Self::InterruptBootstrap, 150),
         (Self::Origins, 300),
@@ -134,6 +139,7 @@ impl Operation {
         (Self::Sessions, 400),
         (Self::Refusals, 200),
         (Self::Retirements, 300),
+        (Self::SlowApply, 100),
     ];
 
     fn draw(seed: u64) -> Vec<Self> {
@@ -155,6 +161,7 @@ impl Operation {
             Self::Origins | Self::Settings | Self::Versions => &[Action::Kill, Action::ShutDown],
             Self::Rebuild => &[Action::Backup, Action::Backup, Action::Wipe],
             Self::Hang => &[Action::Hang],
+            Self::SlowApply => &[Action::SlowDown; 2],
             Self::InterruptBootstrap | Self::HangUnderLoad | Self::SlowLinks | Self::Sessions => {
                 &[]
             }
@@ -187,6 +194,10 @@ enum Flaw {
     NoneSound,
     /// `ok_to_stop` answers from the status, and does not ask the members.
     OldAnswer,
+    /// A node that lags in applying says that it is ready, unless its state hangs.
+    ReadyWhileSlow,
+    /// A node without a leader says that it is ready.
+    ReadyWhileCutOff,
 }
 
 #[derive(Default)]
@@ -266,6 +277,9 @@ const REQUIRED: &[&str] = &[
     "outdated program refused",
     "origin refused",
     "hung apply",
+    "slow apply",
+    "not ready behind a backlog",
+    "not ready while cut off",
     "slow links",
     "reported as down",
     "timeout with a reason",
@@ -381,6 +395,14 @@ fn a_watch_that_misses_a_change_is_caught() {
 fn false_health_and_health_that_does_not_return_are_caught() {
     assert_catches(Invariant::HonestHealth, Flaw::AllSound, Operation::Hang);
     assert_catches(Invariant::HealthReturns, Flaw::NoneSound, Operation::Hang);
+}
+
+#[slow]
+#[test]
+fn a_ready_node_that_is_slow_or_cut_off_is_caught() {
+    for flaw in [Flaw::ReadyWhileSlow, Flaw::ReadyWhileCutOff] {
+        assert_catches(Invariant::HonestReadiness, flaw, Operation::SlowApply);
+    }
 }
 
 #[slow]

@@ -222,7 +222,8 @@ impl Scan {
         let name = segments::name(at.generation);
         let offset = at.offset;
         if !self.torn.is_empty() {
-            tracing::warn!(
+            crate::log!(
+                warn,
                 "dropped the journal's incomplete last batch, at byte {offset} of {name}"
             );
             return Recovery::Torn;
@@ -231,7 +232,8 @@ impl Scan {
         if manifest.is_closed && self.end.sequence == manifest.durable {
             return Recovery::Closed;
         }
-        tracing::warn!(
+        crate::log!(
+            warn,
             "the journal was not closed; it ends at byte {offset} of {name}, and a last batch that \
              cannot be read would be dropped"
         );

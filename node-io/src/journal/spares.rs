@@ -59,7 +59,7 @@ impl<D: Directory> Journal<D> {
             restored = segments::restore_reserve(&mut self.directory, reserve_bytes);
         }
         if let Err(error) = restored {
-            tracing::warn!("the journal has no reserve: {error}");
+            crate::log!(warn, "the journal has no reserve: {error}");
         }
     }
 }

@@ -435,7 +435,7 @@ impl Connection {
         let remote = self.remote;
         let node = self.peer.as_ref().map(Greeting::node);
         match (closed, &self.role) {
-            _ if self.is_probe => return tracing::debug!("probe with {remote}: {closed}"),
+            _ if self.is_probe => return crate::log!(debug, "probe with {remote}: {closed}"),
             // This is normal after a restart, until the peer's old connection has timed out.
             (Closed::Refused(Refusal::Busy), _) => return,
             (Closed::Refused(refusal), Role::Acceptor { .. }) => {
@@ -453,7 +453,7 @@ impl Connection {
                 let cure = "unless it is stopping, check its address and its release";
                 return complaints.report(now, &format!("{remote}: {closed}; {cure}"));
             }
-            _ => return tracing::debug!("the connection with {remote} has ended: {closed}"),
+            _ => return crate::log!(debug, "the connection with {remote} has ended: {closed}"),
         }
         self.peers.state().refusals += 1;
     }

@@ -96,7 +96,10 @@ impl Dialer {
         name.clone_into(&mut self.name);
         self.is_remembered = matches!(found, Ok(Addresses::Remembered(_)));
         if let Ok(Addresses::Remembered(address)) = found {
-            tracing::debug!("the lookup of {name:?} fails or lags; dialling {address} as before");
+            crate::log!(
+                debug,
+                "the lookup of {name:?} fails or lags; dialling {address} as before"
+            );
         }
         Poll::Ready(found)
     }

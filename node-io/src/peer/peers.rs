@@ -12,6 +12,7 @@
 //! `Stop::Replaced` ends a node whose cluster has a successor. `Closed::Replaced` is unrelated: it
 //! ends one connection that is no longer needed.
 
+mod on_demand;
 mod sightings;
 mod succession;
 #[cfg(test)]
@@ -67,7 +68,9 @@ pub(super) struct State {
     /// Notifies the keeper thread of a change. Dropping it ends that thread.
     changed: Option<SyncSender<()>>,
     pub(super) members: BTreeSet<NodeId>,
-    /// Counts the changes of `members`.
+    /// The members that are dialled only when there is a frame for them.
+    on_demand: BTreeSet<NodeId>,
+    /// Counts the changes of `members` and `on_demand`.
     pub(super) members_version: u64,
     /// The nodes whose latest handshake used the current protocol.
     pub(super) upgraded: BTreeSet<NodeId>,
@@ -136,7 +139,10 @@ impl Peers {
                 if let Some(peers) = prober.take_if(|peers| peers.state().may_probe()) {
                     let thread = thread::Builder::new().name("probes".into());
                     if let Err(error) = thread.spawn(move || probe::run(&peers)) {
-                        tracing::warn!("this node cannot look for a second successor: {error}");
+                        crate::log!(
+                            warn,
+                            "this node cannot look for a second successor: {error}"
+                        );
                     }
                 }
 
@@ -161,7 +167,7 @@ impl Peers {
 
                 // Store the files `lineage` and `replaced`. A failure is retried in the same way.
                 if let Err(error) = succession.update(&state, &mut directory) {
-                    tracing::debug!("the succession is not stored yet: {error}");
+                    crate::log!(debug, "the succession is not stored yet: {error}");
                     is_stored = false;
                 }
             }
@@ -311,7 +317,7 @@ fn store<Guard: DerefMut<Target = State>>(
             state.start = history.starts.last().copied();
             state.history.starts = history.starts;
         }
-        Err(error) if was_stored => tracing::warn!("rollback detection is out of date: {error}"),
+        Err(error) if was_stored => crate::log!(warn, "rollback detection is out of date: {error}"),
         Err(_) => {}
     }
     stored.is_ok()
@@ -374,6 +380,7 @@ impl State {
             history,
             changed: None,
             members: BTreeSet::new(),
+            on_demand: BTreeSet::new(),
             members_version: 0,
             upgraded: BTreeSet::new(),
             speakers: Speakers::default(),
@@ -472,7 +479,7 @@ impl State {
     /// Stops this node, and returns the error that closes the calling connection.
     pub(super) fn halt(&mut self, stop: Stop) -> Closed {
         if self.stop.is_none() {
-            tracing::error!("{stop}");
+            crate::log!(error, "{stop}");
         }
         Closed::Stop(*self.stop.get_or_insert(stop))
     }

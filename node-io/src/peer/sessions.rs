@@ -22,6 +22,9 @@ use super::{Closed, Connection, Dialer, Greeting, Peers, Phase, push_frame};
 
 /// The limit on frames that wait for the handshake with one node.
 const WAITING_FRAMES_MAX: usize = 16;
+/// The session with a member that is dialled on demand ends after this many timeouts without a
+/// frame, which is as long as a handshake may take.
+const ON_DEMAND_TIMEOUTS: u32 = 2;
 
 /// The dialer's hello. This and the next five constants are the kinds of messages.
 const HELLO: u8 = 0;
@@ -269,7 +272,13 @@ impl<P: Port> Sessions<P> {
         // Members are dialled even while there are no frames for them.
         let members = self.peers.state().members.clone();
         for node in &members {
-            self.keep_outgoing(now, *node);
+            if self
+                .peers
+                .state()
+                .is_kept_connected(self.peers.settings(), *node)
+            {
+                self.keep_outgoing(now, *node);
+            }
         }
 
         self.incoming.retain(|_, session| {
@@ -284,12 +293,8 @@ impl<P: Port> Sessions<P> {
             session.connection.phase() != Phase::Closed
         });
 
-        let unused_time_max = self
-            .peers
-            .settings()
-            .timeout
-            .saturating_mul(UNUSED_TIMEOUTS);
-        self.outgoing.retain(|_, outgoing| {
+        let timeout = self.peers.settings().timeout;
+        self.outgoing.retain(|node, outgoing| {
             if let Some(session) = &mut outgoing.session
                 && now >= session.connection.poll_timeout()
             {
@@ -303,7 +308,12 @@ impl<P: Port> Sessions<P> {
                 }
             }
             outgoing.advance(now, &mut self.port);
-            now.saturating_duration_since(outgoing.used) < unused_time_max
+            let timeouts = if members.contains(node) {
+                ON_DEMAND_TIMEOUTS
+            } else {
+                UNUSED_TIMEOUTS
+            };
+            now.saturating_duration_since(outgoing.used) < timeout.saturating_mul(timeouts)
         });
 
         self.outgoing

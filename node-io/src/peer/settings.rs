@@ -111,7 +111,10 @@ impl Settings {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
             }
             Security::Insecure => {
-                tracing::warn!("peers connect to {address} without TLS, and are not authenticated");
+                crate::log!(
+                    warn,
+                    "peers connect to {address} without TLS, and are not authenticated"
+                );
             }
             #[cfg(feature = "tls")]
             Security::Tls(_) => {}

@@ -9,8 +9,6 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use tracing::{info, warn};
-
 use super::Shared;
 use super::loaded::{Contents, Loaded};
 
@@ -94,13 +92,16 @@ impl Watcher {
                     .write()
                     .unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
                 let shown = shared.source.certificate.display();
-                info!("read the certificates again; {shown} {expiry}");
+                crate::log!(info, "read the certificates again; {shown} {expiry}");
                 self.refusal = None;
                 self.warned_at = None;
             }
             Err(why) if self.refusal.as_ref() == Some(&why) => {}
             Err(why) => {
-                warn!("the certificates that were read before stay in use: {why}");
+                crate::log!(
+                    warn,
+                    "the certificates that were read before stay in use: {why}"
+                );
                 self.refusal = Some(why);
             }
         }
@@ -122,8 +123,14 @@ impl Watcher {
         };
         let expiry = describe(loaded.expiry(), now);
         match &self.refusal {
-            None => warn!("a certificate in {file} {expiry}; replace the file, without a restart"),
-            Some(why) => warn!("a certificate from {file} {expiry}, and its renewal fails: {why}"),
+            None => crate::log!(
+                warn,
+                "a certificate in {file} {expiry}; replace the file, without a restart"
+            ),
+            Some(why) => crate::log!(
+                warn,
+                "a certificate from {file} {expiry}, and its renewal fails: {why}"
+            ),
         }
     }
 }

@@ -73,7 +73,7 @@ pub(super) fn recover<D: Directory>(
     // While an earlier snapshot and the log after it are there, an unreadable file loses nothing.
     match unreadable {
         Some(error) if !has_full_record => return Err(error),
-        Some(error) => tracing::warn!("{error}; using another snapshot and the log after it"),
+        Some(error) => node_io::log!(warn, "{error}; using another snapshot and the log after it"),
         None if has_skipped && !has_full_record => {
             let cause = "the snapshot file that its log follows is missing";
             return Err(Error::damaged(JOURNAL, 0, cause));

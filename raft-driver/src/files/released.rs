@@ -58,9 +58,15 @@ pub(super) fn migrate<D: Directory>(
     })?;
 
     records.into_iter().for_each(each);
-    tracing::info!("migrated the data directory; earlier releases can no longer open it");
+    node_io::log!(
+        info,
+        "migrated the data directory; earlier releases can no longer open it"
+    );
     if end < bytes.len() {
-        tracing::warn!("dropped the journal's incomplete last record, at byte {end} of {JOURNAL}");
+        node_io::log!(
+            warn,
+            "dropped the journal's incomplete last record, at byte {end} of {JOURNAL}"
+        );
         return Ok(Recovery::Torn);
     }
     // The format does not say whether the node was stopped or has crashed.

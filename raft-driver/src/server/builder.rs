@@ -447,7 +447,8 @@ fn prepare(
 
     if let StartMode::Recover(lost) = mode {
         data.forget_group()?;
-        tracing::warn!(
+        node_io::log!(
+            warn,
             "recovering from cluster {}: this node becomes the only member of a new cluster",
             node_io::ClusterId::new(lost.value())
         );

@@ -106,7 +106,7 @@ impl Event {
             | Event::SnapshotSaved { .. }
             | Event::SnapshotSent { .. }
             | Event::SnapshotInstalled { .. }
-            | Event::Stopped(Stop::Shutdown | Stop::Gone) => tracing::info!(node, "{self}"),
+            | Event::Stopped(Stop::Shutdown | Stop::Gone) => node_io::log!(info, node, "{self}"),
             Event::Waiting(_)
             | Event::ChangeBlocked { .. }
             | Event::MemberUnreachable(_)
@@ -114,8 +114,8 @@ impl Event {
             | Event::SnapshotRefused(_)
             | Event::StorageDamaged(_)
             | Event::StorageFull
-            | Event::Missed(_) => tracing::warn!(node, "{self}"),
-            Event::Stopped(_) => tracing::error!(node, "{self}"),
+            | Event::Missed(_) => node_io::log!(warn, node, "{self}"),
+            Event::Stopped(_) => node_io::log!(error, node, "{self}"),
         }
     }
 }

@@ -299,7 +299,7 @@ impl<S: StateMachine> Handle<S> {
         self.call(|_| Request::Probe(NodeId::new(id), small_groups))
     }
 
-    /// The node's current status.
+    /// The node's current status. It [expires](Status::is_expired) if the node does not renew it.
     #[must_use]
     pub fn status(&self) -> Status {
         self.node.shared.status()

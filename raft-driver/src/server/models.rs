@@ -13,6 +13,8 @@ mod bundle;
 mod call;
 #[path = "host/models.rs"]
 mod host;
+#[path = "open_calls.rs"]
+mod open_calls;
 #[path = "shared.rs"]
 mod shared;
 #[path = "standby.rs"]
@@ -185,6 +187,39 @@ fn no_watcher_sleeps_through_the_stop() {
         assert_eq!(wait(changed).unwrap().stop, Some(Stop::Removed));
         assert_eq!(wait(shutdown), Ok(()));
         node.join().unwrap();
+    });
+}
+
+#[test]
+fn no_watcher_sleeps_through_the_expiry_of_the_status() {
+    model(|| {
+        let shared = shared();
+        let for_watchdog = Arc::clone(&shared);
+        let seen = shared.status();
+        let watchdog = spawn(move || for_watchdog.set_freshness(shared::Freshness::Expired));
+
+        assert!(wait(shared.changed(&seen)).unwrap().is_expired);
+        watchdog.join().unwrap();
+    });
+}
+
+#[test]
+fn a_call_that_the_watchdog_ends_is_not_sent_by_a_loop_that_resumes() {
+    model(|| {
+        let shared = shared();
+        let call = post(&shared);
+        let for_watchdog = Arc::clone(&shared);
+        let watchdog = spawn(move || {
+            let waiting = for_watchdog.waiting_calls().into_iter();
+            open_calls::give_up_all(waiting.map(|(reply, _)| reply), &Error::Busy);
+        });
+
+        let mut mail = Vec::new();
+        shared.collect(&mut mail);
+        let is_sent = calls(&mut mail).any(|reply| reply.enter(Phase::Sent));
+        watchdog.join().unwrap();
+        let is_refused = call.is_finished() && wait(call) == Err(Error::Busy);
+        assert_ne!(is_sent, is_refused);
     });
 }
 

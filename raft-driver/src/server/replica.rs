@@ -17,10 +17,12 @@ mod applying;
 pub(super) mod backup;
 mod clock;
 mod closing;
+mod contacts;
 mod deadlines;
 mod delivery;
 mod divergence;
 mod env;
+mod explain;
 mod floor;
 mod forwarded;
 mod health;
@@ -234,6 +236,7 @@ impl Replica {
     /// changes.
     fn review(&mut self, link: &mut dyn Link) -> Result<(), Stop> {
         let now = self.env.now;
+        let fellows: Vec<_> = self.fellow_replicas().collect();
         let env = &mut self.env;
 
         // A node that hears from no leader may have been removed and added again without learning
@@ -243,19 +246,30 @@ impl Replica {
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
         self.admission.is_in_doubt =
             env.format.has_envelopes && (is_cut_off || self.membership.is_in_doubt);
-        let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
+        // A read replica that hears its leader has no need to ask the other replicas.
+        let asks_all = self.admission.is_in_doubt;
+        let send = &mut |to, message: DriverMessage<'_>| {
+            if asks_all || !fellows.contains(&to) {
+                env.send(link, to, message);
+            }
+        };
         self.admission.drive(&mut self.machine, now, now, send)?;
         self.review_origin()?;
         self.review_preference();
 
         // Let each part do its periodic work.
         let env = &mut self.env;
-        self.deadlines.free_ended();
+        let mut calls = env.shared.open_calls();
+        calls.now = env.real();
+        calls.free_ended();
+        drop(calls);
         self.applying.review(now);
         self.pacing.is_urgent = true;
         if let Some(raft) = self.machine.raft_mut() {
             let proposals = &mut self.proposals;
             env.sample_commit(raft.commit());
+            env.peers.contacts.review(now, raft);
+            self.applying.sample_committed(env, raft.deliverable());
             self.membership
                 .review(env, raft, &self.admission, proposals);
             self.membership.invite(env, raft, link, &self.admission);
@@ -287,6 +301,7 @@ impl Replica {
         self.review_probes();
         self.publish();
         self.store.answer_requests();
+        self.explain();
 
         let Some(raft) = self.machine.raft() else {
             return Ok(());

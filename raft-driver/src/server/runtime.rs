@@ -18,6 +18,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{self, Duration, SystemTime};
 
 use clocks::Instant;
+use node_io::health::DirectoryWatch;
 
 use super::Stop;
 use super::error::catch_panic;
@@ -27,7 +28,7 @@ use super::replica::Replica;
 use super::replica::open::{Parts, ReplayedJournal};
 use super::shared::{Mail, Shared};
 use super::storage::Storage;
-use super::watchdog::Watchdog;
+use super::watchdog::{Notifier, Watchdog};
 use crate::book::is_address;
 use crate::data::Data;
 use crate::network::{Inbound, Network, Protocol, Setup};
@@ -105,6 +106,7 @@ pub(crate) fn start(
 ) -> io::Result<Running> {
     // The standby thread notices a slow job within two ticks.
     let tick = parts.settings.heartbeat_interval / 8;
+    let settings = parts.settings.clone();
     let storage = Storage::new(data.folder.clone());
     let seed = node_io::random()?;
     let mut replica =
@@ -129,7 +131,9 @@ pub(crate) fn start(
     let wake = network.waker();
     shared.set_waker(Arc::clone(&wake));
 
+    let watchdog = Watchdog::start(&shared, &settings)?;
     let event_loop = Loop {
+        directory: DirectoryWatch::start(&data.folder)?,
         shared: Arc::clone(&shared),
         replica,
         network,
@@ -143,9 +147,11 @@ pub(crate) fn start(
         quick: VecDeque::new(),
         job_threads: Default::default(),
         stop: None,
-        watchdog: None,
+        notifier: watchdog.notifier(),
     };
-    let thread = Some(spawn("loop", move || run(event_loop, &*wake, tick))?);
+    let thread = Some(spawn("loop", move || {
+        run(event_loop, watchdog, &*wake, tick)
+    })?);
     Ok(Running {
         shared,
         is_address,
@@ -184,6 +190,7 @@ struct Loop {
     network: Network,
     /// The node's directory and identity.
     data: Data,
+    directory: DirectoryWatch,
     /// The zero of the replica's clock.
     began: time::Instant,
     /// The clock is read after each wait and each quick job, so no input is newer than this.
@@ -201,9 +208,8 @@ struct Loop {
     job_threads: [JobThread; Job::KINDS.len()],
     /// Why the node has stopped, once it has.
     stop: Option<Stop>,
-    /// Runs once the node has stopped. This field is dropped last, because dropping the state may
-    /// hang too.
-    watchdog: Option<Watchdog>,
+    /// Tells the watchdog which jobs the stopped node waits for.
+    notifier: Notifier,
 }
 
 impl Loop {
@@ -212,11 +218,14 @@ impl Loop {
         Instant::ZERO.saturating_add(at.saturating_duration_since(self.began).into())
     }
 
-    /// Updates and returns `now`. It also gives the replica the wall clock, when that is due.
+    /// Updates and returns `now`. When that is due, it also gives the replica the wall clock and
+    /// the state of its directory.
     fn read_clock(&mut self) -> Instant {
         self.now = self.instant(time::Instant::now());
         if self.now >= self.next_wall_clock || self.replica.takes_leases() {
             self.replica.set_wall_clock(self.now, SystemTime::now());
+            self.replica
+                .set_directory_deleted(self.directory.is_deleted());
             self.next_wall_clock = self.now.saturating_add(WALL_CLOCK_INTERVAL);
         }
         self.now
@@ -253,7 +262,7 @@ impl Loop {
             [] => "closing the journal or dropping the state".into(),
             _ => format!("the job `{}`", running.join("` or `")),
         };
-        self.watchdog = Some(Watchdog::start(Arc::clone(&self.shared), jobs));
+        self.notifier.note_waiting_for(jobs);
     }
 
     /// Fails if the network has learned from a peer that this node must stop.
@@ -277,6 +286,7 @@ impl Loop {
             if self.shared.is_closed() {
                 return Err(Stop::Shutdown);
             }
+            self.shared.renew();
             let began = time::Instant::now();
             self.network
                 .wait(STEP, &mut self.inbound)
@@ -340,6 +350,9 @@ impl Loop {
                 .update_cluster(now, Some(raft))
                 .map_err(Stop::network)?;
         }
+        if self.network.poll_reviewed() {
+            self.network.set_on_demand(self.replica.fellow_replicas());
+        }
         // Send even if the replica has stopped. Its last frames may matter to the others.
         self.network.flush();
         served?;
@@ -402,7 +415,8 @@ impl Loop {
         } else {
             self.read_clock()
         };
-        // Every call has to reach the replica, which ends it, even after a job has failed.
+        self.replica.register_calls(now, &mail);
+        // Every job has to get back to the replica, even after one has failed.
         let handled = mail.drain(..).map(|mail| self.handle(now, mail));
         let result = handled.fold(Ok(()), Result::and);
         self.mail = mail;

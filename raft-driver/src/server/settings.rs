@@ -214,6 +214,13 @@ impl Settings {
         (self.window() / 2 + OVERHEAD_BYTES).min(FRAME_BYTES_LIMIT)
     }
 
+    /// The time without progress after which a node is not ready: half the timeout of a call, but
+    /// from one to four times the longest election timeout.
+    pub(super) fn stall_timeout(&self) -> Duration {
+        let election = self.election_timeout_max;
+        (self.call_timeout / 2).clamp(election, election.saturating_mul(4))
+    }
+
     /// The protocol's configuration for these settings.
     pub(super) fn raft(&self, id: NodeId) -> ConfigBuilder {
         let min = self.election_timeout_min;

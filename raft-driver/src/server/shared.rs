@@ -4,10 +4,11 @@
 //! node publishes its status and events on a *board*, where calls can wait for a change.
 
 use std::collections::VecDeque;
-use std::mem;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+use std::{mem, slice};
 
 use clocks::Instant;
 use node_io::health::{Health, SmallGroups};
@@ -18,6 +19,7 @@ use super::applier::{Deferred, StateAccess};
 use super::bundle::{Bundle, Draft};
 use super::call::{Charge, Reply, Slot};
 use super::job::Job;
+use super::open_calls::{OpenCalls, give_up_all};
 use super::prelude::*;
 use super::sync::{Mutex, MutexGuard, lock};
 use super::{Call, Error, Event, Status, Stop};
@@ -62,6 +64,29 @@ pub(crate) enum Mail {
     /// A job has run on another thread.
     Done(Job),
     Shutdown,
+}
+
+impl Mail {
+    /// The calls in this mail and their timeout, if it has any.
+    pub(super) fn calls(&self) -> Option<(&[Reply], Duration)> {
+        match self {
+            // Writing a large state may take longer than any timeout, and the caller of an
+            // operation has no way to learn of one.
+            Mail::Call(Request::Snapshot | Request::Operate(_), reply, _) => {
+                Some((slice::from_ref(reply), Duration::MAX))
+            }
+            Mail::Call(_, reply, timeout) => Some((slice::from_ref(reply), *timeout)),
+            Mail::Commands(bundle, timeout) => Some((&bundle.calls, *timeout)),
+            Mail::Done(_) | Mail::Shutdown => None,
+        }
+    }
+}
+
+/// Whether the event loop has renewed the status lately. The watchdog decides that.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Freshness {
+    Renewed,
+    Expired,
 }
 
 #[derive(Default)]
@@ -109,12 +134,17 @@ impl<T: Clone> Watchers<T> {
     /// Ends all of the calls. Their wakers run here, so the board must not be locked.
     fn finish(self, result: &Result<T, Error>) {
         let slots = self.0.iter().filter_map(|(slot, _)| slot.upgrade());
-        slots.for_each(|slot| slot.finish(result.clone()));
+        for slot in slots {
+            // A waker that panics must not keep the node from stopping.
+            let _ = catch_unwind(AssertUnwindSafe(|| slot.finish(result.clone())));
+        }
     }
 }
 
 struct Board {
+    /// The status as the loop has published it. Callers get [`current`](Self::current).
     status: Status,
+    freshness: Freshness,
     events: VecDeque<Event>,
     /// The sequence number of the oldest event in `events`.
     first_event: u64,
@@ -130,6 +160,15 @@ struct Board {
 }
 
 impl Board {
+    /// The status, without the claims that have expired.
+    fn current(&self) -> Status {
+        let mut status = self.status.clone();
+        if self.freshness == Freshness::Expired {
+            status.expire();
+        }
+        status
+    }
+
     /// The error for a call that would wait forever, if the node has stopped.
     fn stopped<T>(&self) -> Option<Result<T, Error>> {
         self.status.stop.clone().map(Error::Stopped).map(Err)
@@ -171,6 +210,9 @@ pub(crate) struct Shared {
     pub(super) id: NodeId,
     mailbox: Mutex<Mailbox>,
     board: Mutex<Board>,
+    open_calls: Mutex<OpenCalls>,
+    /// Counts the renewals of the status. No other data depends on it.
+    pub(super) renewals: AtomicU64,
     /// Interrupts the event loop's wait.
     waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
     security: OnceLock<Security>,
@@ -192,6 +234,7 @@ impl Shared {
             mailbox: Mutex::default(),
             board: Mutex::new(Board {
                 status: Status::new(id),
+                freshness: Freshness::Renewed,
                 events: VecDeque::new(),
                 first_event: 0,
                 is_finished: false,
@@ -201,6 +244,8 @@ impl Shared {
                 of_finish: Watchers(Vec::new()),
                 of_shutdown: Watchers(Vec::new()),
             }),
+            open_calls: Mutex::default(),
+            renewals: AtomicU64::new(0),
             waker: OnceLock::new(),
             security: OnceLock::new(),
             queued_bytes: Arc::default(),
@@ -323,8 +368,72 @@ impl Shared {
         mem::swap(&mut mailbox.mail, into);
     }
 
+    pub(super) fn open_calls(&self) -> MutexGuard<'_, OpenCalls> {
+        lock(&self.open_calls)
+    }
+
+    /// For the watchdog: the calls in the mailbox and in the loop, each with the time that it had
+    /// left when it was posted, or when the loop last ran. It frees the mail whose calls have ended.
+    pub(super) fn waiting_calls(&self) -> Vec<(Reply, Duration)> {
+        let has_ended = |mail: &mut Mail| {
+            let calls = mail.calls();
+            calls.is_some_and(|(replies, _)| replies.iter().all(|reply| reply.is_done()))
+        };
+        let mut waiting = Vec::new();
+        let mut mailbox = lock(&self.mailbox);
+        let ended: Vec<Mail> = mailbox.mail.extract_if(.., has_ended).collect();
+        for (replies, timeout) in mailbox.mail.iter().filter_map(Mail::calls) {
+            waiting.extend(replies.iter().map(|reply| (Arc::clone(reply), timeout)));
+        }
+        // The closure of a read may own a handle, whose drop locks the mailbox.
+        drop(mailbox);
+        drop(ended);
+
+        let calls = self.open_calls();
+        for (deadline, reply) in calls.iter() {
+            waiting.push((
+                Arc::clone(reply),
+                deadline.saturating_since(calls.now).into(),
+            ));
+        }
+        waiting
+    }
+
+    /// Fails all watches that have begun.
+    pub(super) fn end_watches(&self, error: &Error) {
+        let watches = mem::take(&mut self.open_calls().watches);
+        give_up_all(watches, error);
+    }
+
     pub(crate) fn status(&self) -> Status {
-        lock(&self.board).status.clone()
+        lock(&self.board).current()
+    }
+
+    /// Shows the watchdog that the event loop runs. Publishing a status does that too.
+    pub(super) fn renew(&self) {
+        self.renewals.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn freshness(&self) -> Freshness {
+        lock(&self.board).freshness
+    }
+
+    /// Withdraws or restores the claims of the published status.
+    pub(super) fn set_freshness(&self, freshness: Freshness) {
+        let mut board = lock(&self.board);
+        let has_changed = mem::replace(&mut board.freshness, freshness) != freshness;
+        if has_changed && board.status.stop.is_none() {
+            Self::announce(board);
+        }
+    }
+
+    /// Counts a change of the status, unlocks the board, and ends the calls that wait for that.
+    fn announce(mut board: MutexGuard<'_, Board>) {
+        board.status.revision += 1;
+        let watchers = board.of_status.take();
+        let status = board.current();
+        drop(board);
+        watchers.finish(&Ok(status));
     }
 
     pub(crate) fn stop(&self) -> Option<Stop> {
@@ -333,40 +442,50 @@ impl Shared {
 
     /// Replaces the status. Calls that wait for a change end unless only its numbers have changed.
     pub(super) fn publish(&self, mut status: Status) {
+        self.renew();
         status.certificate_expiry = self.security.get().and_then(Security::certificate_expiry);
         let mut board = lock(&self.board);
         let has_changed = !status.is_like(&board.status);
-        status.revision = board.status.revision + u64::from(has_changed);
+        status.revision = board.status.revision;
         board.status = status;
         if has_changed {
-            let watchers = board.of_status.take();
-            let status = board.status.clone();
-            drop(board);
-            watchers.finish(&Ok(status));
+            Self::announce(board);
         }
+    }
+
+    /// The name of the group, on a host of many groups.
+    pub(super) fn group(&self) -> Option<&str> {
+        self.hosting.as_ref().map(|hosting| hosting.group.as_str())
     }
 
     fn log(&self, event: &Event) {
-        let group = self.hosting.as_ref().map(|hosting| hosting.group.as_str());
-        let _span = group.map(|name| tracing::error_span!("group", name).entered());
-        // The routine events of many groups would flood the log.
-        if group.is_some_and(|name| name != CATALOG_NAME) && event.is_routine() {
-            tracing::debug!(node = self.id.value(), "{event}");
-        } else {
-            event.log(self.id);
-        }
+        let group = self.group();
+        // A subscriber can panic at a span too.
+        let _ = catch_unwind(AssertUnwindSafe(|| {
+            let _span = group.map(|name| tracing::error_span!("group", name).entered());
+            // The routine events of many groups would flood the log.
+            if group.is_some_and(|name| name != CATALOG_NAME) && event.is_routine() {
+                node_io::log!(debug, node = self.id.value(), "{event}");
+            } else {
+                event.log(self.id);
+            }
+        }));
     }
 
     pub(super) fn report(&self, event: Event) {
-        self.log(&event);
-        let watchers = lock(&self.board).push(event);
+        let watchers = lock(&self.board).push(event.clone());
         watchers.finish(&Ok(()));
+        self.log(&event);
+    }
+
+    /// Logs a stop. The log may block, so call this only once the calls have ended.
+    pub(super) fn log_stop(&self, stop: &Stop) {
+        self.log(&Event::Stopped(stop.clone()));
     }
 
     /// Stops accepting calls, and gives the reason to the calls that wait for a status or an event.
     pub(super) fn close(&self, stop: &Stop) {
         let event = Event::Stopped(stop.clone());
-        self.log(&event);
         let mut board = lock(&self.board);
         board.status.stop = Some(stop.clone());
         board.status.waiting = None;
@@ -390,20 +509,14 @@ impl Shared {
             Mail::Done(_) | Mail::Shutdown => false,
         };
         let due: Vec<Mail> = lock(&self.mailbox).mail.extract_if(.., is_due).collect();
-        for mail in due {
-            match mail {
-                Mail::Call(_, reply, _) => reply.fail(error.clone()),
-                Mail::Commands(bundle, _) => bundle
-                    .calls
-                    .iter()
-                    .for_each(|reply| reply.fail(error.clone())),
-                Mail::Done(_) | Mail::Shutdown => {}
-            }
+        for (replies, _) in due.iter().filter_map(Mail::calls) {
+            replies.iter().for_each(|reply| reply.fail(error.clone()));
         }
     }
 
     /// Frees the memory of an idle group.
     pub(super) fn trim(&self) {
+        self.open_calls().trim();
         let mut mailbox = lock(&self.mailbox);
         mailbox.spares = Vec::new();
         mailbox.mail.shrink_to_fit();
@@ -454,7 +567,7 @@ impl Shared {
     pub(crate) fn changed(&self, seen: &Status) -> Call<Status> {
         let mut board = lock(&self.board);
         let has_changed = board.status.revision != seen.revision;
-        let result = has_changed.then(|| Ok(board.status.clone()));
+        let result = has_changed.then(|| Ok(board.current()));
         let result = result.or_else(|| board.stopped());
         board.of_status.add(result, Duration::MAX)
     }

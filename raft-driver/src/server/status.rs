@@ -13,7 +13,8 @@ use super::prelude::*;
 use super::{Alarm, Health, Stop, Verification};
 
 /// A node at one moment. The leader, the members and the reason for waiting are current; the
-/// numbers may be one heartbeat interval old.
+/// numbers may be one heartbeat interval old. A status that is not renewed
+/// [expires](Self::is_expired).
 #[doc(alias("metrics", "RaftMetrics"))]
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -32,6 +33,10 @@ pub struct Status {
     pub waiting: Option<Waiting>,
     /// Why the node has stopped, if it has.
     pub stop: Option<Stop>,
+    /// The node's event loop has not run for several seconds, for example because the log blocks.
+    /// The node is then not ready, and claims neither a leader nor any health. The other fields
+    /// are as the loop has left them.
+    pub is_expired: bool,
     /// Whether the group can commit and how many failures it can take, as far as this node knows.
     /// It may be a few seconds old, so ask [`ok_to_stop`](super::Handle::ok_to_stop) before a stop.
     pub health: Health,
@@ -90,7 +95,7 @@ pub struct MemberStatus {
     /// At the leader: the age of the last heartbeat that the member has answered.
     pub silence: Option<Duration>,
     /// Whether the member has recently reported that it is ready. `None` if it has reported nothing
-    /// since this node started.
+    /// since this node started. Read replicas do not report to each other.
     pub is_ready: Option<bool>,
     /// At the leader: how many bytes of a snapshot it has received, and their total.
     pub snapshot_transfer: Option<(u64, u64)>,
@@ -133,14 +138,14 @@ pub enum Waiting {
         /// The voters that do not answer.
         silent: Vec<NodeId>,
     },
-    /// A write to its journal is taking too long.
+    /// A write to its journal is taking too long, or its directory was deleted.
     Storage,
     /// It is receiving a snapshot, or is too far behind the leader to answer a read.
     CatchingUp,
     /// It has refused the leader's snapshot for this reason.
     SnapshotRefused(String),
-    /// The state machine or the cluster is stuck, or slower than the calls arrive.
-    /// [`Status::alarms`] may say more.
+    /// The state machine, the event loop or the cluster is stuck, or slower than the calls arrive.
+    /// [`Status::alarms`] and [`Status::is_expired`] may say more.
     Backlog,
 }
 
@@ -225,14 +230,17 @@ impl fmt::Display for Waiting {
                     list(silent)
                 )
             }
-            Waiting::Storage => f.write_str("a write to the journal takes long; check the disk"),
+            Waiting::Storage => f.write_str(
+                "a write to the journal takes long, or the directory was deleted; check the disk",
+            ),
             Waiting::CatchingUp => f.write_str("it is catching up with the leader"),
             Waiting::SnapshotRefused(why) => {
                 write!(f, "it cannot use the leader's snapshot: {why}")
             }
-            Waiting::Backlog => {
-                f.write_str("the state machine or the cluster does not keep up; see the alarms, or lower the load")
-            }
+            Waiting::Backlog => f.write_str(
+                "the state machine or the cluster does not keep up; see the alarms, lower the load, \
+                 and check that writing a log line does not block",
+            ),
         }
     }
 }
@@ -302,6 +310,7 @@ impl Status {
             leader: None,
             waiting: Some(Waiting::Leader),
             stop: None,
+            is_expired: false,
             health: Health::default(),
             alarms: Vec::new(),
             verification: None,
@@ -321,6 +330,20 @@ impl Status {
         }
     }
 
+    /// Withdraws the claims that hold only while the event loop runs.
+    pub(super) fn expire(&mut self) {
+        if self.stop.is_some() {
+            return;
+        }
+        self.is_expired = true;
+        self.waiting = Some(Waiting::Backlog);
+        self.leader = None;
+        self.health = Health::new(self.health.voters().iter().map(|(id, _)| (*id, false)));
+        for member in &mut self.members {
+            member.is_ready = member.is_ready.and(Some(false));
+        }
+    }
+
     /// Whether the node runs and waits for nothing, for a readiness probe.
     #[must_use]
     pub const fn is_ready(&self) -> bool {
@@ -330,7 +353,7 @@ impl Status {
     /// Whether this node leads, as far as it knows.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.role == Role::Leader && self.stop.is_none()
+        self.role == Role::Leader && self.stop.is_none() && !self.is_expired
     }
 
     /// Whether two statuses agree in every field that [`Handle::changed`](super::Handle::changed)

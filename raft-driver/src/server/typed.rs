@@ -141,7 +141,8 @@ impl<S: StateMachine> App for Typed<S> {
         // If the owner is still `None`, the state has the default `set_owner`, which stores
         // nothing. Warn about that once.
         if is_first && self.state.applied_index().is_some() && self.state.owner().is_none() {
-            tracing::warn!(
+            node_io::log!(
+                warn,
                 "the state is stored on its own and keeps no `owner`, so the node would not notice \
                  the state of another cluster; implement `owner` and `set_owner`"
             );

@@ -112,6 +112,7 @@ impl Process {
             // New mail calls the waker only while the mailbox is marked as asleep.
             self.has_mail
                 .fetch_or(!self.shared.fall_asleep(), Ordering::Relaxed);
+            self.replica.register_calls(now, &self.mail);
             // `fold` goes on after an error: each call must reach the replica, which completes it.
             let handled = self
                 .mail

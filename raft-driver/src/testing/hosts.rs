@@ -352,6 +352,7 @@ impl Hosts {
     /// Ends all partitions.
     pub fn heal(&mut self) {
         self.network.partitions.clear();
+        self.network.cuts.clear();
     }
 
     /// Advances virtual time to the next event, and handles all that is due then. If there is no

@@ -192,3 +192,41 @@ fn short_frames_that_queue_on_a_slow_link_cause_no_election() {
     }
     assert_eq!(terms(&world), before);
 }
+
+fn readiness<const N: usize>(world: &mut World, ids: [u64; N]) -> [bool; N] {
+    world.run_for(2 * SECOND);
+    ids.map(|id| world.host(id).status().is_ready())
+}
+
+#[test]
+fn a_host_that_is_cut_off_in_either_direction_is_not_ready() {
+    let mut world = with_group(3, &[1, 2, 3]);
+    for cuts in [[(3, 1), (3, 2)], [(1, 3), (2, 3)]] {
+        world.fall_asleep();
+        for (from, to) in cuts {
+            world.cut(from, to);
+        }
+        assert_eq!(readiness(&mut world, [1, 2, 3]), [true, true, false]);
+        world.heal();
+        assert_eq!(readiness(&mut world, [1, 2, 3]), [true; 3]);
+    }
+}
+
+#[test]
+fn one_dead_group_leaves_its_host_ready() {
+    let mut world = with_group(3, &[1, 2]);
+    world.kill(2);
+    assert_eq!(readiness(&mut world, [1, 3]), [true; 2]);
+    assert!(!world.host(1).status().health.can_commit);
+}
+
+#[test]
+fn a_host_whose_members_have_all_stopped_is_not_ready() {
+    let mut world = with_group(3, &[1, 2, 3]);
+    world.create(&["b"], &Placement::on(&[1, 2, 3]));
+    for (name, is_ready) in [("a", true), ("b", false)] {
+        world.damage(world.number(3, name));
+        world.push(1, name, 4..=4, 0);
+        assert_eq!(readiness(&mut world, [1, 3]), [true, is_ready]);
+    }
+}

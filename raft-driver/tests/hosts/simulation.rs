@@ -345,6 +345,8 @@ fn run(seed: u64, flaw: Option<Flaw>) -> BTreeMap<&'static str, u64> {
         run.collect();
         let is_degraded = run.truth.check(&run.world);
         run.count("unsound voter", is_degraded.into());
+        let has_cut_off = run.truth.check_readiness(&run.world);
+        run.count("cut-off host", has_cut_off.into());
         run.attend_retirement();
     }
     run.recover();
@@ -376,6 +378,7 @@ fn hosts_keep_their_invariants_under_faults() {
         "move",
         "destroy",
         "unsound voter",
+        "cut-off host",
         "emptied when allowed",
         "renew",
     ] {
@@ -389,6 +392,7 @@ fn false_health_and_a_guard_that_trusts_the_catalog_are_caught() {
     for (flaw, expected) in [
         (Flaw::AllSound, "false health"),
         (Flaw::NoneSound, "no health"),
+        (Flaw::AlwaysReady, "false readiness"),
         (Flaw::TrustsTheCatalog, "no recovery"),
     ] {
         let failure = (0..4 * SEEDS).find_map(|seed| catch_unwind(|| run(seed, Some(flaw))).err());

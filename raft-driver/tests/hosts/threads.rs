@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex, RwLock, mpsc};
 use std::time::Duration;
 
 use raft_driver::server::host::{Builder, Host, Placement};
-use raft_driver::server::{self, Context, InMemory, Settings};
+use raft_driver::server::{self, Context, Error, InMemory, Settings, Waiting};
 
 use super::world::{Ledger, SETTINGS, names, push, with_kinds};
 use crate::common::{addresses, assert_says, wait_for};
+use crate::log::OwnLog;
 
 /// The deadline only guards against a hang.
 const PATIENT: Settings = SETTINGS.call_timeout(Duration::from_secs(120));
@@ -182,4 +183,47 @@ fn a_host_that_another_cluster_has_displaced_does_not_start_again() {
         .bootstrap(&addresses(1))
         .unwrap_err();
     assert_says(&error, "another cluster");
+}
+
+#[slow]
+#[test]
+fn a_blocked_host_claims_nothing_for_its_sleeping_groups_and_ends_its_calls() {
+    let root = tempfile::tempdir().unwrap();
+    let log = OwnLog::default();
+    let host = log.within(|| builder(root.path(), 1).bootstrap(&addresses(1)).unwrap());
+    let create = |host: &Host, name| host.create::<Ledger>(name, Placement::any(1)).wait();
+    create(&host, "a").and(create(&host, "b")).unwrap();
+    wait_for(|| (host.status().asleep == 2).then_some(()));
+
+    let blocked = log.block_at("a snapshot");
+    let _snapshot = host.group::<Ledger>("a").unwrap().snapshot();
+    let hasty = host.with_timeout(Duration::from_millis(50));
+    let sleeper = hasty.group::<Ledger>("b").unwrap();
+    wait_for(|| sleeper.status().is_expired.then_some(()));
+    let status = host.status();
+    assert!(status.is_expired && !status.is_ready() && !status.health.can_commit);
+    let stuck = Error::Unavailable(Waiting::Backlog);
+    assert_eq!(sleeper.execute(&push(1, 0)).wait(), Err(stuck.clone()));
+    assert_eq!(create(&hasty, "refused"), Err(stuck));
+
+    drop(blocked);
+    wait_for(|| (host.status().is_ready() && sleeper.status().is_ready()).then_some(()));
+    create(&host, "c").unwrap();
+    assert_eq!(host.groups().len(), 3);
+}
+
+#[cfg(unix)]
+#[slow]
+#[test]
+fn the_sleeping_members_of_a_host_without_its_directory_are_not_ready() {
+    let root = tempfile::tempdir().unwrap();
+    let host = builder(root.path(), 1).bootstrap(&addresses(1)).unwrap();
+    host.create::<Ledger>("a", Placement::any(1))
+        .wait()
+        .unwrap();
+    wait_for(|| (host.status().asleep == 1).then_some(()));
+    wait_for(|| fs::remove_dir_all(root.path().join("1")).ok());
+    let group = host.group::<Ledger>("a").unwrap();
+    wait_for(|| (group.status().waiting == Some(Waiting::Storage)).then_some(()));
+    wait_for(|| (!host.status().is_ready()).then_some(()));
 }

@@ -12,6 +12,8 @@ use super::world::{SECOND, World};
 pub(super) enum Flaw {
     AllSound,
     NoneSound,
+    /// A host is ready whatever has happened to the others.
+    AlwaysReady,
     /// The operator empties a disk whenever a host says that all groups have settled.
     TrustsTheCatalog,
 }
@@ -19,9 +21,13 @@ pub(super) enum Flaw {
 pub(super) struct Truth {
     /// For how long a yes may be wrong.
     time_max: Duration,
+    /// How long a host may take to notice that another is silent.
+    silence_max: Duration,
     pub(super) flaw: Option<Flaw>,
     /// By observer, group and member: since when the member has been stopped or out of reach.
     unsound: BTreeMap<(u64, String, u64), Duration>,
+    /// By host: since when most of its groups have had no majority within its reach.
+    cut_off: BTreeMap<u64, Duration>,
 }
 
 /// The status of each member that is open or has stopped, by its host and its group.
@@ -45,8 +51,10 @@ impl Truth {
     pub(super) fn new(frame_delay_max: Duration, flaw: Option<Flaw>) -> Self {
         Truth {
             time_max: 4 * SECOND + frame_delay_max,
+            silence_max: SECOND + frame_delay_max,
             flaw,
             unsound: BTreeMap::new(),
+            cut_off: BTreeMap::new(),
         }
     }
 
@@ -55,8 +63,44 @@ impl Truth {
         match self.flaw {
             Some(Flaw::AllSound) => Health::new(voters.map(|(id, _)| (*id, true))),
             Some(Flaw::NoneSound) => Health::new(voters.map(|(id, _)| (*id, false))),
-            Some(Flaw::TrustsTheCatalog) | None => status.health.clone(),
+            Some(Flaw::TrustsTheCatalog | Flaw::AlwaysReady) | None => status.health.clone(),
         }
+    }
+
+    /// Checks each host's own readiness. Returns whether one has been cut off for long enough to
+    /// matter.
+    pub(super) fn check_readiness(&mut self, world: &World) -> bool {
+        let running = world.running();
+        let now = world.elapsed();
+        let before = std::mem::take(&mut self.cut_off);
+        let mut has_cut_off = false;
+        for &id in &running {
+            let status = world.host(id).status();
+            let catalog = status.hosts.iter().filter(|host| host.has_catalog);
+            let mut groups = vec![catalog.map(|host| host.id).collect::<Vec<_>>()];
+            let own = world
+                .host(id)
+                .groups()
+                .into_iter()
+                .filter(|group| group.status.is_some());
+            groups.extend(own.map(|group| group.hosts));
+
+            let is_linked = |other: &&u64| running.contains(other) && world.connects(id, **other);
+            let is_lost =
+                |hosts: &&Vec<u64>| 2 * hosts.iter().filter(is_linked).count() <= hosts.len();
+            let lost = groups.iter().filter(is_lost).count();
+            if lost < 2 || 2 * lost <= groups.len() {
+                continue;
+            }
+            let since = before.get(&id).copied().unwrap_or(now);
+            self.cut_off.insert(id, since);
+            if now - since >= self.silence_max {
+                let is_ready = status.is_ready() || self.flaw == Some(Flaw::AlwaysReady);
+                assert!(!is_ready, "false readiness: {status:?} {:?}", **world);
+                has_cut_off = true;
+            }
+        }
+        has_cut_off
     }
 
     /// Returns whether some voter has been unsound for long enough to matter.
@@ -112,6 +156,10 @@ impl Truth {
         }
         let first = world.host(1);
         for id in first.status().hosts.iter().map(|host| host.id) {
+            if world.running().contains(&id) {
+                let status = world.host(id).status();
+                assert!(status.is_ready(), "no health: {status:?}");
+            }
             let answer = world.block_on(first.ok_to_stop(id, SmallGroups::AllowOutage));
             assert_eq!(answer, Ok(()), "no health: host {id} {:?}", **world);
         }

@@ -97,3 +97,55 @@ fn a_dead_member_of_an_idle_cluster_shows_in_the_metrics() {
     let silence = format!("raft_member_silence_seconds{{member=\"{dead}\"}} 5");
     assert_says(status(&cluster, leader).to_prometheus(), &silence);
 }
+
+#[test]
+fn a_member_is_not_ready_while_an_old_command_is_unapplied() {
+    let (mut cluster, [leader, slow, _]) = trio();
+    cluster.delay_jobs(slow, "apply", 10 * SECOND);
+    push(&mut cluster, leader);
+    cluster.run_for(SECOND);
+    push(&mut cluster, leader);
+    // The second command's batch has only just begun.
+    cluster.run_for(10 * SECOND);
+    assert_eq!(status(&cluster, slow).waiting, Some(Waiting::Backlog));
+    assert_eq!(status(&cluster, leader).health.failure_tolerance(), 0);
+    cluster.run_for(10 * SECOND);
+    assert!(status(&cluster, slow).is_ready());
+}
+
+#[test]
+fn members_that_commit_over_slow_round_trips_are_ready() {
+    let (mut cluster, _) = trio();
+    cluster.set_latency(Duration::from_millis(295), Duration::from_millis(315));
+    // First under a leader that may be from before the delay, and then after an election.
+    for _ in 0..2 {
+        cluster.run_for(20 * SECOND);
+        let leader = cluster.leader();
+        let call = cluster.handle(leader).execute(&Command::Push(1));
+        for _ in 0..100 {
+            cluster.run_for(SECOND / 20);
+            for seen in [1, 2, 3].map(|id| status(&cluster, id)) {
+                assert!(
+                    seen.is_ready() && seen.health.failure_tolerance() == 1,
+                    "{seen:?}"
+                );
+            }
+        }
+        cluster.block_on(call).unwrap();
+        cluster.kill(leader);
+        cluster.restart(leader);
+    }
+}
+
+#[test]
+fn a_follower_is_not_ready_while_its_leader_commits_nothing() {
+    let mut cluster = Cluster::new(5, |_| Ledger::default());
+    let leader = cluster.leader();
+    let follower = leader % 5 + 1;
+    for id in (1..=5).filter(|id| ![leader, follower].contains(id)) {
+        cluster.delay_jobs(id, "journal", Duration::MAX);
+    }
+    let call = cluster.handle(follower).execute(&Command::Push(1));
+    cluster.run_for(5 * SECOND);
+    assert!(!call.is_finished() && !status(&cluster, follower).is_ready());
+}

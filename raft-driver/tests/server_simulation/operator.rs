@@ -42,6 +42,7 @@ pub(super) enum Action {
     Snapshot,
     Backup,
     Hang,
+    SlowDown,
     Refuse,
     Retire,
 }
@@ -78,7 +79,7 @@ pub(super) struct Operator {
     /// An open `ok_to_stop`, and the node that it is about.
     retiring: Option<(Timed<()>, u64)>,
     has_removed: bool,
-    /// The node whose `apply` hangs, and until when.
+    /// The node whose `apply` hangs or is slow, and until when.
     hung: Option<(u64, Duration)>,
 }
 
@@ -179,7 +180,12 @@ impl Operator {
             }
             Action::Backup => self.backups.take(world, id),
             Action::Hang if self.hung.is_none() => self.hang(world, id, later + 24 * ELECTION_MIN),
-            Action::Hang => {}
+            Action::SlowDown if self.hung.is_none() => {
+                world.cluster.delay_jobs(id, "apply", 7 * ELECTION_MIN);
+                world.coverage.add("slow apply", 1);
+                self.hung = Some((id, later + 24 * ELECTION_MIN));
+            }
+            Action::Hang | Action::SlowDown => {}
             Action::Retire => self.ask_to_retire(world, id, other),
             Action::Refuse => {
                 for observer in running.into_iter().filter(|_| self.random.chance(800)) {

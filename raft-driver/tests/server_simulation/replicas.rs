@@ -87,3 +87,40 @@ fn a_cluster_stays_at_seven_until_every_voter_has_said_that_it_holds_more() {
     let added = cluster.handle(3).add_learner(8, "learner");
     cluster.block_on(added).unwrap();
 }
+
+/// The sender and the receiver of each frame in two idle seconds. There are no pings here.
+fn idle_frames(last: u64) -> Vec<(u64, u64)> {
+    let mut cluster = with_learners(last);
+    cluster.run_for(8 * SECOND);
+    let mut frames = Vec::new();
+    // Each frame is in flight for one step.
+    for _ in 0..2000 {
+        cluster.run_for(SECOND / 1000);
+        frames.extend(cluster.frames().map(|(from, to, _)| (from, to)));
+    }
+    assert!((1..=last).all(|id| cluster.handle(id).status().is_ready()));
+    frames
+}
+
+#[slow]
+#[test]
+fn idle_traffic_grows_linearly_with_the_replicas() {
+    let [none, five, ten] = [3, 8, 13].map(idle_frames);
+    assert_eq!(ten.iter().find(|(from, to)| *from > 3 && *to > 3), None);
+    let first = five.len() - none.len();
+    let second = ten.len() - five.len();
+    assert!(
+        second <= first + first / 10,
+        "{first} frames more, and then {second}"
+    );
+}
+
+#[test]
+fn an_idle_replica_that_its_leader_does_not_hear_is_not_ready() {
+    let mut cluster = with_learners(4);
+    cluster.run_for(2 * SECOND);
+    assert!(cluster.handle(4).status().is_ready());
+    (1..=3).for_each(|voter| cluster.cut(4, voter));
+    cluster.run_for(5 * SECOND + SECOND / 5);
+    assert!(!cluster.handle(4).status().is_ready());
+}

@@ -7,6 +7,7 @@ use raft_driver::server::{Error, Status};
 
 use super::health::Truth;
 use super::ledger::State;
+use super::readiness::Obstacles;
 use super::run::World;
 use super::{Flaw, Invariant};
 
@@ -33,6 +34,7 @@ pub(super) struct Watch {
     /// The node whose `apply` hangs.
     pub(super) hung: Option<u64>,
     pub(super) truth: Truth,
+    pub(super) obstacles: BTreeMap<u64, Obstacles>,
     /// What was observed of each node's latest start.
     seen: BTreeMap<u64, Seen>,
     /// The nodes whose directory is known to hold a log.
@@ -54,6 +56,7 @@ impl Watch {
     pub(super) fn note_started(&mut self, id: u64) {
         self.seen.remove(&id);
         self.truth.forget(id);
+        self.obstacles.remove(&id);
     }
 
     pub(super) fn forget_data(&mut self, id: u64) {
@@ -86,6 +89,7 @@ impl World {
             self.check_equal(id, &status, state);
             self.check_formed(id, state);
             self.check_health(id, &status);
+            self.check_readiness(id, &status);
         }
     }
 

@@ -87,7 +87,10 @@ impl Tally {
             Err(error) => error,
         };
         // The call returns only the first error, so all of them are logged.
-        tracing::warn!("the backup of the group {name:?} was not written or restored: {error}");
+        node_io::log!(
+            warn,
+            "the backup of the group {name:?} was not written or restored: {error}"
+        );
         results.first_error.get_or_insert(error);
     }
 }

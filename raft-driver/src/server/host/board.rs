@@ -62,7 +62,7 @@ pub(super) struct Listing {
 /// The host's mailbox, and the data that its event loop publishes.
 pub(crate) struct Board {
     /// The shared state of a node, reused for the host as a whole. It serves only for the host's
-    /// shutdown, its reason to stop, and the queue limit of its own calls.
+    /// shutdown, its reason to stop, the renewal of its status, and its own calls.
     pub(crate) lifecycle: Arc<Shared>,
     mailbox: Mutex<Mailbox>,
     /// Interrupts the loop's wait.
@@ -130,6 +130,16 @@ impl Board {
 
     pub(super) fn post_predecessor(&self, predecessor: Predecessor) {
         self.post(|mail| mail.predecessor = Some(predecessor));
+    }
+
+    /// The calls in the mailbox, each with its timeout. It frees those that have ended.
+    pub(super) fn waiting_calls(&self) -> Vec<(Reply, Duration)> {
+        let calls = &mut lock(&self.mailbox).mail.calls;
+        calls.retain(|(_, reply, _)| !reply.is_done());
+        calls
+            .iter()
+            .map(|(_, reply, timeout)| (Arc::clone(reply), *timeout))
+            .collect()
     }
 
     /// Fails the calls in the mailbox if the host has stopped.

@@ -341,7 +341,10 @@ impl Check {
         // deletes. No finding relies on a stopped member, so its renewal can do without that check.
         if let Some(slot) = slot_number(group).filter(|_| is_safe && self.has_stopped) {
             let reply = Slot::<()>::new(None);
-            self.reply.enter(Phase::Sent);
+            if !self.reply.enter(Phase::Sent) {
+                // The watchdog has ended the call.
+                return Ok(Vec::new());
+            }
             // As the barrier, the command suspends this check until the catalog has applied it. The
             // next review then finds the new slot, and waits for the group to settle.
             self.barrier = Some(reply.call());

@@ -49,7 +49,10 @@ impl Files {
     /// it again.
     pub(super) fn note_amnesia(&mut self) {
         if let Err(error) = file::store(&mut self.directory, LOST, b"") {
-            tracing::error!("do not restart this host from its directory: {error}");
+            node_io::log!(
+                error,
+                "do not restart this host from its directory: {error}"
+            );
         }
     }
 

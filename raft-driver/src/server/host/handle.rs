@@ -22,7 +22,7 @@ use crate::server::call::{Reply, Slot};
 use crate::server::handle::failed;
 use crate::server::prelude::*;
 use crate::server::runtime::Running;
-use crate::server::shared::Shared;
+use crate::server::shared::{Freshness, Shared};
 use crate::server::{Call, Error, Handle, SmallGroups, StateMachine, Stop};
 
 /// A running host. Any host takes any change, and clones can be shared by tasks and threads.
@@ -230,10 +230,15 @@ impl Host {
         self.call(Ok(Command::Rebalance))
     }
 
-    /// The host's status, which may be one heartbeat interval old.
+    /// The host's status, which may be one heartbeat interval old. It
+    /// [expires](Status::is_expired) if the host does not renew it.
     #[must_use]
     pub fn status(&self) -> Status {
-        lock(&self.board.status).clone()
+        let mut status = lock(&self.board.status).clone();
+        if self.board.lifecycle.freshness() == Freshness::Expired {
+            status.expire();
+        }
+        status
     }
 
     /// All groups of the cluster, by name. It takes time in proportion to their number.

@@ -87,6 +87,7 @@ pub(crate) struct Node {
     checks: Checks,
     probes: Probes,
     summary: health::Summary,
+    reach: health::Reach,
     /// By group id: the epoch and the progress of groups that this host leads, until they are
     /// reported to the catalog.
     progress: BTreeMap<u32, (u64, Progress)>,
@@ -165,6 +166,7 @@ impl Node {
             checks: Checks::default(),
             probes: Probes::default(),
             summary: health::Summary::default(),
+            reach: health::Reach::default(),
             progress: BTreeMap::new(),
             removed: Vec::new(),
             follows_catalog: false,
@@ -342,6 +344,7 @@ impl Node {
             }
         }
         self.predecessor = self.predecessor.take().or(self.mail.predecessor.take());
+        self.register_calls();
         for (host_call, reply, timeout) in mem::take(&mut self.mail.calls) {
             match host_call {
                 HostCall::Change(command) => self.request(command, reply, timeout.into()),
@@ -427,9 +430,9 @@ impl Node {
         let progress = &mut self.progress;
         let logs = &mut self.commit.logs;
         let served = self.table.call(slot, (now, link), |replica, turn| {
-            // Pass on all mail even after an error, because only the replica ends its calls.
-            let handled = mail.drain(..).map(|mail| replica.handle_mail(now, mail));
-            handled.fold(Ok(()), Result::and)?;
+            replica.register_calls(now, mail);
+            mail.drain(..)
+                .try_for_each(|mail| replica.handle_mail(now, mail))?;
 
             let is_down = |host| peers.is_down(host);
             if let Some(group) = group

@@ -29,7 +29,8 @@ pub(super) struct Heartbeat {
     pub(super) disk: u64,
     /// The sender's *start id*, which is random and changes at each restart.
     pub(super) start: u64,
-    /// The receiver's start id, as the sender has last heard it, or zero.
+    /// The receiver's start id, as the sender has last heard it. It is zero while the sender does
+    /// not hear the receiver; release c936ef82 and earlier ones keep sending the last id.
     echo: u64,
     /// The version of the sender's copy of the catalog.
     pub(super) version: u64,
@@ -51,6 +52,8 @@ pub(super) struct Heartbeat {
 struct Peer {
     last_heard: Instant,
     is_up: bool,
+    /// Whether it hears this host too.
+    hears_this_host: bool,
     is_unfit: bool,
     start: u64,
     stops: u64,
@@ -99,6 +102,15 @@ impl Peers {
         self.peers
             .get(&host)
             .is_some_and(|peer| peer.is_up && !peer.is_unfit)
+    }
+
+    /// Whether `host` is this one, or is up and hears this one.
+    pub(super) fn is_in_reach(&self, host: NodeId) -> bool {
+        let hears = self
+            .peers
+            .get(&host)
+            .is_some_and(|peer| peer.hears_this_host);
+        host == self.own || (hears && self.is_up(host))
     }
 
     /// Whether `host` is another host, and is not up.
@@ -164,6 +176,7 @@ impl Peers {
         let has_restarted = mem::replace(&mut peer.start, heartbeat.start) != heartbeat.start;
         let missed = heartbeat.stops.saturating_sub(peer.stops);
         peer.stops = heartbeat.stops;
+        peer.hears_this_host = heartbeat.echo == self.start;
         peer.is_unfit = heartbeat.is_unfit;
         peer.reads_plans = heartbeat.reads_plans;
 
@@ -202,7 +215,11 @@ impl Peers {
         Heartbeat {
             disk,
             start: self.start,
-            echo: self.peers.get(&to).map_or(0, |peer| peer.start),
+            echo: self
+                .peers
+                .get(&to)
+                .filter(|peer| peer.is_up)
+                .map_or(0, |peer| peer.start),
             version,
             is_unfit: false,
             stops: self.stops,

@@ -129,9 +129,10 @@ impl Requests {
     ) -> Option<(u64, Command)> {
         let is_formed = catalog.groups.get(&CATALOG).is_some_and(Group::is_formed);
         let has_room = is_formed && self.sent.len() < SENT_MAX;
-        let mut request = self
-            .unsent
-            .pop_front_if(|request| has_room || request.is_internal())?;
+        let may_send = |request: &mut Request| has_room || request.is_internal();
+        // The watchdog may have ended a call, and told its caller that it had no effect.
+        let mut request = std::iter::from_fn(|| self.unsent.pop_front_if(may_send))
+            .find(|request| request.reply.enter(Phase::Sent))?;
 
         if request.refused_plans < PLANS_MAX {
             request.planned = catalog.plan_creation(&request.command, self.in_flight(catalog));
@@ -142,7 +143,6 @@ impl Requests {
         }
 
         let command = request.proposal().clone();
-        request.reply.enter(Phase::Sent);
         self.last_number += 1;
         self.sent.insert(self.last_number, (request, resend_at));
         Some((self.last_number, command))

@@ -11,21 +11,25 @@ use std::time::{self, Duration, SystemTime};
 
 use clocks::Instant;
 use node_io::ClusterId;
+use node_io::health::DirectoryWatch;
 use node_io::peer::Lineage;
 
 use super::Host;
+use super::board::Board;
 use super::node::Node;
 use super::pool::Pool;
 use super::setup::Setup;
 use super::task::Lane;
 use crate::data::Data;
-use crate::network::{self, Inbound, Network};
+use crate::network::{self, Inbound, Network, lock};
 use crate::server::Stop;
+use crate::server::call::Reply;
 use crate::server::error::catch_panic;
 use crate::server::prelude::*;
 use crate::server::runtime::{open_network, spawn};
+use crate::server::shared::Shared;
 use crate::server::storage::Storage;
-use crate::server::watchdog::Watchdog;
+use crate::server::watchdog::{Watchdog, Watched};
 
 /// How many threads a lane may add to replace those that hang in a state machine's code.
 const HUNG_THREADS_MAX: usize = 1024;
@@ -62,13 +66,33 @@ pub(super) fn start(
         ],
         node,
         network,
+        directory: DirectoryWatch::start(&data.folder)?,
         data,
         began: time::Instant::now(),
         inbound: Inbound::default(),
         is_replacing,
     };
-    let thread = spawn("host", move || event_loop.run())?;
+    let watchdog = Watchdog::start(&board, &setup.settings)?;
+    let thread = spawn("host", move || event_loop.run(watchdog))?;
     Ok(Host::new(setup, board, Some(thread)))
+}
+
+impl Watched for Board {
+    fn lifecycle(&self) -> &Shared {
+        &self.lifecycle
+    }
+
+    fn members(&self) -> Vec<Arc<Shared>> {
+        let groups = lock(&self.groups);
+        groups
+            .values()
+            .filter_map(|listing| listing.shared.clone())
+            .collect()
+    }
+
+    fn posted_calls(&self) -> Vec<(Reply, Duration)> {
+        self.waiting_calls()
+    }
 }
 
 /// The event loop, with everything that its thread owns.
@@ -77,6 +101,7 @@ struct Loop {
     network: Network,
     /// The locked data directory.
     data: Data,
+    directory: DirectoryWatch,
     /// One pool for each lane, in the order of the variants of `Lane`.
     pools: [Pool; 6],
     /// The zero of the host's clock.
@@ -93,6 +118,7 @@ impl Loop {
         let began = self.began;
         let clock = || Instant::ZERO.saturating_add(began.elapsed().into());
         self.node.set_wall_clock(clock(), SystemTime::now());
+        self.node.set_directory_deleted(self.directory.is_deleted());
         self.node.collect();
         self.node.serve(&clock, &mut self.network)?;
 
@@ -172,7 +198,7 @@ impl Loop {
     }
 
     /// Runs turns until the host stops, and then releases its resources.
-    fn run(mut self) {
+    fn run(mut self, watchdog: Watchdog) {
         let Err(stop) = catch_panic::<Infallible>(|| {
             loop {
                 self.turn()?;
@@ -190,16 +216,14 @@ impl Loop {
         // calls that wait for the host to finish.
         let lifecycle = Arc::clone(&self.node.board().lifecycle);
         self.node.halt(&stop);
-        let watchdog = Watchdog::start(
-            Arc::clone(&lifecycle),
-            "a job of a group or the journal".into(),
-        );
+        let work = "a job of a group or the journal";
+        watchdog.notifier().note_waiting_for(work.into());
         drop(self.network);
         self.pools.into_iter().for_each(Pool::finish);
         self.node.finish();
         // The directory stays locked until all tasks have ended and the journal is closed.
         drop(self.data);
-        drop(watchdog);
+        watchdog.end();
         lifecycle.finish();
     }
 }

@@ -38,6 +38,13 @@ pub struct Status {
     pub catalog: Option<server::Status>,
     /// Why the host has stopped, if it has.
     pub stop: Option<Stop>,
+    /// The host's event loop has not run for several seconds, for example because the log blocks.
+    /// The host and its members are then not ready, and claim no health.
+    pub is_expired: bool,
+    /// The host cannot serve most of its groups, counting the catalog: their members here have
+    /// stopped, or they have no majority among the hosts that are up and hear this one. One such
+    /// group is not enough, unless the host has no other group and reaches no other host.
+    pub is_cut_off: bool,
     /// The worst health of the catalog and of the groups with a member here. A group that another
     /// host leads is reported there, and counts here only if its member has stopped or knows no
     /// leader. `failure_tolerance` leaves out groups of one or two members.
@@ -96,8 +103,8 @@ pub struct Peer {
     pub address: String,
     /// The random id of its directory, once it has joined. It changes with an empty directory.
     pub incarnation: Option<u64>,
-    /// Whether it was heard from within the shortest election timeout, is not shutting down, and
-    /// has not been waiting that long for its disk.
+    /// Whether it was heard from within the shortest election timeout, is not shutting down, has
+    /// not been waiting that long for its disk, and still has its directory.
     pub is_up: bool,
     /// Whether it is drained or being removed.
     pub is_drained: bool,
@@ -133,15 +140,31 @@ impl Status {
         }
     }
 
-    /// Whether the host takes part in its cluster, and [is up](Peer::is_up), for a readiness probe.
-    /// Individual groups may still not be ready.
+    /// Withdraws the claims that hold only while the event loop runs.
+    pub(super) fn expire(&mut self) {
+        if self.stop.is_some() {
+            return;
+        }
+        self.is_expired = true;
+        self.health = Gauges::default();
+        self.with_leader = 0;
+        self.ready = 0;
+        self.leading = 0;
+        self.catalog.iter_mut().for_each(server::Status::expire);
+        for host in &mut self.hosts {
+            host.is_up = false;
+        }
+    }
+
+    /// Whether the host takes part in its cluster, [is up](Peer::is_up) and is not
+    /// [cut off](Self::is_cut_off), for a readiness probe. Individual groups may still not be ready.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         let is_up = self
             .hosts
             .iter()
             .any(|peer| peer.id == self.id && peer.is_up);
-        is_up && self.has_joined && self.is_formed && self.stop.is_none()
+        is_up && !self.is_cut_off && self.has_joined && self.is_formed && self.stop.is_none()
     }
 
     /// Whether most hosts with a member of the catalog are up, and the member here is ready.

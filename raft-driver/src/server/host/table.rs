@@ -88,6 +88,8 @@ pub(super) struct Table {
     pub(super) pace: Pace,
     /// The wall clock when the host started.
     pub(super) wall: SystemTime,
+    /// Whether the host's directory was deleted while it ran.
+    pub(super) is_directory_deleted: bool,
     /// The buffer for outgoing frames, which each replica borrows for its turn.
     frame: Vec<u8>,
 }
@@ -106,6 +108,7 @@ impl Table {
             budget,
             pace: Pace::new(),
             wall: SystemTime::UNIX_EPOCH,
+            is_directory_deleted: false,
             frame: vec![0; frame_bytes],
         }
     }
@@ -240,6 +243,7 @@ impl Table {
         let entry = self.entries.get_mut(&slot)?;
         let replica = entry.replica.as_mut()?;
         replica.set_lag(self.pace.lag());
+        replica.set_directory_deleted(self.is_directory_deleted);
 
         let mut link = GroupLink {
             link,
@@ -299,6 +303,7 @@ impl Table {
                 entry
                     .shared
                     .fail_waiting(&Error::Stopped(stop.clone()), std::time::Duration::MAX);
+                entry.shared.log_stop(&stop);
             }
         }
         entry.update_counts(&mut self.counts);

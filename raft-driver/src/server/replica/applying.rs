@@ -6,6 +6,7 @@
 //! at the end of each run.
 
 use std::any::Any;
+use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,6 +46,9 @@ pub(super) struct Applying {
     progress: Arc<AtomicU64>,
     /// When the running job began, or was last seen to advance.
     progress_at: Instant,
+    /// Committed indexes that were not applied when they were sampled, and when that was. The
+    /// oldest is first.
+    unapplied: VecDeque<(LogIndex, Instant)>,
     /// The local reads and watches that wait for a log position, or for the node to be ready.
     pub(super) local: LocalReads,
     /// Whether the queued batch restores a snapshot.
@@ -90,8 +94,34 @@ impl Applying {
         self.room_bytes() == 0
     }
 
-    /// Whether the running batch has taken too long. A restore has no time limit.
+    /// Records that the log is committed up to `index` by now. Call it in each review.
+    pub(super) fn sample_committed(&mut self, env: &Env, index: LogIndex) {
+        let samples = &mut self.unapplied;
+        samples.retain(|(sampled, _)| *sampled > self.applied);
+        if index > samples.back().map_or(self.applied, |(last, _)| *last) {
+            samples.push_back((index, env.now));
+        }
+        // Of the samples that are too old only the last one matters, which bounds their number.
+        while samples
+            .get(1)
+            .is_some_and(|(_, at)| env.since(*at) > env.stall_timeout())
+        {
+            samples.pop_front();
+        }
+    }
+
+    /// Whether a committed command has waited too long for the state, or a batch takes too long.
     pub(super) fn is_late(&self, env: &Env) -> bool {
+        let oldest = self
+            .unapplied
+            .iter()
+            .find(|(index, _)| *index > self.applied);
+        oldest.is_some_and(|(_, at)| env.since(*at) > env.stall_timeout())
+            || self.is_batch_late(env)
+    }
+
+    /// Whether the running batch has taken too long. A restore has no time limit.
+    fn is_batch_late(&self, env: &Env) -> bool {
         let is_late = self.applier.is_none() && env.since(self.started_at) > env.stall_timeout();
         is_late && !self.is_restore_running
     }
@@ -99,7 +129,8 @@ impl Applying {
     /// Returns the last index of the running batch if the batch has stalled: no run of it has ended
     /// within the stall timeout.
     pub(super) fn stalled_at(&self, env: &Env) -> Option<LogIndex> {
-        let is_stalled = self.is_late(env) && env.since(self.progress_at) > env.stall_timeout();
+        let is_stalled =
+            self.is_batch_late(env) && env.since(self.progress_at) > env.stall_timeout();
         is_stalled.then_some(self.running_until)
     }
 
@@ -163,6 +194,7 @@ impl Applying {
         };
         applier.batch = Batch::default();
         self.batch = Batch::default();
+        self.unapplied = VecDeque::new();
         true
     }
 
@@ -187,7 +219,9 @@ impl Replica {
         let applying = &mut self.applying;
         let mut delivered = LogIndex::ZERO;
         if let Some(raft) = self.machine.raft() {
-            applying.local.release(raft, &mut applying.batch);
+            applying
+                .local
+                .release(&self.env.shared, raft, &mut applying.batch);
             delivered = raft.delivered();
         }
         applying.start(&mut self.env, delivered);

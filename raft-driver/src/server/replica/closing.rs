@@ -10,6 +10,7 @@ use clocks::Instant;
 
 use super::{Replica, membership};
 use crate::server::job::{Job, Work};
+use crate::server::open_calls::give_up_all;
 use crate::server::prelude::*;
 use crate::server::shared::Mail;
 use crate::server::{Error, Stop};
@@ -32,10 +33,11 @@ impl Replica {
         let raft = self.machine.raft_mut().ok_or(Stop::Shutdown)?;
         match closing {
             Closing::Draining(until) => {
-                self.deadlines.free_ended();
+                env.shared.open_calls().free_ended();
+                let has_calls = !env.shared.open_calls().is_empty();
 
                 // Without a leader the open calls cannot succeed, so waiting for them is of no use.
-                if now < until && raft.leader().is_some() && !self.deadlines.is_empty() {
+                if now < until && raft.leader().is_some() && has_calls {
                     return Ok(());
                 }
 
@@ -69,17 +71,19 @@ impl Replica {
         let error = Error::Stopped(stop.clone());
         let mut mail = Vec::new();
         self.env.shared.collect(&mut mail);
+        self.register_calls(self.env.now, &mail);
         for item in mail {
-            match item {
-                Mail::Call(_, reply, _) => self.deadlines.push(Instant::MAX, &[reply]),
-                Mail::Commands(bundle, _) => self.deadlines.push(Instant::MAX, &bundle.calls),
-                Mail::Done(job) => self.env.jobs.push_back(job),
-                Mail::Shutdown => {}
+            if let Mail::Done(job) = item {
+                self.env.jobs.push_back(job);
             }
         }
 
-        self.deadlines.halt(&error);
-        self.applying.local.end_watches(&error);
+        let shared = &self.env.shared;
+        let calls = shared.open_calls().due(Instant::MAX);
+        give_up_all(calls, &error);
+        shared.open_calls().trim();
+        shared.end_watches(&error);
+        shared.log_stop(stop);
     }
 
     /// Marks the journal as cleanly closed. Call it after [`halt`](Self::halt), with the jobs that

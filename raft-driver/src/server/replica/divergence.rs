@@ -89,7 +89,10 @@ impl Divergence {
     /// Writes the marker file, and returns the reason to stop.
     fn stop(&mut self, cause: &[u8], why: String) -> Stop {
         if let Err(error) = file::store(&mut self.storage, FILE, cause) {
-            tracing::error!("do not restart this node from its directory: {error}");
+            node_io::log!(
+                error,
+                "do not restart this node from its directory: {error}"
+            );
         }
         Stop::State(why)
     }
@@ -114,7 +117,7 @@ impl Divergence {
         reason: DropReason,
         commit: LogIndex,
     ) -> Result<(), Stop> {
-        tracing::debug!("dropped a message of node {from}: {reason:?}");
+        node_io::log!(debug, "dropped a message of node {from}: {reason:?}");
         if reason != DropReason::ConflictBelowCommit {
             return Ok(());
         }

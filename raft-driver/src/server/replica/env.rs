@@ -130,11 +130,9 @@ impl Env {
         self.now.saturating_add(self.election_min)
     }
 
-    /// Returns the time without progress after which a node is not ready: half the timeout of a
-    /// call, but from one to four times the longest election timeout.
+    /// The time without progress after which a node is not ready.
     pub(super) fn stall_timeout(&self) -> Duration {
-        let half_call = Duration::from(self.settings.call_timeout).saturating_div(2);
-        half_call.clamp(self.election_max, self.election_max.saturating_mul(4))
+        self.settings.stall_timeout().into()
     }
 
     /// The leader, unless it is another node that has been silent for an election timeout.
@@ -169,10 +167,17 @@ impl Env {
         Error::TooLarge { bytes_max }
     }
 
+    /// At the leader: the age of a member's contact at which it has not responded for an election
+    /// timeout.
+    pub(super) fn silence_max(&self, node: NodeId) -> Duration {
+        self.election_max
+            .saturating_add(self.peers.contacts.delay(node))
+    }
+
     /// At the leader: whether a member is this node, or has responded within an election timeout.
     pub(super) fn is_heard(&self, raft: &Machine, node: NodeId) -> bool {
         let is_fresh =
-            |progress: MemberProgress| self.silence(progress.contact) < self.election_max;
+            |progress: MemberProgress| self.silence(progress.contact) < self.silence_max(node);
         node == raft.node() || raft.progress(node).is_some_and(is_fresh)
     }
 }

@@ -3,8 +3,8 @@
 //!
 //! A follower cannot tell from appends how far behind it is, because the commit index in an append
 //! never exceeds its last entry. So it makes a linearizable read once per election timeout, and is
-//! ready only while those reads succeed. A leader is ready while it commits. Both must also keep
-//! applying commands.
+//! ready only while those reads succeed. Every member must also see its entries committed, and
+//! apply each committed command, within the stall timeout.
 //!
 //! The replica calls `review_health` about once per heartbeat. A *summary* is the status that
 //! members [send each other](super::peers), and the *log window* is the part of a log in memory.
@@ -21,20 +21,23 @@ use crate::server::{Alarm, Machine};
 /// The state of the health checks between two reviews.
 #[derive(Default)]
 pub(super) struct Vitals {
-    /// At a leader with uncommitted entries: its commit index, and since when that has not
-    /// advanced.
+    /// While there is a leader and entries wait for it: the commit index, and since when that has
+    /// not advanced.
     uncommitted: Option<(LogIndex, Instant)>,
     /// No leadership transfer begins before this instant.
     next_transfer: Instant,
     /// The alarms that the last review has raised.
     pub(super) alarms: Vec<Alarm>,
+    /// Whether the directory was deleted while the node ran.
+    pub(super) is_directory_deleted: bool,
 }
 
 impl Vitals {
-    /// Whether this leader has uncommitted entries, and has committed none for too long.
-    pub(super) fn is_commit_stalled(&self, env: &Env) -> bool {
-        self.uncommitted
-            .is_some_and(|(_, since)| env.since(since) > env.stall_timeout())
+    /// Whether entries wait to be committed, and none has been for too long.
+    pub(super) fn is_commit_stalled(&self, env: &Env, raft: &Machine) -> bool {
+        self.uncommitted.is_some_and(|(index, since)| {
+            index == raft.commit() && env.since(since) > env.stall_timeout()
+        })
     }
 }
 
@@ -50,6 +53,12 @@ fn blocked_members(env: &Env, raft: &Machine) -> impl Iterator<Item = (NodeId, L
 }
 
 impl Replica {
+    /// Records whether the directory is gone. The node keeps working without it, so that a backup
+    /// can still be taken, but is not ready.
+    pub(crate) const fn set_directory_deleted(&mut self, is_deleted: bool) {
+        self.vitals.is_directory_deleted = is_deleted;
+    }
+
     /// Tracks the progress of the commit index, and recomputes the alarms.
     pub(super) fn review_health(&mut self) {
         let env = &self.env;
@@ -62,13 +71,20 @@ impl Replica {
         // timer.
         let commit = raft.commit();
         let unchanged = vitals.uncommitted.filter(|(index, _)| *index == commit);
-        let is_waiting = raft.is_leader() && raft.last().index > commit;
+        // The log of a Paxos follower has only committed entries, so its own commands count too.
+        let has_entries = raft.last().index > commit || self.proposals.last_proposed() > commit;
+        let is_waiting = has_entries && env.live_leader(raft).is_some();
         vitals.uncommitted = is_waiting.then(|| unchanged.unwrap_or((commit, env.now)));
 
         let mut alarms = Vec::new();
-        if let Some(index) = self.applying.stalled_at(env) {
-            alarms.push(Alarm::ApplyStalled);
+        let stalled_at = self.applying.stalled_at(env);
+        alarms.extend(stalled_at.map(|_| Alarm::ApplyStalled));
 
+        let stalled = stalled_at.map(|index| (index, "cannot apply commands"));
+        let deleted = vitals
+            .is_directory_deleted
+            .then_some((LogIndex::ZERO, "has lost its directory"));
+        if let Some((index, trouble)) = stalled.or(deleted) {
             // Transfer leadership only to a voter that has applied the stalled batch. If every
             // member is stuck on the same command, another leader would not help.
             let has_applied_batch = |node| {
@@ -83,7 +99,7 @@ impl Replica {
                 && raft.is_leader()
                 && raft.transfer(env.now, to).is_ok()
             {
-                tracing::warn!("this leader cannot apply commands, and hands over to node {to}");
+                node_io::log!(warn, "this leader {trouble}, and hands over to node {to}");
                 // A transfer holds up commands, so one that fails is not repeated at once.
                 vitals.next_transfer = env.now.saturating_add(env.stall_timeout());
             }
@@ -105,7 +121,7 @@ impl Replica {
 
         // Log each alarm only when it is raised.
         for alarm in alarms.iter().filter(|alarm| !vitals.alarms.contains(alarm)) {
-            tracing::warn!(node = env.shared.id.value(), "{alarm}");
+            node_io::log!(warn, node = env.shared.id.value(), "{alarm}");
         }
         vitals.alarms = alarms;
     }

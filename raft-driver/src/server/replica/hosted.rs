@@ -173,6 +173,11 @@ impl Hosted {
         self.clock.host_lag = lag;
     }
 
+    /// See [`Replica::set_directory_deleted`].
+    pub(crate) const fn set_directory_deleted(&mut self, is_deleted: bool) {
+        self.replica.set_directory_deleted(is_deleted);
+    }
+
     /// Starts the replica's clock, and charges its window to the budget.
     pub(crate) fn begin(&mut self, now: Instant, lag: Duration, budget: &mut Budget) {
         self.clock.begin(now, lag);
@@ -256,6 +261,14 @@ impl Hosted {
         now
     }
 
+    /// See [`Replica::register_calls`].
+    pub(crate) fn register_calls(&mut self, now: Instant, mail: &[Mail]) {
+        if !mail.is_empty() {
+            let now = self.advance_clock(now);
+            self.replica.register_calls(now, mail);
+        }
+    }
+
     pub(crate) fn handle_mail(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
         // Forwarding a command does not end a follower's quiescence. Wake it, so that it notices if
         // its leader does not answer.
@@ -272,7 +285,7 @@ impl Hosted {
         );
         let woken = if needs_leader { self.wake(now) } else { Ok(()) };
 
-        // Pass the mail on even if waking has failed, so that `halt` finds its call and ends it.
+        // Pass the mail on even if waking has failed, so that no finished job is lost.
         let now = self.advance_clock(now);
         self.replica.handle_mail(now, mail).and(woken)
     }
@@ -441,7 +454,7 @@ impl Hosted {
             && replica.report.next_review > replica.env.now
             && !replica.env.has_expiring_summary()
             && replica.env.jobs.is_empty()
-            && replica.deadlines.is_empty()
+            && replica.env.shared.open_calls().is_empty()
             && replica.vitals.alarms.is_empty()
             && replica.closing.is_none()
             && !self.steering.is_busy
@@ -453,7 +466,7 @@ impl Hosted {
             && replica.outgoing.trim()
             && replica.store.trim();
         if is_idle {
-            replica.deadlines.trim();
+            replica.deadlines.next = Instant::MAX;
             replica.env.shared.trim();
             replica.env.message = Vec::new();
             self.stream.table().cached.clear();

@@ -5,8 +5,6 @@
 //! Setting `next_review` to the current time makes that turn do the periodic housekeeping too.
 //! Setting `is_urgent` keeps it from delaying any frames.
 
-use std::slice;
-
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::LogIndex;
@@ -25,17 +23,12 @@ use crate::server::shared::{Mail, Request};
 use crate::server::{Error, Machine, Stop};
 
 impl Replica {
-    /// Handles a call, a finished job or a request to shut down.
+    /// Handles a [registered](Self::register_calls) call, a finished job or a request to shut down.
     pub(crate) fn handle_mail(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
         self.env.now = now;
-        // Deadlines are in real time, because a host of many groups may slow the replica's clock.
-        let real = self.env.real();
-
-        let (request, reply, timeout) = match mail {
-            Mail::Call(request, reply, timeout) => (request, reply, timeout),
-            Mail::Commands(bundle, timeout) => {
-                self.deadlines
-                    .push(real.saturating_add(timeout.into()), &bundle.calls);
+        let (request, reply) = match mail {
+            Mail::Call(request, reply, _) => (request, reply),
+            Mail::Commands(bundle, _) => {
                 self.proposals.push_bundle(bundle);
                 return Ok(());
             }
@@ -45,8 +38,6 @@ impl Replica {
                 return Ok(());
             }
         };
-        self.deadlines
-            .push(real.saturating_add(timeout.into()), slice::from_ref(&reply));
 
         match request {
             Request::Command(bytes) => self.proposals.push(bytes, reply),
@@ -75,8 +66,6 @@ impl Replica {
                 self.applying.local.push(*deferred, reply);
             }
             Request::Snapshot => {
-                // Writing a large state may take longer than any timeout.
-                self.deadlines.remove_deadline(&reply);
                 let delivered = self.raft().map_or(LogIndex::ZERO, Machine::delivered);
                 self.store.request(delivered, reply);
             }
@@ -110,7 +99,7 @@ impl Replica {
             (Work::Apply(applier), raft) => {
                 self.store.quota.reported = applier.size_bytes;
                 self.store.enforce_quota(env);
-                self.deadlines.free_ended();
+                env.shared.open_calls().free_ended();
                 for mut output in self.applying.handle_done(applier) {
                     match &mut output {
                         Output::Backup(_, backup, reply) => {
@@ -118,10 +107,10 @@ impl Replica {
                                 || Some(self.membership.for_backup(raft.as_deref()?));
                             backup.roster = backup.roster.take().or_else(current_list);
                             // The state is frozen, and writing it may take longer than any timeout.
-                            self.deadlines.remove_deadline(reply);
+                            env.shared.open_calls().remove_deadline(reply);
                         }
                         Output::Digest(_, index) => {
-                            self.verifier.handle_frozen(*index, &mut self.deadlines);
+                            self.verifier.handle_frozen(env, *index);
                         }
                         Output::Snapshot(_) => {}
                     }

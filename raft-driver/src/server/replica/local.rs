@@ -3,7 +3,7 @@
 //! added to the next [`Batch`] of the applier, the job that owns the state.
 //!
 //! A watch begins when the node is ready, and has a deadline only until then. The applier holds the
-//! watch's closure. The watch's call is also kept here, so that it can fail while `apply` hangs.
+//! watch's closure. The watch's call is among the open calls, so it can fail while `apply` hangs.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +12,7 @@ use raft_core::GroupId;
 use crate::server::applier::{Batch, Deferred, Item, StateAccess};
 use crate::server::call::{Reply, answer};
 use crate::server::prelude::*;
+use crate::server::shared::Shared;
 use crate::server::{Error, Machine, Waiting};
 
 #[derive(Default)]
@@ -22,8 +23,6 @@ pub(super) struct LocalReads {
     must_check_new: bool,
     /// The reads that wait for a log index, by that index.
     after: BTreeMap<u64, Vec<(StateAccess, Reply)>>,
-    /// The calls of the watches that have begun.
-    watches: Vec<Reply>,
     /// Whether the last published status said that the node is ready to serve calls.
     is_ready: bool,
 }
@@ -41,9 +40,9 @@ impl LocalReads {
     }
 
     /// Adds the reads that can run now to `batch`, behind all delivered commands.
-    pub(super) fn release(&mut self, raft: &Machine, batch: &mut Batch) {
+    pub(super) fn release(&mut self, shared: &Shared, raft: &Machine, batch: &mut Batch) {
         if self.must_check_new {
-            self.dispatch_new(raft.group(), batch);
+            self.dispatch_new(shared, raft.group(), batch);
         }
         while let Some(first) = self.after.first_entry()
             && *first.key() <= raft.delivered().value()
@@ -55,7 +54,7 @@ impl LocalReads {
     }
 
     /// Moves the new reads into `after`, and begins the new watches if the node is ready.
-    fn dispatch_new(&mut self, cluster: GroupId, batch: &mut Batch) {
+    fn dispatch_new(&mut self, shared: &Shared, cluster: GroupId, batch: &mut Batch) {
         self.must_check_new = false;
         let may_begin =
             |(deferred, _): &mut _| self.is_ready || matches!(deferred, Deferred::After(..));
@@ -72,7 +71,7 @@ impl LocalReads {
                     reads.push((access, reply));
                 }
                 Deferred::Watch(access, watch) => {
-                    self.watches.push(Reply::clone(&watch));
+                    shared.open_calls().watches.push(Reply::clone(&watch));
                     batch.push(Item::StateAccess(access, watch));
                     // This ends only the request to begin. The watch has a call of its own.
                     answer(&reply, ());
@@ -83,26 +82,19 @@ impl LocalReads {
 
     /// Updates the node's readiness, and frees the calls that have ended. `waiting` is the reason
     /// why the node is not ready, or `None` if it is ready.
-    pub(super) fn review(&mut self, waiting: Option<Waiting>) {
+    pub(super) fn review(&mut self, shared: &Shared, waiting: Option<Waiting>) {
         self.is_ready = waiting.is_none();
         // A node that is not ready may miss changes, and a silent watch would hide that.
         if let Some(waiting) = waiting {
-            self.end_watches(&Error::Unavailable(waiting));
+            shared.end_watches(&Error::Unavailable(waiting));
         }
 
-        self.watches.retain(|watch| !watch.is_done());
+        shared.open_calls().watches.retain(|watch| !watch.is_done());
         self.new.retain(|(_, reply)| !reply.is_done());
         self.must_check_new = !self.new.is_empty();
         self.after.retain(|_, reads| {
             reads.retain(|(_, reply)| !reply.is_done());
             !reads.is_empty()
         });
-    }
-
-    /// Fails all watches that have begun.
-    pub(super) fn end_watches(&mut self, error: &Error) {
-        for watch in self.watches.drain(..) {
-            watch.fail(error.clone());
-        }
     }
 }

@@ -281,7 +281,8 @@ impl Origin {
     pub(super) fn check_backup(&self, path: &Path, format: Format) -> io::Result<()> {
         const GO_BACK: &str = "to go back to it, stop all members and move their directories aside";
         if let None | Some(Began::Unknown) = self.began() {
-            tracing::warn!(
+            node_io::log!(
+                warn,
                 "the backup {path:?} is not used, because the directory has data; {GO_BACK}"
             );
             return Ok(());
@@ -293,7 +294,10 @@ impl Origin {
         let is_same = match compared {
             Some((stored, Ok(name))) => identify(name) == stored,
             Some((_, Err(error))) if error.kind() == ErrorKind::NotFound => {
-                tracing::warn!("there is no backup {path:?}; going on with the directory's data");
+                node_io::log!(
+                    warn,
+                    "there is no backup {path:?}; going on with the directory's data"
+                );
                 true
             }
             Some((_, Err(error))) => return Err(backup::within(path, &error)),
@@ -337,7 +341,7 @@ impl Origin {
             return Ok(());
         };
         if let Some(Predecessor { cluster, .. }) = &predecessor {
-            tracing::info!("this node begins with the data of cluster {cluster}");
+            node_io::log!(info, "this node begins with the data of cluster {cluster}");
         }
         let cluster = ClusterId::new(raft.group().value());
         let lineage = Lineage::new(cluster, self.backup.map(fingerprint), predecessor);

@@ -17,6 +17,7 @@ use raft_core::error::LendError;
 use raft_core::{CatchingUp, Entries, Fetch, LogIndex, Snapshot, Term};
 
 use super::env::Env;
+use super::explain::explain;
 use super::store::Store;
 use super::transfer::Transfer;
 use crate::network::Link;
@@ -141,11 +142,19 @@ impl Outgoing {
             transfer.handle_timeout(env.now, env.election_min);
             // Until the first acknowledgement, switching to a newer snapshot loses nothing.
             let is_outdated = transfer.acknowledged == 0 && store.sendable(index.next()).is_some();
-            let is_catching_up = progress.catching_up != CatchingUp::Replicating;
-            is_catching_up
-                && !is_outdated
-                && index >= start
-                && env.since(progress.contact) < SILENCE_MAX
+            let why = if progress.catching_up == CatchingUp::Replicating {
+                "the member takes entries again"
+            } else if is_outdated {
+                "there is a newer one"
+            } else if index < start {
+                "the log after it was dropped"
+            } else if env.since(progress.contact) >= SILENCE_MAX {
+                "the member does not answer"
+            } else {
+                return true;
+            };
+            explain!(env, member = %to, %index, "no longer sending a snapshot, because {why}");
+            false
         });
 
         // Keep the log for the members that can still catch up from it, and after each snapshot
@@ -223,9 +232,29 @@ impl Outgoing {
         let Some((name, cut)) =
             name.and_then(|name| Some((name, store.index.cut(name.last.index)?)))
         else {
-            store.is_snapshot_wanted = true;
+            if !mem::replace(&mut store.is_snapshot_wanted, true) {
+                explain!(env, member = %to, "a member waits for a snapshot that is still to be saved");
+            }
             return;
         };
+
+        let start = store.index.start().index;
+        let why = if matched < start {
+            "the log no longer reaches back"
+        } else if matched < self.unreadable {
+            "an entry is unreadable, or too long for the member's log window"
+        } else {
+            "the member cannot continue from the entries in the journal"
+        };
+        explain!(
+            env,
+            member = %to,
+            %matched,
+            first_kept = %start.next(),
+            index = %name.last.index,
+            bytes = name.size,
+            "sending a snapshot, because {why}"
+        );
 
         // Each chunk's frame also carries the configuration at the snapshot.
         let room = raft.chunk_bytes_max(to, env.frame.len());

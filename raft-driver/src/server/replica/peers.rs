@@ -2,6 +2,10 @@
 //! change. They travel beside the consensus protocol. The checks of health, the priorities for
 //! leadership and the comparison of states all read them through [`Env::summary`].
 //!
+//! A *read replica* is a learner that is not to be promoted. Two of them exchange summaries only
+//! while they compare states, so idle traffic grows linearly with their number. Every member's
+//! summary is accepted, because this node may have missed a promotion.
+//!
 //! A message is the byte [`KIND`], then a [`Summary`] encoded by postcard, then its fields
 //! `unheard` and `priority`. Those two are left out if they are empty and nothing follows, and
 //! later releases may append more. Release 14c6d6c0 (releases are named by their commits) drops
@@ -12,16 +16,18 @@ use std::mem;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::LogIndex;
+use raft_core::{LogIndex, Standing};
 use serde::{Deserialize, Serialize};
 
 use super::Replica;
+use super::contacts::Contacts;
 use super::env::Env;
 use super::verify::Digested;
 use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::prelude::*;
+use crate::server::roster::Roster;
 
 /// The first byte of a summary.
 pub(super) const KIND: u8 = 11;
@@ -70,6 +76,10 @@ pub(super) struct Peers {
     /// A [health probe](super::soundness) at another member may be waiting to hear that this node
     /// has reached this index.
     pub(super) awaited: LogIndex,
+    /// Until when a read replica sends its summaries to the others too, which need its digest.
+    comparing_until: Instant,
+    /// At the leader: how long the members' answers take.
+    pub(super) contacts: Contacts,
 }
 
 impl Peers {
@@ -139,6 +149,52 @@ impl Summary {
 }
 
 impl Replica {
+    /// Whether both this node and `other` are read replicas, as far as this node knows.
+    pub(super) fn is_fellow_replica(&self, raft: &Machine, other: NodeId) -> bool {
+        other != raft.node()
+            && self.is_read_replica(raft, raft.node())
+            && self.is_read_replica(raft, other)
+    }
+
+    /// The members to which this node sends nothing while the cluster is idle.
+    pub(crate) fn fellow_replicas(&self) -> impl Iterator<Item = NodeId> {
+        self.raft().into_iter().flat_map(move |raft| {
+            let listed = self
+                .membership
+                .list(raft)
+                .into_iter()
+                .flat_map(Roster::iter);
+            let nodes = raft.nodes().chain(listed.map(|(node, _)| node));
+            nodes.filter(move |node| self.is_fellow_replica(raft, *node))
+        })
+    }
+
+    /// Whether a node has no vote, and is not known to be getting one. A host and the superseded
+    /// `Member` API have no read replicas.
+    fn is_read_replica(&self, raft: &Machine, node: NodeId) -> bool {
+        let listing = self.membership.list(raft).and_then(|list| list.get(node));
+        self.env.format.has_envelopes
+            && !self.env.is_hosted()
+            && listing.is_none_or(|listing| !listing.is_voter)
+            && raft
+                .member(node)
+                .is_none_or(|member| member.standing == Standing::Learner)
+            && raft.leader() != Some(node)
+    }
+
+    /// Whether a new summary shows this read replica that the cluster is idle, that it has the
+    /// whole log, and that its leader is ready and hears it.
+    fn shows_idle_leader(&self, raft: &Machine, from: NodeId, summary: &Summary) -> bool {
+        let earlier = self.env.summary(from);
+        self.env.live_leader(raft) == Some(from)
+            && self.is_read_replica(raft, raft.node())
+            && summary.is_ready
+            && summary.unheard & bit_of(raft, raft.node()) == 0
+            && earlier.is_some_and(|earlier| earlier.applied == summary.applied)
+            && raft.delivered().value() == summary.applied
+            && raft.has_matched_leader()
+    }
+
     /// Advances `Peers::stored` as far as the journal is known to have kept up.
     fn review_stored(&mut self) {
         let applied = self.applying.applied;
@@ -161,6 +217,12 @@ impl Replica {
             && summary.cluster == raft.group().value()
             && raft.others().any(|node| node == from)
         {
+            // That saves the read by which a follower checks itself. Each such read makes the
+            // leader send a heartbeat to every member.
+            if self.shows_idle_leader(raft, from, &summary) {
+                self.reads.note_idle_leader(&self.env);
+            }
+
             let env = &mut self.env;
             // A member forgets its digest when it restarts. Keep the earlier digest, because a
             // restart does not cure a state that differs.
@@ -208,6 +270,10 @@ impl Replica {
             is_suspected: false,
         };
 
+        if summary.is_digesting || summary.digested != env.peers.sent.0.digested {
+            env.peers.comparing_until = env.now.saturating_add(env.summary_age_max());
+        }
+
         let (sent, due) = &mut env.peers.sent;
         // The applied index changes with each command, so it counts as a change only while a probe
         // may be waiting for it.
@@ -221,8 +287,12 @@ impl Replica {
 
         *due = env.now.saturating_add(env.election_min);
         let bytes = summary.to_bytes();
-        raft.others()
-            .for_each(|to| env.send(link, to, DriverMessage::Frame(&bytes)));
+        let is_comparing = env.now < env.peers.comparing_until;
+        for to in raft.others() {
+            if is_comparing || !self.is_fellow_replica(raft, to) {
+                self.env.send(link, to, DriverMessage::Frame(&bytes));
+            }
+        }
     }
 }
 

@@ -182,7 +182,10 @@ impl Replica {
             && let Some(to) = preference.preferred(env, raft, list)
             && raft.transfer(env.now, to).is_ok()
         {
-            tracing::info!("this leader hands over to node {to}, which has a higher priority");
+            node_io::log!(
+                info,
+                "this leader hands over to node {to}, which has a higher priority"
+            );
             preference.was_leader = false;
             preference.tried = Some((raft.term(), env.now));
         }

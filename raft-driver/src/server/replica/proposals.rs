@@ -17,6 +17,7 @@
 
 mod memory;
 mod sending;
+mod waits;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;

@@ -28,6 +28,8 @@ pub(super) struct Reads {
     asked: Vec<Round>,
     /// The latest time for which this node is known to have delivered all committed entries.
     confirmed: Option<Instant>,
+    /// When a summary of the leader has last made a probe needless.
+    excused_at: Instant,
     /// Added to the interval between probes. Each read keeps a group awake, so the followers of a
     /// group that may become quiescent probe less often.
     pub(super) probe_delay: Duration,
@@ -56,6 +58,17 @@ impl Reads {
         env.election_max.saturating_add(self.probe_delay)
     }
 
+    /// Takes a summary of an idle leader in place of a probe. That leader has heard this node
+    /// within the lifetime of a summary, so the confirmation is dated back by as much.
+    pub(super) fn note_idle_leader(&mut self, env: &Env) {
+        let heard = env.now.saturating_sub(env.summary_age_max());
+        self.confirmed = self.confirmed.map(|at| at.max(heard));
+        // With a short stall timeout, such an old confirmation would expire before the next probe.
+        if env.stall_timeout() > env.summary_age_max() {
+            self.excused_at = env.now;
+        }
+    }
+
     /// Keeps an earlier confirmation current while the group is quiescent, and sends no heartbeats.
     /// That is safe because a follower is quiescent only while it has the leader's whole log.
     pub(super) fn note_quiet(&mut self, now: Instant) {
@@ -75,7 +88,7 @@ impl Reads {
             self.confirmed = Some(env.now);
         }
 
-        let is_due = |at| env.since(at) >= self.probe_interval(env);
+        let is_due = |at| env.since(self.excused_at.max(at)) >= self.probe_interval(env);
         let needs_probe = self.asked.is_empty()
             && self.confirmed.is_none_or(is_due)
             && env.format.has_envelopes

@@ -13,6 +13,7 @@ use quorum::NodeId;
 use raft_core::{LogIndex, Role, Seat, Standing};
 
 use super::env::Env;
+use super::explain::Explained;
 use super::hosted::Condition;
 use super::{Replica, soundness};
 use crate::server::Machine;
@@ -81,6 +82,8 @@ pub(super) struct Report {
     /// The members that were reported as unreachable.
     unreachable: BTreeSet<NodeId>,
     pre_votes: PreVotes,
+    /// The reasons that the debug log has last given, once it is on.
+    pub(super) explained: Option<Box<Explained>>,
     /// While the node is not ready: when that began or was last reported, and the reported reason.
     waiting: Option<(Instant, Option<Waiting>)>,
 }
@@ -129,8 +132,12 @@ impl Report {
 
         // Only the leader knows how long a member has been silent. Where that is unknown, the
         // member is forgotten without an event.
-        let reachability =
-            |member: &MemberStatus| Some((member.id, member.silence? < env.election_max.into()));
+        let reachability = |member: &MemberStatus| {
+            Some((
+                member.id,
+                member.silence? < env.silence_max(member.id).into(),
+            ))
+        };
         self.unreachable.retain(|id| {
             status
                 .members
@@ -180,10 +187,13 @@ impl Replica {
         // A voter counts as silent after three quarters of an election timeout. That is sooner than
         // a leader without a quorum steps down, so the status can show the cause first.
         let limit = env.election_min.saturating_div(4).saturating_mul(3);
+        // On a slow link an answer is a round trip old when it arrives. The leader also dates fewer
+        // heartbeats then, so the next date can take as long again.
+        let limit = |node| limit.saturating_add(env.peers.contacts.delay(node).saturating_mul(2));
         let silent_voters = || {
             let silent = raft
                 .followers()
-                .filter(|(_, progress)| env.silence(progress.contact) > limit);
+                .filter(|(node, progress)| env.silence(progress.contact) > limit(*node));
             let nodes = silent.map(|(node, _)| node);
             nodes.filter(|node| raft.voters().any(|voter| voter == *node))
         };
@@ -198,7 +208,7 @@ impl Replica {
         // Several reasons may hold at once. The first one that matches is reported.
         Some(match raft.role() {
             _ if self.membership.is_removed => Waiting::Removed,
-            _ if self.store.is_stalled(env) => Waiting::Storage,
+            _ if self.store.is_stalled(env) || self.vitals.is_directory_deleted => Waiting::Storage,
             _ if let Some(why) = self.incoming.refusal(raft) => {
                 Waiting::SnapshotRefused(why.into())
             }
@@ -227,7 +237,7 @@ impl Replica {
                 }
             }
             _ if self.applying.is_full() || self.applying.is_late(env) => Waiting::Backlog,
-            Role::Leader if self.vitals.is_commit_stalled(env) => Waiting::Backlog,
+            _ if self.vitals.is_commit_stalled(env, raft) => Waiting::Backlog,
             // This node is in Raft's configuration, but the entry that puts it on the list of
             // members has not been delivered yet.
             Role::Follower
@@ -267,6 +277,8 @@ impl Replica {
                 silence: progress.map(|progress| self.env.silence(progress.contact).into()),
                 is_ready: if id == raft.node() {
                     Some(self.waiting().is_none())
+                } else if self.is_fellow_replica(raft, id) {
+                    None
                 } else {
                     // Unknown without any summary, and not ready if the last one is too old.
                     self.env
@@ -321,6 +333,6 @@ impl Replica {
         status.counters = env.counters;
         let waiting = status.waiting.clone();
         env.shared.publish(status);
-        self.applying.local.review(waiting);
+        self.applying.local.review(&env.shared, waiting);
     }
 }

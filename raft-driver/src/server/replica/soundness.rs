@@ -18,6 +18,7 @@ use raft_core::{LogIndex, Standing};
 
 use super::Replica;
 use super::env::Env;
+use super::explain::explain;
 use super::peers::bit_of;
 use crate::server::call::{Reply, Slot, answer};
 use crate::server::envelope::{self, Note, Readers};
@@ -67,29 +68,40 @@ impl Probe {
     }
 }
 
-/// Whether another member is ready, and has stored and applied the log up to `index`.
-fn has_reached(env: &Env, raft: &Machine, node: NodeId, index: LogIndex) -> bool {
+/// Why another member does not count, unless it is ready and has stored and applied the log up to
+/// `index`.
+pub(super) fn doubt(
+    env: &Env,
+    raft: &Machine,
+    node: NodeId,
+    index: LogIndex,
+) -> Option<&'static str> {
     if raft.is_leader() && !env.is_heard(raft, node) {
-        return false;
+        return Some("it does not answer the leader's heartbeats");
     }
     match env.summary(node) {
+        Some(summary) if summary.is_suspected => Some("its host is down"),
+        Some(summary) if !summary.is_ready => Some("it reports that it is not ready; see its log"),
         Some(summary) => {
-            summary.is_ready && !summary.is_suspected && summary.applied >= index.value()
+            (summary.applied < index.value()).then_some("it has not stored and applied the entry")
         }
         // A host sends summaries, as does a member that has sent one before. They are overdue, and
         // the match index would hide a state that hangs.
-        None if env.is_hosted() || env.peers.latest(node).is_some() => false,
+        None if env.is_hosted() || env.peers.latest(node).is_some() => {
+            Some("its report of its status is overdue")
+        }
         // The member may run a release without summaries, so go by its match index.
         None => {
             let required = index.max(env.caught_up_index()).max(LogIndex::new(1));
-            raft.is_leader() && raft.matched(node) >= Some(required)
+            let has_log = raft.is_leader() && raft.matched(node) >= Some(required);
+            (!has_log).then_some("it has reported no status, and is not known to have the log")
         }
     }
 }
 
 /// Whether another member is sound.
 pub(super) fn is_sound(env: &Env, raft: &Machine, node: NodeId) -> bool {
-    has_reached(env, raft, node, LogIndex::ZERO)
+    doubt(env, raft, node, LogIndex::ZERO).is_none()
 }
 
 /// All voters, including the incoming and outgoing ones.
@@ -146,8 +158,9 @@ impl Replica {
                 let slot = Slot::<()>::new(None);
                 let call = slot.call();
                 let reply: Reply = slot;
-                let deadline = self.env.real().saturating_add(self.env.stall_timeout());
-                self.deadlines.push(deadline, slice::from_ref(&reply));
+                let timeout = self.env.stall_timeout();
+                self.deadlines
+                    .push(&self.env, timeout, slice::from_ref(&reply));
                 // A version floor of zero changes nothing, so it serves as the empty entry.
                 self.proposals
                     .push(envelope::note(Note::Floor(0), Readers::All), reply);
@@ -184,6 +197,11 @@ impl Replica {
             Ok(()) => answer(&probe.reply, ()),
             Err(objection) if is_overdue || objection == Objection::SmallGroup => {
                 probe.reply.fail(Error::NotOkToStop(objection.to_string()));
+                for member in all_voters(raft).filter(|node| *node != raft.node()) {
+                    if let Some(why) = doubt(&self.env, raft, member, index) {
+                        explain!(self.env, %member, %index, "`ok_to_stop` omits a voter, because {why}");
+                    }
+                }
             }
             Err(_) => {}
         }
@@ -199,7 +217,7 @@ impl Replica {
             let has_entry = if *node == own {
                 self.waiting().is_none() && env.peers.stored >= index
             } else {
-                has_reached(env, raft, *node, index)
+                doubt(env, raft, *node, index).is_none()
             };
             has_entry && raft.is_full_voter(*node) && !placement.doubtful.contains(node)
         };

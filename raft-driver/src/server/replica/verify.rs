@@ -18,7 +18,6 @@ use quorum::NodeId;
 use raft_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
-use super::deadlines::Deadlines;
 use super::divergence::Divergence;
 use super::env::Env;
 use super::proposals::Proposals;
@@ -105,15 +104,15 @@ impl Verifier {
 
     /// Lifts the deadlines of the calls up to `index` once the state is frozen, because hashing it
     /// may take longer than any deadline.
-    pub(super) fn handle_frozen(&self, index: LogIndex, deadlines: &mut Deadlines) {
+    pub(super) fn handle_frozen(&self, env: &Env, index: LogIndex) {
         let served = self.callers.iter().filter(|(at, ..)| *at <= index);
-        served.for_each(|(.., reply)| deadlines.remove_deadline(reply));
+        served.for_each(|(.., reply)| env.shared.open_calls().remove_deadline(reply));
     }
 
     /// Records this node's digest. If it could not be computed, the calls that wait for it fail.
     pub(super) fn handle_digested(&mut self, env: &Env, index: LogIndex, hash: io::Result<u64>) {
         if let Err(error) = &hash {
-            tracing::warn!("the state at index {index} has no digest: {error}");
+            node_io::log!(warn, "the state at index {index} has no digest: {error}");
             let served = self.callers.extract_if(.., |(at, ..)| *at <= index);
             served.for_each(|(.., reply)| reply.fail(Error::Snapshot(error.to_string())));
         }

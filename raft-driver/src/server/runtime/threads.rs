@@ -17,10 +17,11 @@ use crate::server::job::Job;
 use crate::server::prelude::*;
 use crate::server::shared::Mail;
 use crate::server::standby::SharedLoop;
+use crate::server::watchdog::Watchdog;
 
 /// The body of the loop's own thread. It returns once the node has stopped and released everything.
 /// `wake` interrupts the loop's wait for the network.
-pub(super) fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
+pub(super) fn run(event_loop: Loop, watchdog: Watchdog, wake: &dyn Fn(), tick: Duration) {
     let shared = Arc::clone(&event_loop.shared);
     // Both threads share the loop, and a flag that tells the standby thread to end.
     let pair = Arc::new((SharedLoop::new(event_loop), AtomicBool::new(false)));
@@ -69,6 +70,7 @@ pub(super) fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
         // The node has stopped already, so a panic while the state is dropped can be ignored.
         let _ = catch_unwind(AssertUnwindSafe(|| event_loop.finish()));
     }
+    watchdog.end();
     shared.finish();
 }
 
@@ -153,7 +155,7 @@ impl Loop {
         if matches!(self.stop, Some(Stop::Shutdown | Stop::Removed))
             && let Err(error) = self.replica.close_journal(done.chain(self.quick))
         {
-            tracing::warn!("the journal was not closed: {error}");
+            node_io::log!(warn, "the journal was not closed: {error}");
         }
     }
 }

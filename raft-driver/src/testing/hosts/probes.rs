@@ -57,6 +57,13 @@ impl Hosts {
         self.network.frames()
     }
 
+    /// Drops all frames from one host to another, and none in the other direction.
+    pub fn cut(&mut self, from: u64, to: u64) {
+        self.network
+            .cuts
+            .insert((NodeId::new(from), NodeId::new(to)));
+    }
+
     /// Whether frames of one host reach the other.
     #[must_use]
     pub fn connects(&self, from: u64, to: u64) -> bool {

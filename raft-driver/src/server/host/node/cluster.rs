@@ -42,13 +42,13 @@ impl Node {
             .saturating_mul(self.table.pace.slowdown.into())
     }
 
-    /// Whether this host should lead no groups: a write of its journal has stalled, or it is
-    /// shutting down.
+    /// Whether this host should lead no groups: a write of its journal has stalled, its directory
+    /// was deleted, or it is shutting down.
     fn is_unfit(&self) -> bool {
         let waited = self.now.saturating_since(self.timers.journal);
         let is_stalled =
             self.journal.is_none() && waited > self.setup.settings.election_timeout_min.into();
-        is_stalled || self.shutdown_deadline.is_some()
+        is_stalled || self.table.is_directory_deleted || self.shutdown_deadline.is_some()
     }
 
     fn send(&mut self, link: &mut dyn Link, to: NodeId, message: &Message) {
@@ -184,7 +184,9 @@ impl Node {
 
             self.table.expire_early_calls();
             self.shed_logs(link);
+            self.review_reach();
             self.publish();
+            self.renew();
             self.log_summary();
         }
 
@@ -459,6 +461,8 @@ impl Node {
             version: self.view.version(),
             catalog: replica.map(|entry| entry.shared.status()),
             stop: self.board.lifecycle.stop(),
+            is_expired: false,
+            is_cut_off: self.reach.is_cut_off,
             hosts: hosts.collect(),
             groups: catalog.map_or(0, |catalog| catalog.groups.len().saturating_sub(1)),
             unsettled: catalog.map_or(0, |catalog| catalog.unsettled as usize),

@@ -4,13 +4,17 @@
 //! groups keep their majority without one host. A [probe](crate::server::host::probes) is the
 //! answering side: it asks one group that this host leads.
 
+use std::{mem, slice};
+
 use clocks::{Duration, Instant};
 use node_io::health::Gauges;
 use quorum::NodeId;
 
 use super::Node;
 use crate::network::{Link, lock};
+use crate::server::Stop;
 use crate::server::call::Reply;
+use crate::server::host::catalog::CATALOG;
 use crate::server::host::checks::{Action, Purpose, ReviewContext};
 use crate::server::host::links::Message;
 use crate::server::prelude::*;
@@ -26,7 +30,99 @@ pub(super) struct Summary {
     next_due: Instant,
 }
 
+/// Whether the host is cut off. Finding that out visits all its groups, so the answer is kept.
+#[derive(Default)]
+pub(super) struct Reach {
+    pub(super) is_cut_off: bool,
+    /// The version of the catalog, the number of stopped replicas and the hosts out of reach, for
+    /// which that holds.
+    inputs: (u64, usize, Vec<NodeId>),
+}
+
 impl Node {
+    /// Shares the collected calls with the watchdog, which ends them if the loop is blocked.
+    pub(super) fn register_calls(&self) {
+        for (_, reply, timeout) in &self.mail.calls {
+            let mut calls = self.board.lifecycle.open_calls();
+            calls.now = self.table.pace.real();
+            let deadline = calls.now.saturating_add((*timeout).into());
+            calls.push(deadline, slice::from_ref(reply));
+        }
+    }
+
+    /// Shows the watchdog that the loop runs. That also renews the statuses of sleeping replicas.
+    pub(super) fn renew(&self) {
+        self.board.lifecycle.renew();
+        let mut calls = self.board.lifecycle.open_calls();
+        calls.now = self.table.pace.real();
+        calls.free_ended();
+    }
+
+    /// Records whether the directory is gone. A change wakes all replicas, so that they tell their
+    /// groups.
+    pub(crate) fn set_directory_deleted(&mut self, is_deleted: bool) {
+        if mem::replace(&mut self.table.is_directory_deleted, is_deleted) != is_deleted {
+            let slots = self.table.entries.keys();
+            self.waking.extend(slots.map(|slot| (*slot, None)));
+        }
+    }
+
+    /// Decides whether the host [is cut off](crate::server::host::Status::is_cut_off).
+    ///
+    /// It goes by the heartbeats between hosts, and not by the readiness of the replicas. Many of
+    /// those may be new, or hold an election, at a host that serves well.
+    pub(super) fn review_reach(&mut self) {
+        let Some(catalog) = &self.view.catalog else {
+            return;
+        };
+        let hosts = catalog.hosts.keys().copied().map(NodeId::new);
+        let missing: Vec<NodeId> = hosts
+            .filter(|host| !self.peers.is_in_reach(*host))
+            .collect();
+        let table = &self.table;
+        let stopped = table
+            .replicas()
+            .saturating_sub(table.counts.running + table.opening.len());
+        if missing.is_empty() && stopped == 0 {
+            self.reach = Reach::default();
+            return;
+        }
+        let inputs = (catalog.version, stopped, missing.clone());
+        if inputs == self.reach.inputs {
+            return;
+        }
+
+        let has_failed = |id: u32| {
+            let stop = table.of_group(id).and_then(|entry| entry.stop.as_ref());
+            stop.is_some_and(|stop| !matches!(stop, Stop::Removed | Stop::Gone))
+        };
+        let lacks_majority = |id: u32| {
+            catalog.groups.get(&id).is_some_and(|group| {
+                let absent = group.hosts().filter(|host| missing.contains(host));
+                2 * absent.count() >= group.hosts().count()
+            })
+        };
+        let own = table.slots.keys().copied().filter(|id| *id != CATALOG);
+        let groups = own.chain([CATALOG]);
+        let lost = groups
+            .filter(|id| has_failed(*id) || lacks_majority(*id))
+            .count();
+        let is_alone = missing.len() + 1 >= catalog.hosts.len();
+        let is_cut_off = 2 * lost > self.table.replicas() + 1 && (lost > 1 || is_alone);
+        if is_cut_off && !self.reach.is_cut_off {
+            let host = self.setup.id.value();
+            node_io::log!(
+                debug,
+                host,
+                ?missing,
+                lost,
+                stopped,
+                "not ready: cut off from most groups"
+            );
+        }
+        self.reach = Reach { is_cut_off, inputs };
+    }
+
     /// Returns the worst health among the replicas. A host whose directory the catalog does not list
     /// may lack replicas, so it cannot judge their health.
     pub(super) fn health(&self) -> Gauges {
@@ -124,7 +220,7 @@ impl Node {
             catalog.unsettled
         );
         if text != self.summary.text {
-            tracing::info!(host = self.setup.id.value(), "{text}");
+            node_io::log!(info, host = self.setup.id.value(), "{text}");
         }
         self.summary = Summary {
             text,

@@ -49,6 +49,8 @@ impl Node {
     /// `serve` afterwards.
     pub(crate) fn halt(&mut self, stop: &Stop) {
         self.board.lifecycle.close(stop);
+        // Each replica logs its stop, which may block, so the status comes first.
+        self.publish();
         self.board.fail_calls();
         for (_, reply, _) in self.mail.calls.drain(..) {
             reply.fail(crate::server::Error::Stopped(stop.clone()));
@@ -60,6 +62,7 @@ impl Node {
             self.table.stop(slot, stop.clone());
         }
         self.publish();
+        self.board.lifecycle.log_stop(stop);
     }
 
     /// Closes the journal and drops the states. Call it after [`halt`](Self::halt), when no task
@@ -82,7 +85,7 @@ impl Node {
             (self.journal.take(), self.board.lifecycle.stop())
             && let Err(error) = journal.close()
         {
-            tracing::warn!("the journal was not closed: {error}");
+            node_io::log!(warn, "the journal was not closed: {error}");
         }
 
         // A handle may learn that its replica has finished only after the host has released the

@@ -12,6 +12,7 @@ use super::{Saving, Store};
 use crate::protocol::CUT_SIZE;
 use crate::server::applier::{Batch, Content, Item};
 use crate::server::replica::env::Env;
+use crate::server::replica::explain::explain;
 use crate::server::roster::Roster;
 use crate::server::{Machine, Stop};
 
@@ -51,6 +52,23 @@ impl Store {
         (is_idle && has_reached_state && delivered > LogIndex::ZERO).then_some(content)
     }
 
+    /// Why a snapshot is due, for the debug log.
+    fn motive(&self) -> &'static str {
+        if self.is_snapshot_wanted && self.may_export {
+            "a member needs one"
+        } else if !self.requests.is_empty() {
+            "a caller has asked for one"
+        } else if self.is_disk_full {
+            "the disk is full"
+        } else if self.is_shedding {
+            "the host's logs exceed `log_bytes_max`"
+        } else if self.has_copy() && !self.is_sending {
+            "a checkpoint can replace the last one"
+        } else {
+            "the log has grown, or the state has to be measured"
+        }
+    }
+
     /// Makes room in the window, and freezes the state if a snapshot is due.
     pub(in crate::server::replica) fn compact(
         &mut self,
@@ -65,6 +83,7 @@ impl Store {
             let due = self.due_snapshot(env, delivered);
             if let Some(content) = due.filter(|_| !raft.is_witness()) {
                 let last = raft.last_delivered();
+                explain!(env, index = %last.index, "saving a snapshot, because {}", self.motive());
                 self.saving = Saving::Freezing(last, content, roster.clone());
                 batch.push(Item::Freeze(content));
             }

@@ -1,0 +1,15 @@
+//! Logging that a subscriber's panic cannot interrupt.
+//!
+//! The default subscriber of `tracing-subscriber` panics when the log's disk is full or its reader
+//! has ended. That tends to happen at all nodes together, so it must not end their threads.
+
+/// `log!(warn, ...)` is `tracing::warn!(...)`, except that a panic only loses the line. It is for
+/// this workspace's drivers, and is not a stable API.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! log {
+    ($level:ident, $($event:tt)+) => {{
+        let log = ::std::panic::AssertUnwindSafe(|| ::tracing::$level!($($event)+));
+        let _ = ::std::panic::catch_unwind(log);
+    }};
+}
