@@ -96,6 +96,7 @@
 //! | `testing` | no | [`testing`], for tests of your state, and `std` |
 //! | `flash` | no | [`Flash`], storage on NOR flash |
 //! | `runner` | no | [`runner`], an async node for firmware, and `flash` and `admission` |
+//! | `voters` | no | `runner`, and its `Handle::voters` |
 //! | `admission` | yes | bootstrap from [seed nodes](Origin::Seeds), and adding members automatically |
 //! | `reads`, `quiet`, `witnesses` | yes | the features of [`raft_core`] with these names |
 //! | `serde` | no | `Serialize` and `Deserialize` for plain data types |

@@ -63,6 +63,8 @@ mod state;
 mod storage;
 mod superseded;
 mod versions;
+#[cfg(feature = "voters")]
+mod voters;
 
 use core::cell::RefCell;
 

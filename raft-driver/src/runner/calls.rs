@@ -16,6 +16,8 @@ use raft_core::{LogIndex, Status};
 
 use super::keys::OldKey;
 use super::membership::Request;
+#[cfg(feature = "voters")]
+use super::voters::Voters;
 use super::{CallError, Event, StateMachine};
 
 /// The most calls in flight at a time. Others wait for their turn.
@@ -51,6 +53,8 @@ pub(super) struct Shared<S> {
     pub(super) status: Cell<Maybe<Status>>,
     /// Whether this node votes, in a committed configuration.
     pub(super) is_voter: Cell<bool>,
+    #[cfg(feature = "voters")]
+    pub(super) voters: Cell<Voters>,
     /// Whether this node knows that it was removed from the group.
     pub(super) is_removed: Cell<bool>,
     /// Whether this node has known no leader for a long time.
@@ -97,6 +101,8 @@ impl<S: StateMachine> Shared<S> {
             state: RefCell::new(Maybe::None),
             status: Cell::new(Maybe::None),
             is_voter: Cell::new(false),
+            #[cfg(feature = "voters")]
+            voters: Cell::new(Voters::UNKNOWN),
             is_removed: Cell::new(false),
             is_majority_lost: Cell::new(false),
             has_stranded_member: Cell::new(false),

@@ -219,6 +219,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         handle
             .shared
             .publish(&handle.shared.is_voter, is_voter && !is_removed);
+        #[cfg(feature = "voters")]
+        super::voters::publish(handle.shared, node.raft());
         let stranded = node.raft().and_then(|raft| raft.stranded_member());
         handle
             .shared

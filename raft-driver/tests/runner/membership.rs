@@ -64,6 +64,23 @@ fn dead_board_is_removed_at_any_member_and_replaced_under_another_id() {
 }
 
 #[test]
+fn voters_include_a_dead_board_until_it_is_removed() {
+    let voters = |node: Handle<'static, Old>| node.voters().map(Vec::from_iter);
+    let (mut sim, nodes) = Sim::trio(1);
+    assert!(sim.run_until(10_000, |_| nodes.iter().all(Handle::is_voter)));
+    sim.cut_power(1);
+    sim.run(5000);
+    assert_eq!(voters(nodes[1]), None);
+    assert_eq!(voters(nodes[0]), Some(vec![id(0), id(1), id(2)]));
+
+    assert_eq!(remove(&mut sim, nodes[0], id(1)), Ok(()));
+    let spare = sim.start::<Old>(3);
+    assert_eq!(voters(spare), None);
+    assert!(sim.run_until(30_000, |_| spare.is_voter()));
+    assert_eq!(voters(spare), Some(vec![id(0), id(2), id(3)]));
+}
+
+#[test]
 fn board_removes_itself_and_stays_out_until_it_is_erased() {
     for offset in 0..2 {
         let (mut sim, nodes) = Sim::trio(1);
