@@ -98,7 +98,7 @@ enum {
      * those for events, quorate_cancel, quorate_forget and quorate_deinit. */
     QUORATE_ERR_FLASH = -18,
     QUORATE_ERR_DAMAGED = -19,
-    QUORATE_ERR_FOREIGN = -20, /* Also a resized range. */
+    QUORATE_ERR_FOREIGN = -20, /* Also a resized range, or a journal of version 1. */
     QUORATE_ERR_RANGE = -21,
     QUORATE_ERR_ROLLED_BACK = -22,
     QUORATE_ERR_SUPERSEDED = -23,

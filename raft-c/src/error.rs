@@ -55,7 +55,7 @@ errors! {
     NoOtherVoter = -17, c"no other voter could take over; let another node join first";
     Flash = -18, c"the flash callbacks keep failing; check QUORATE_FLASH_WORD_BYTES, that they return 0, and that the range has the driver's offsets";
     Damaged = -19, c"the journal is damaged; erase the range, or replace the board";
-    Foreign = -20, c"the range holds other data; correct it, or erase it";
+    Foreign = -20, c"the range holds other data, or a journal of another size or of version 1; check the range and the firmware";
     Range = -21, c"the range has too few good pages; QUORATE_EVENT_RANGE_TOO_SMALL has the bytes for a start";
     RolledBack = -22, c"the flash is an older copy, or the only seed was erased; check the id and the seeds, and call quorate_forget";
     Superseded = -23, c"another board has taken this id; if it is gone, call quorate_forget";

@@ -8,9 +8,11 @@ mod mixed;
 
 use core::ffi::c_void;
 
+use raft_driver::flashlog::OpenError;
 use raft_driver::runner::{Preset, Settings};
 use raft_driver::{Duration, NodeId};
 
+use crate::error::{self, Error};
 use crate::types::{LINK_CAN, LINK_ETHERNET, LINK_IEEE802154, LINK_LORA, ON_BATTERY, Timers};
 
 /// The state machine of these tests. It adds up the lengths of the commands, and returns the sum.
@@ -49,4 +51,11 @@ fn timers_give_raft_the_settings_of_their_preset() {
             );
         }
     }
+}
+
+#[test]
+fn error_for_a_journal_of_version_1_does_not_advise_erasing_it() {
+    let error = Error::from(OpenError::<()>::NeedsMigration);
+    let text = error::text(error as _).to_str().unwrap();
+    assert!(text.contains("version 1") && !text.contains("erase"));
 }

@@ -36,9 +36,21 @@ void app_done(int result, uint32_t answer) {
     }
 }
 
+/* Every board writes every command to its flash, and one a second from each would wear that out in
+ * two weeks. So a chip keeps this pace only for a minute. On Linux, the flash is a file. */
+#define QUICK_COMMANDS 60
+#define QUICK_PAUSE_MS 1000
+#ifdef __linux__
+#define LATER_PAUSE_MS QUICK_PAUSE_MS
+#else
+#define LATER_PAUSE_MS (15 * 60 * 1000)
+#endif
+
 void app_run(uint8_t id) {
-    for (;;) {
+    for (uint32_t commands = 1;; commands++) {
         node_execute(&id, sizeof id);
-        port_sleep_ms(1000);
+        if (commands == QUICK_COMMANDS && LATER_PAUSE_MS != QUICK_PAUSE_MS)
+            printf("to spare the flash, this board now counts every %d minutes\n", LATER_PAUSE_MS / 60000);
+        port_sleep_ms(commands < QUICK_COMMANDS ? QUICK_PAUSE_MS : LATER_PAUSE_MS);
     }
 }

@@ -1,4 +1,4 @@
-/* A board on Zephyr, with Ethernet, and with its journal in the devicetree's `storage_partition`. */
+/* A board on Zephyr, with Ethernet, and with its journal in the devicetree's `quorate_partition`. */
 #include <netinet/in.h>
 #include <zephyr/drivers/flash.h>
 #include <zephyr/kernel.h>
@@ -14,6 +14,10 @@
 #define PARTITION_ID FIXED_PARTITION_ID
 #endif
 
+#if !DT_NODE_EXISTS(DT_NODELABEL(quorate_partition))
+#error "give this board a quorate_partition and its sizes, as the folder boards does for nucleo_f429zi"
+#endif
+
 K_MSGQ_DEFINE(queue, sizeof(node_input), QUEUE_LENGTH, __alignof__(node_input));
 static K_THREAD_STACK_DEFINE(node_stack, NODE_STACK_BYTES);
 static K_THREAD_STACK_DEFINE(receiver_stack, RECEIVER_STACK_BYTES);
@@ -27,7 +31,7 @@ int port_erase(void *context, uint32_t at, size_t len) { return flash_area_erase
 
 static bool open_partition(port_flash *flash) {
     struct flash_pages_info sector;
-    if (flash_area_open(PARTITION_ID(storage_partition), &partition) != 0) return false;
+    if (flash_area_open(PARTITION_ID(quorate_partition), &partition) != 0) return false;
     *flash = (port_flash){.bytes = partition->fa_size, .word_bytes = flash_area_align(partition)};
     /* The sectors of some chips differ in size, and the largest counts. */
     uint32_t at;

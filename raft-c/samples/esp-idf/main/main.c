@@ -1,6 +1,4 @@
 /* A board on ESP-IDF, with its journal in the partition `quorate`. */
-#include <stdlib.h>
-
 #include "board.h"
 #include "esp_partition.h"
 #include "esp_random.h"
@@ -35,6 +33,6 @@ uint64_t port_entropy(void) {
 
 void app_main(void) {
     uint8_t id = board_id();
-    if (!node_start(id)) exit(1);
-    app_run(id);
+    /* Returning ends only this task. On a chip, `exit` would abort and reset, again and again. */
+    if (node_start(id)) app_run(id);
 }

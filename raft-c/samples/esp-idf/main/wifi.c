@@ -6,6 +6,12 @@
 #include "nvs_flash.h"
 #include "sdkconfig.h"
 
+/* Logs a failure and returns. ESP_ERROR_CHECK would abort, and reset the chip without end. */
+#define TRY(call)                                                        \
+    do {                                                                 \
+        if (ESP_ERROR_CHECK_WITHOUT_ABORT(call) != ESP_OK) return false; \
+    } while (0)
+
 uint8_t board_id(void) { return CONFIG_SAMPLE_ID; }
 
 static void on_wifi(void *unused, esp_event_base_t base, int32_t event, void *data) {
@@ -17,18 +23,18 @@ bool board_open(uint8_t id, uint32_t address) {
     wifi_init_config_t driver = WIFI_INIT_CONFIG_DEFAULT();
     wifi_config_t station = {.sta = {.ssid = CONFIG_SAMPLE_WIFI_SSID, .password = CONFIG_SAMPLE_WIFI_PASSWORD}};
 
-    ESP_ERROR_CHECK(nvs_flash_init());
-    ESP_ERROR_CHECK(esp_netif_init());
-    ESP_ERROR_CHECK(esp_event_loop_create_default());
+    TRY(nvs_flash_init());
+    TRY(esp_netif_init());
+    TRY(esp_event_loop_create_default());
     esp_netif_t *interface = esp_netif_create_default_wifi_sta();
-    ESP_ERROR_CHECK(esp_netif_dhcpc_stop(interface));
-    ESP_ERROR_CHECK(esp_netif_set_ip_info(interface, &ip));
+    TRY(esp_netif_dhcpc_stop(interface));
+    TRY(esp_netif_set_ip_info(interface, &ip));
 
-    ESP_ERROR_CHECK(esp_wifi_init(&driver));
-    ESP_ERROR_CHECK(esp_event_handler_register(WIFI_EVENT, ESP_EVENT_ANY_ID, on_wifi, NULL));
-    ESP_ERROR_CHECK(esp_wifi_set_mode(WIFI_MODE_STA));
-    ESP_ERROR_CHECK(esp_wifi_set_config(WIFI_IF_STA, &station));
+    TRY(esp_wifi_init(&driver));
+    TRY(esp_event_handler_register(WIFI_EVENT, ESP_EVENT_ANY_ID, on_wifi, NULL));
+    TRY(esp_wifi_set_mode(WIFI_MODE_STA));
+    TRY(esp_wifi_set_config(WIFI_IF_STA, &station));
     /* A sleeping radio would delay heartbeats by a beacon interval. */
-    ESP_ERROR_CHECK(esp_wifi_set_ps(WIFI_PS_NONE));
+    TRY(esp_wifi_set_ps(WIFI_PS_NONE));
     return esp_wifi_start() == ESP_OK;
 }
