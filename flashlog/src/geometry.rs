@@ -8,6 +8,10 @@
 //! writes a pattern, and tests whether it survives operations next to it. The second check reads
 //! the *label*, the header with the page's index, of every page.
 //!
+//! The pattern also marks the range as this journal's until the first segment is committed, because
+//! an interrupted erase can leave any bits. Only the erase before the pattern has no such cover: a
+//! page that merely looks blank must not be written.
+//!
 //! `both!` generates blocking and async methods, and `wait!` stands for `.await`.
 
 use crate::device::{Device, UNLABELLED};
@@ -30,6 +34,13 @@ impl Layout {
 
 both!(
     impl<F> Device<F, Mode> {
+        /// Whether the middle page starts with the probe's whole pattern.
+        pub(crate) async fn has_pattern(&mut self) -> Result<bool, F::Error> {
+            let address = self.layout.page_address(self.layout.middle_page());
+            Ok(wait!(self.probe_field(address))? == Some(PROBE)
+                && wait!(self.probe_field(address + self.layout.field_bytes))? == Some(PROBE))
+        }
+
         /// Tests whether a write or an erase changes its neighbour. Returns the size that the
         /// driver has wrong, or `None` if both are right. The range must be unused.
         pub(crate) async fn probe_geometry(&mut self) -> Result<Option<Misfit>, Error<F::Error>> {
@@ -37,13 +48,16 @@ both!(
             let middle = self.layout.middle_page();
             let address = layout.page_address(middle);
 
-            // If the chip's words are longer than a field, the second write can damage the first.
-            wait!(self.erase(middle, UNLABELLED))?;
-            wait!(self.write_field(address, PROBE))?;
-            wait!(self.write_field(address + layout.field_bytes, PROBE))?;
-            if wait!(self.probe_field(address)).map_err(Error::Flash)? != Some(PROBE) {
+            // The pattern of an interrupted probe stays, because it may cover a torn erase.
+            if !wait!(self.has_pattern()).map_err(Error::Flash)? {
+                // If the chip's words exceed a field, the second write can damage the first.
                 wait!(self.erase(middle, UNLABELLED))?;
-                return Ok(Some(Misfit::WriteSize));
+                wait!(self.write_field(address, PROBE))?;
+                wait!(self.write_field(address + layout.field_bytes, PROBE))?;
+                if !wait!(self.has_pattern()).map_err(Error::Flash)? {
+                    wait!(self.erase(middle, UNLABELLED))?;
+                    return Ok(Some(Misfit::WriteSize));
+                }
             }
 
             // If the chip's sectors are larger than a page, erasing a neighbour erases the pattern.

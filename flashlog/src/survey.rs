@@ -121,7 +121,7 @@ both!(
             let is_current = |sealed: &Sealed| sealed.number >= headers.current_min;
             let committed = headers.committed.filter(is_current);
             let prepared = headers.prepared.filter(is_current);
-            if committed.is_none() && wait!(self.is_unused()).map_err(Error::Flash)? {
+            if committed.is_none() && wait!(self.is_unused(&headers)).map_err(Error::Flash)? {
                 return Ok(None);
             }
 
@@ -234,7 +234,13 @@ both!(
 
         /// Whether the range is blank, except for the traces that a power cut in the very first
         /// `open` can leave on the first page and on the pages of the geometry probe.
-        async fn is_unused(&mut self) -> Result<bool, F::Error> {
+        async fn is_unused(&mut self, headers: &Headers) -> Result<bool, F::Error> {
+            // The pattern proves that the range was unused when the probe began. On a page that has
+            // gone bad it can outlast the first `open`, so it never outweighs a later header.
+            let is_claimed = headers.highest <= FIRST_NUMBER
+                && headers.area.is_none()
+                && wait!(self.has_pattern())?;
+
             let layout = self.layout;
             let middle = layout.middle_page();
             let mut fill = None;
@@ -247,7 +253,7 @@ both!(
                         || page == 0 && is_part_of_first_open(&layout, offset, stored)
                 };
                 let is_blank = if page == 0 || page.abs_diff(middle) <= 1 {
-                    wait!(self.is_blank_but_for(page, is_expected))?
+                    is_claimed && page != middle || wait!(self.is_blank_but_for(page, is_expected))?
                 } else {
                     // The first `open` has not touched the other pages, so they must all be filled
                     // with the same byte.

@@ -7,6 +7,7 @@ mod aging;
 mod backend;
 mod contract;
 mod faults;
+mod first_open;
 mod geometry;
 mod migration;
 mod range;

@@ -35,7 +35,7 @@ serde.workspace = true
 "#;
 
 /// The most flash that the first runner may take. `--write` refuses more, so growth is a decision.
-const BUDGET_BYTES: u64 = 116_000;
+const BUDGET_BYTES: u64 = 116_300;
 /// The most that the first program of raft-c may add to that runner.
 const C_BUDGET_BYTES: u64 = 3_072;
 
