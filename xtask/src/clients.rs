@@ -5,6 +5,7 @@
 //! once, below the build output, in pinned versions so that a new release cannot fail the step.
 
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::Result;
 
@@ -48,6 +49,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let python = interpreter.display();
     let probe = "require('bullmq'), require('ioredis'), require('redis'), require('redlock')";
     let modules = install::node(&home, &NODE, probe)?;
+    cache(context, &interpreter)?;
     tools::program("redis-benchmark", "redis-tools")?;
     let valkey = install::pinned(&home, VALKEY, "valkey-server")?;
     let rust = rust(context, &home, &script("everyday.rs"))?;
@@ -82,6 +84,14 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         ("VALKEY", &*valkey),
     ];
     blocks::run(context, "clients", &variables)
+}
+
+/// The default cache calls of redis-py and Django, against two nodes of cache.
+fn cache(context: &Context, python: &Path) -> Result<()> {
+    unit::build_programs(context, &["cache"])?;
+    let mut script = Command::new(python);
+    script.arg(context.root.join("servers/cache/tests/clients.py"));
+    context.run(script.arg(context.target.join("debug/cache")))
 }
 
 /// A separate project, because nothing else needs the Rust client's dependencies.

@@ -112,10 +112,6 @@ fn write_gathered<'a>(
 
     match gather {
         Gather::Ok => encoder.ok(),
-        Gather::Array => {
-            encoder.array(outcomes.clone().count());
-            outcomes.for_each(|outcome| write(outcome, encoder));
-        }
         Gather::Sum => encoder.integer(
             outcomes
                 .map(|outcome| match outcome {

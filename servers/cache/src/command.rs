@@ -59,7 +59,16 @@ enum ForwardArgs<'a> {
     Pair([&'a [u8]; 3]),
 }
 
-impl Task<'_> {
+impl<'a> Task<'a> {
+    /// The task that reads `key`.
+    pub fn get(key: &'a [u8]) -> Self {
+        Self {
+            operation: Operation::Get,
+            key,
+            forward_args: ForwardArgs::One([b"GET", key]),
+        }
+    }
+
     /// Encodes the `CACHE.DO` request that forwards this task to another node.
     pub fn request(&self) -> Vec<u8> {
         let mut request_args = vec![DO];
@@ -75,8 +84,6 @@ impl Task<'_> {
 /// How the answers to several tasks are combined into one reply.
 #[derive(Clone, Copy, Debug)]
 pub enum Gather {
-    /// An array of all answers, in order.
-    Array,
     /// The sum of all answers.
     Sum,
     /// `OK`, unless a task failed.
@@ -90,6 +97,10 @@ pub enum Command<'a> {
     One(Task<'a>),
     /// A command on several keys, with one task for each.
     Many(Gather, Vec<Task<'a>>),
+    /// `MGET` with these keys. Its reply may be far larger than the memory, so it is sent in pieces.
+    GetMany(Vec<&'a [u8]>),
+    /// A command that begins or ends a batch.
+    Batch(Batch),
     /// A command that affects only the connection.
     Session(Session<'a>),
     /// `COMMAND`, which describes the supported commands.
@@ -123,6 +134,17 @@ pub enum Session<'a> {
     Null,
     /// Close the connection.
     Quit,
+}
+
+/// A command that begins or ends a batch, which stands in for a transaction of Redis.
+#[derive(Clone, Copy, Debug)]
+pub enum Batch {
+    /// `MULTI`
+    Begin,
+    /// `EXEC`
+    Run,
+    /// `DISCARD`
+    Discard,
 }
 
 /// A subcommand of `COMMAND`.

@@ -6,6 +6,7 @@
 //! together. Reading pauses while [`WAITING_MAX`] requests are unanswered, or more than
 //! [`KEPT_BYTES_MAX`] of replies are unread.
 
+mod batch;
 mod order;
 mod unproven;
 
@@ -17,7 +18,7 @@ use std::io;
 use std::rc::Rc;
 
 use resp::Protocol;
-use resp::decode::{Decoder, Limits};
+use resp::decode::{Args, Decoder, Limits};
 use resp::encode::Encoder;
 use server_kit::http;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -31,6 +32,7 @@ use crate::members::Members;
 use crate::node::Node;
 use crate::operation::Outcome;
 
+use batch::{Part, Queued};
 use order::Order;
 pub use unproven::{Budget, Unproven};
 
@@ -61,6 +63,10 @@ struct Connection {
     protocol: Protocol,
     /// The started requests whose replies are not in `out` yet, oldest first.
     waiting: VecDeque<Waiting>,
+    /// The commands since `MULTI`, until `EXEC` or `DISCARD`.
+    queued: Option<Queued>,
+    /// The parts of an `MGET` or `EXEC` that start before any further request, the next one last.
+    parts: Vec<Part>,
     /// Keeps this connection's commands on each key in order.
     order: Order,
     /// Encoded replies. The buffer is cleared only when all of it has been sent.
@@ -79,7 +85,6 @@ pub async fn run(
     number: i64,
     unproven: Unproven,
 ) -> io::Result<()> {
-    stream.set_nodelay(true)?;
     let mut connection = Connection {
         node,
         number,
@@ -88,6 +93,8 @@ pub async fn run(
         has_met: false,
         protocol: Protocol::default(),
         waiting: VecDeque::new(),
+        queued: None,
+        parts: Vec::new(),
         order: Order::default(),
         out: Vec::new(),
         is_closing: false,
@@ -114,7 +121,8 @@ pub async fn run(
         }
 
         let has_encoded = connection.encode_ready_replies();
-        if has_encoded && !arrived.is_empty() {
+        let has_parts = !connection.parts.is_empty();
+        if has_encoded && (has_parts || !arrived.is_empty()) {
             // Finished requests may have made room for those that are still buffered.
             continue;
         }
@@ -131,7 +139,7 @@ pub async fn run(
             return Err(io::ErrorKind::OutOfMemory.into());
         }
 
-        let can_read = !connection.is_closing && connection.has_room();
+        let can_read = !connection.is_closing && !has_parts && connection.has_room();
         let is_pending = |first: &Waiting| !first.answers.is_known();
         let is_waiting = connection.waiting.front().is_some_and(is_pending);
         let unsent = connection.out.get(sent..).unwrap_or_default();
@@ -190,46 +198,60 @@ impl Connection {
     /// consumed.
     fn start_requests(&mut self, decoder: &mut Decoder, arrived: &[u8]) -> usize {
         let mut consumed = 0;
-        while self.has_room() && !self.is_closing {
-            let rest = arrived.get(consumed..).unwrap_or_default();
-            let mut is_barrier = false;
-            let answers = match decoder.decode(rest) {
+        while self.start_parts() && self.has_room() && !self.is_closing {
+            match decoder.decode(arrived.get(consumed..).unwrap_or_default()) {
                 Ok(None) => break,
-                Ok(Some(request)) if http::must_close(&request) => {
-                    self.is_closing = true;
-                    break;
-                }
+                Ok(Some(request)) if http::must_close(&request) => self.is_closing = true,
                 Ok(Some(request)) => {
                     consumed += request.consumed;
-                    if request.args.is_empty() {
-                        continue;
+                    if !request.args.is_empty() {
+                        self.start_request(request.args);
                     }
-                    let command = command::parse(request.args);
-                    if command.as_ref().is_ok_and(|parsed| self.is_foreign(parsed)) {
-                        // Close without a reply: an earlier release would take any reply as a sign
-                        // that this node is a live member of its cluster.
-                        self.is_closing = true;
-                        break;
-                    }
-                    is_barrier = matches!(
-                        command,
-                        Ok(Command::Server(Server::DbSize | Server::FlushAll))
-                    );
-                    self.start(command)
                 }
                 Err(error) => {
                     // After a protocol error, the start of the next request is unknown.
                     self.is_closing = true;
-                    error_reply(format!("ERR {error}"))
+                    self.push_answers(error_reply(format!("ERR {error}")));
                 }
-            };
-            self.waiting.push_back(Waiting {
-                protocol: self.protocol,
-                answers,
-                is_barrier,
-            });
+            }
         }
         consumed
+    }
+
+    /// Starts one request, or queues it if it follows `MULTI`.
+    fn start_request(&mut self, args: Args<'_>) {
+        let command = command::parse(args);
+        if command.as_ref().is_ok_and(|parsed| self.is_foreign(parsed)) {
+            // Close without a reply: an earlier release would take any reply as a sign that this
+            // node is a live member of its cluster.
+            self.is_closing = true;
+            return;
+        }
+        if let Some(queued) = &mut self.queued
+            && let Some(answers) = queued.offer(&command, args)
+        {
+            return self.push_answers(answers);
+        }
+
+        let is_barrier = matches!(
+            command,
+            Ok(Command::Server(Server::DbSize | Server::FlushAll))
+        );
+        let answers = self.start(command);
+        self.waiting.push_back(Waiting {
+            protocol: self.protocol,
+            answers,
+            is_barrier,
+        });
+    }
+
+    /// Adds a reply that later requests need not wait for.
+    fn push_answers(&mut self, answers: Answers) {
+        self.waiting.push_back(Waiting {
+            protocol: self.protocol,
+            answers,
+            is_barrier: false,
+        });
     }
 
     /// Whether `command` comes from a node of another cluster that has not sent `CACHE.MEET`. Only
@@ -271,6 +293,10 @@ impl Connection {
                     .map(|task| self.order.execute(&self.node, task));
                 Answers::Many(gather, answers.collect())
             }
+            Ok(Command::GetMany(keys)) => {
+                self.begin_array(keys.iter().map(|key| Part::Key(key.to_vec())).collect())
+            }
+            Ok(Command::Batch(command)) => self.batch_command(command),
             Ok(Command::Peer(request)) => Answers::One(self.node.serve(request)),
             Ok(Command::Server(command)) => self.server_command(command),
             Ok(Command::Join(name)) => self.join(name.to_owned()),

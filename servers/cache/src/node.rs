@@ -12,6 +12,7 @@
 //! - `peers` serves the requests of other nodes.
 //! - `watch` does heartbeats and membership.
 //! - `transfer` fetches the ranges that this node has gained.
+//! - `missed` invalidates the copies that a write could not reach.
 //! - `lend` spreads the reads of hot keys by leases.
 //! - `cluster` refuses the nodes of other clusters, and `twin` detects a duplicate id.
 //!
@@ -19,6 +20,7 @@
 
 mod cluster;
 mod lend;
+mod missed;
 mod peers;
 mod perform;
 mod transfer;
@@ -49,6 +51,7 @@ use crate::store::Store;
 
 pub use cluster::Conflict;
 use lend::Leases;
+use missed::Missed;
 pub(crate) use perform::resume;
 use transfer::Transfer;
 use twin::Displacements;
@@ -108,6 +111,11 @@ pub struct Node {
     /// The current placement, derived from `members` and from which peers are up.
     view: RefCell<Rc<View>>,
     peers: RefCell<BTreeMap<u16, Peer>>,
+    /// The members that are not in `view`.
+    down: RefCell<Vec<u16>>,
+    /// The writes of this node that each peer has missed.
+    missed: RefCell<BTreeMap<u16, Missed>>,
+    started_at: WallTime,
     /// The ranges that are still to be fetched.
     transfers: RefCell<Vec<Transfer>>,
     /// Wakes the background task that works through `transfers`.
@@ -150,6 +158,9 @@ impl Node {
             members: RefCell::new(members),
             view: RefCell::new(Rc::new(view)),
             peers: RefCell::default(),
+            down: RefCell::default(),
+            missed: RefCell::default(),
+            started_at: wall(),
             transfers: RefCell::default(),
             transfers_added: Notify::new(),
             leases: RefCell::default(),

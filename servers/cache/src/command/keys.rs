@@ -33,7 +33,7 @@ pub(super) fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed
 
 /// A command whose arguments are all keys. Each key becomes a task, which is forwarded as the
 /// single-key command `name`.
-pub(super) fn multi_key<'a>(
+fn multi_key<'a>(
     args: Args<'a>,
     gather: Gather,
     name: &'static [u8],
@@ -47,6 +47,11 @@ pub(super) fn multi_key<'a>(
         })
     });
     Ok(Command::Many(gather, tasks.collect::<Result<_, String>>()?))
+}
+
+pub(super) fn get_many(args: Args<'_>) -> Parsed<'_> {
+    let keys = args.iter().skip(1).map(checked_key);
+    Ok(Command::GetMany(keys.collect::<Result<_, _>>()?))
 }
 
 pub(super) fn delete(args: Args<'_>) -> Parsed<'_> {
@@ -177,5 +182,11 @@ pub(super) fn expire<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
 
 pub(super) fn increment_by(args: Args<'_>) -> Parsed<'_> {
     let step = number(argument(args, 2)).ok_or(NOT_AN_INTEGER)?;
+    single_key(args, Operation::Add(step))
+}
+
+pub(super) fn decrement_by(args: Args<'_>) -> Parsed<'_> {
+    let step = number(argument(args, 2)).ok_or(NOT_AN_INTEGER)?;
+    let step = step.checked_neg().ok_or("ERR decrement would overflow")?;
     single_key(args, Operation::Add(step))
 }

@@ -11,11 +11,11 @@ use super::{Command, Parsed, SYNTAX, Task, argument, parse, parse_argument};
 use crate::members::Members;
 use crate::operation::NOT_AN_INTEGER;
 use crate::ranges::Ranges;
-use crate::record::Record;
+use crate::record::{Record, Version};
 use crate::wire;
 
 /// A request from another node. It is never forwarded: the receiver answers from its own data,
-/// except for [`Peer::Do`].
+/// except for [`Peer::Do`] and [`Peer::Via`].
 #[derive(Debug)]
 pub enum Peer<'a> {
     /// `CACHE.DO command…`: execute a client's command on one key, which the sender forwards.
@@ -30,6 +30,20 @@ pub enum Peer<'a> {
         record: Record,
         /// The time since its last use, in milliseconds.
         idle: u64,
+    },
+    /// `CACHE.DROP first last`: the receiver has missed too many writes to be told their keys.
+    Drop {
+        /// No such write is earlier than this.
+        first: Version,
+        /// No such write is later than this.
+        last: Version,
+    },
+    /// `CACHE.VIA id request…`: pass a `CACHE.PUT` or `CACHE.DROP` on. The reply is null if that fails.
+    Via {
+        /// The node that the sender cannot reach.
+        to: u16,
+        /// The encoded request.
+        request: Vec<u8>,
     },
     /// `CACHE.TOUCH key`: mark this key as recently used.
     Touch(&'a [u8]),
@@ -78,6 +92,21 @@ pub(super) fn put(args: Args<'_>) -> Parsed<'_> {
     let (record, idle) = wire::record(argument(args, 2), argument(args, 3)).ok_or(SYNTAX)?;
     let key = argument(args, 1);
     Ok(Command::Peer(Peer::Put { key, record, idle }))
+}
+
+pub(super) fn drop_all(args: Args<'_>) -> Parsed<'_> {
+    let first = wire::version(parse_argument(args, 1).ok_or(NOT_AN_INTEGER)?, 0);
+    let last = wire::version(parse_argument(args, 2).ok_or(NOT_AN_INTEGER)?, u16::MAX);
+    Ok(Command::Peer(Peer::Drop { first, last }))
+}
+
+pub(super) fn via(args: Args<'_>) -> Parsed<'_> {
+    let to = parse_argument(args, 1).ok_or(NOT_AN_INTEGER)?;
+    if !matches!(argument(args, 2), b"CACHE.PUT" | b"CACHE.DROP") {
+        return Err(SYNTAX.into());
+    }
+    let request = wire::request(&Vec::from_iter(args.iter().skip(2)));
+    Ok(Command::Peer(Peer::Via { to, request }))
 }
 
 pub(super) fn lend(args: Args<'_>) -> Parsed<'_> {

@@ -6,8 +6,8 @@
 use resp::decode::Args;
 use resp::encode::Encoder;
 
-use super::keys::{self, multi_key, single_key};
-use super::{Command, Describe, Gather, Parsed, Peer, Server, Session, argument, peer, server};
+use super::keys::{self, single_key};
+use super::{Batch, Command, Describe, Parsed, Peer, Server, Session, argument, peer, server};
 use crate::operation::{Operation, Unit};
 
 /// The maximum length of a key, in bytes.
@@ -106,8 +106,7 @@ commands! {
         |args| Ok(Command::Peer(Peer::Read(argument(args, 1))));
     "cache.touch" 2 ADMIN NONE "Internal: marks a key as recently used.",
         |args| Ok(Command::Peer(Peer::Touch(argument(args, 1))));
-    "mget" -2 READ_ONLY ALL "Returns the values of keys.",
-        |args| multi_key(args, Gather::Array, b"GET", Operation::Get);
+    "mget" -2 READ_ONLY ALL "Returns the values of keys.", keys::get_many;
     "mset" -3 WRITE EVERY_OTHER "Sets several keys, one after the other.", keys::set_many;
     "del" -2 WRITE ALL "Removes keys.", keys::delete;
     "unlink" -2 WRITE ALL "Removes keys.", keys::delete;
@@ -131,6 +130,11 @@ commands! {
     "decr" 2 WRITE FIRST "Subtracts one from the number a key holds.",
         |args| single_key(args, Operation::Add(-1));
     "incrby" 3 WRITE FIRST "Adds to the number a key holds.", keys::increment_by;
+    "decrby" 3 WRITE FIRST "Subtracts from the number a key holds.", keys::decrement_by;
+    "multi" 1 FAST NONE "Begins to queue commands.", |_| Ok(Command::Batch(Batch::Begin));
+    "exec" 1 FAST NONE "Runs the queued commands, not atomically.",
+        |_| Ok(Command::Batch(Batch::Run));
+    "discard" 1 FAST NONE "Drops the queued commands.", |_| Ok(Command::Batch(Batch::Discard));
     "ping" -1 FAST NONE "Answers PONG, or the argument.",
         |args| Ok(Command::Session(Session::Ping(args.at(1))));
     "echo" 2 FAST NONE "Answers the argument.",
@@ -159,6 +163,8 @@ commands! {
     "cache.meet" 3 ADMIN NONE "Internal: checks that both nodes are in one cluster.", peer::meet;
     "cache.beat" 4 ADMIN NONE "Internal: exchanges the list of members.", peer::beat;
     "cache.pull" 3 ADMIN NONE "Internal: returns records of a range.", peer::pull;
+    "cache.drop" 3 ADMIN NONE "Internal: drops values that may be stale.", peer::drop_all;
+    "cache.via" -5 ADMIN NONE "Internal: passes an invalidation on.", peer::via;
     "cache.borrow" 3 ADMIN NONE "Internal: asks to serve a hot key.", peer::borrow;
     "cache.lend" 4 ADMIN NONE "Internal: carries the value of a hot key.", peer::lend;
 }

@@ -123,6 +123,7 @@ fn forwarded_task_parses_to_the_same_operation() {
             let task = match command {
                 Ok(Command::One(task)) => task,
                 Ok(Command::Many(_, tasks)) => tasks[0],
+                Ok(Command::GetMany(keys)) => Task::get(keys[0]),
                 other => panic!("{other:?}"),
             };
             let request = task.request();

@@ -35,6 +35,13 @@ impl Node {
                     Outcome::Error("ERR your clock is far ahead of mine".into())
                 }
             }
+            Peer::Drop { first, last } => self.on_overflow(first, last),
+            // Waiting for a silent node would hold up the replies behind this one.
+            Peer::Via { to, .. } if !self.is_up(to) => Outcome::Null,
+            Peer::Via { to, request } => {
+                let answer = link::answer(self.ask(to, &request));
+                return Answer::Later(Box::pin(async { answer.await.unwrap_or(Outcome::Null) }));
+            }
             Peer::Borrow { key, by } => self.grant_lease(key, by),
             Peer::Lend { key, record } => self.on_lease_update(key, record),
             Peer::Pull { cursor, ranges } => self.serve_pull(cursor, &ranges),

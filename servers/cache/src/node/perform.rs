@@ -163,7 +163,7 @@ impl Node {
     /// Writes a record here and on every node that may be asked for the key. The answer is
     /// `outcome`, once each of them has acknowledged the write or failed.
     fn write(
-        &self,
+        self: &Rc<Self>,
         name: &[u8],
         key: Key,
         record: Record,
@@ -183,10 +183,18 @@ impl Node {
         holders.sort_unstable();
         holders.dedup();
 
+        // A node that is cut off stands in for the others, so it may hold any key.
+        let version = record.version;
+        for absent in self.down.borrow().iter() {
+            self.note_missed(*absent, name, version);
+        }
+
         let lease_updates = self.update_lease_holders(name, &record);
         let put = wire::record_request(b"CACHE.PUT", name, &record);
         let others = holders.iter().filter(|holder| **holder != id);
-        let acknowledgements: Vec<_> = others.map(|holder| self.ask(*holder, &put)).collect();
+        let acknowledgements: Vec<_> = others
+            .map(|holder| (*holder, self.ask(*holder, &put)))
+            .collect();
         if owners.contains(id) {
             self.store.borrow_mut().put(name, record, now);
         }
@@ -194,11 +202,13 @@ impl Node {
         if acknowledgements.is_empty() && lease_updates.is_none() {
             return Answer::Now(outcome);
         }
+        let node = Rc::clone(self);
+        let name = name.to_vec();
         Answer::Later(Box::pin(async move {
-            for pending in acknowledgements {
-                // If this fails, the next heartbeat tells that node that it missed a write, and it
-                // refetches its ranges.
-                let _ = link::answer(pending).await;
+            for (holder, pending) in acknowledgements {
+                if link::answer(pending).await.is_err() {
+                    node.note_missed(holder, &name, version);
+                }
             }
             if let Some(lease_updates) = lease_updates {
                 lease_updates.wait().await;

@@ -57,8 +57,8 @@ pub(super) struct Peer {
     pub(super) forwarding: Rc<Link>,
     /// Whether the node was still fetching ranges when it last answered a heartbeat.
     is_moving: Cell<bool>,
-    /// The tasks of both links, and the one that sends heartbeats.
-    tasks: [JoinHandle<()>; 3],
+    /// The tasks of both links, and those that send heartbeats and invalidations.
+    tasks: [JoinHandle<()>; 4],
 }
 
 impl Drop for Peer {
@@ -179,7 +179,13 @@ impl Node {
         let before = self.view();
         let view = {
             let members = self.members();
-            let is_up = |id| self.is_up(id);
+            let mut down = self.down.borrow_mut();
+            let active = members.iter().filter(|(_, member)| member.is_in);
+            *down = active
+                .map(|(id, _)| id)
+                .filter(|id| !self.is_up(*id))
+                .collect();
+            let is_up = |id| !down.contains(&id);
             if before.is_current(&members, is_up) {
                 return;
             }
@@ -215,6 +221,7 @@ impl Node {
                 spawn_local(Rc::clone(&link).run(Rc::clone(self))),
                 spawn_local(Rc::clone(&forwarding).run(Rc::clone(self))),
                 spawn_local(Rc::clone(self).send_heartbeats(id, Rc::clone(&link))),
+                spawn_local(Rc::clone(self).invalidate_missed(id)),
             ];
             let is_moving = Cell::new(false);
             // This drops the peer at the old address, if there is one, which aborts its tasks.

@@ -184,3 +184,51 @@ fn commands_on_other_keys_go_on_while_one_key_waits() {
         assert_eq!(replies, ":1 :2 :1 :2");
     });
 }
+
+#[test]
+fn a_batch_runs_at_exec_and_is_answered_as_one_array() {
+    run(async |pair| {
+        let (a, b) = (&pair.moving, &pair.remote);
+        let commands =
+            format!("MULTI; INCR {a}; DECRBY {b} 5; MGET {a} {b}; DBSIZE; EXEC; INCR {a}");
+        let queued = "+QUEUED ".repeat(4);
+        assert_eq!(
+            pair.ask(&commands).await,
+            format!("+OK {queued}*4 :1 :-5 *2 1 -5 :1 :2")
+        );
+    });
+}
+
+#[test]
+fn a_batch_that_is_refused_or_not_finished_has_no_effect() {
+    run(async |pair| {
+        let k = &pair.remote;
+        for (end, reply) in [
+            ("LPUSH a b; EXEC", "-EXECABORT"),
+            ("DISCARD; EXEC", "without MULTI"),
+            ("MULTI", "nested"),
+        ] {
+            let replies = pair.ask(&format!("MULTI; INCR {k}; {end}")).await;
+            assert!(replies.contains(reply), "{replies}");
+            assert_eq!(pair.ask(&format!("GET {k}")).await, "nil");
+        }
+    });
+}
+
+#[test]
+fn a_large_mget_is_answered_before_all_its_keys_are_read() {
+    run(async |pair| {
+        let k = &pair.moving;
+        pair.ask("CACHE.LEAVE 2").await;
+        pair.node.refetch_all();
+        pair.ask(&format!("SET {k} {}", "x".repeat(30_000))).await;
+        let mget = |count| format!("MGET{}\r\n", format!(" {k}").repeat(count));
+        let replies = pair.ask(&format!("{}PING", mget(40))).await;
+        assert_eq!(replies.split(' ').count(), 42);
+
+        let mut stream = TcpStream::connect(pair.address).await.unwrap();
+        stream.write_all(mget(5000).as_bytes()).await.unwrap();
+        assert_eq!(stream.read_u8().await.unwrap(), b'*');
+        assert!(pair.node.counters.asked.get() < 2500);
+    });
+}
