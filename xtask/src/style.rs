@@ -10,6 +10,7 @@ mod foreign_source;
 mod length;
 mod no_panic;
 mod secrets;
+mod sockets;
 
 use anyhow::{Result, bail};
 
@@ -76,6 +77,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(advice::check(&files));
     findings.extend(deprecated::check(&files));
     findings.extend(secrets::check(&files));
+    findings.extend(sockets::check(&files));
     findings.extend(foreign_source::check(
         &files,
         &foreign_source::links(context)?,
