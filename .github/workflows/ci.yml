@@ -34,6 +34,8 @@ jobs:
             command: cargo xtask chaos upgrade
           - name: files
             command: cargo xtask files s3-clients mishaps deploy
+          - name: machines
+            command: cargo xtask network power-cuts network-long power-cuts-long
           - name: manual
             command: cargo xtask clients course c-api c-samples ntp playground
           - name: grpc

@@ -25,13 +25,13 @@ jobs:
     timeout-minutes: ${{ inputs.minutes }}
     # xtask installs Debian 12's packages as root, and Ubuntu lacks some of them. Docker's defaults
     # forbid the network namespaces and mounts that tests make, and the `pivot_root` and new /proc
-    # of the step `deploy`. `--init` reaps orphaned servers.
+    # of the step `deploy`. `--init` reaps orphaned servers. `network-long` delays packets with TUN.
     container:
       image: rust:1.95-bookworm
       options: >-
         --init --shm-size 1g --cap-add SYS_ADMIN --cap-add NET_ADMIN
         --security-opt apparmor=unconfined --security-opt seccomp=unconfined
-        --security-opt systempaths=unconfined
+        --security-opt systempaths=unconfined --device /dev/net/tun
     steps:
       - uses: actions/checkout@v6
         with:

@@ -19,6 +19,7 @@ mod fuzz;
 mod install;
 mod lints;
 mod live;
+mod machines;
 mod mishaps;
 mod monitoring;
 mod mutants;

@@ -9,8 +9,8 @@ use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, program};
 use crate::{
     big_endian, boards, book, c_api, clients, compat, counts, course, deny, deploy, fuzz, lints,
-    mishaps, monitoring, mutation, other_systems, outside, playground, proof, release, s3_clients,
-    scripts, simulate, size_report, style, templates, upgrade, workflows, workspace,
+    machines, mishaps, monitoring, mutation, other_systems, outside, playground, proof, release,
+    s3_clients, scripts, simulate, size_report, style, templates, upgrade, workflows, workspace,
 };
 
 /// One check of the repository.
@@ -101,6 +101,26 @@ pub(crate) const STEPS: &[Step] = &[
         word: "deploy",
         what: "the commands and probes of the compose files and Kubernetes manifests work, as processes",
         run: deploy::step,
+    },
+    Step {
+        word: "network",
+        what: "the servers outlast partitions, vanished machines and a failing name server on a kernel's network",
+        run: |context| machines::step(context, "network"),
+    },
+    Step {
+        word: "network-long",
+        what: "the same with more programs, shards, slow links and packet loss",
+        run: |context| machines::step(context, "network-long"),
+    },
+    Step {
+        word: "power-cuts",
+        what: "real processes lose no acknowledged write when all that they have not synced is dropped or torn",
+        run: |context| machines::step(context, "power-cuts"),
+    },
+    Step {
+        word: "power-cuts-long",
+        what: "the same with more programs, and during init, join, backup, restore and recovery",
+        run: |context| machines::step(context, "power-cuts-long"),
     },
     Step {
         word: "grpc",
@@ -255,6 +275,8 @@ pub(crate) const LONG: &[&str] = &[
     "slow-tests",
     "features",
     "s3-clients",
+    "network-long",
+    "power-cuts-long",
     "grpc",
     "clients",
     "course",

@@ -1,0 +1,50 @@
+//! The steps on a kernel's network and through power cuts. docs/machines.md describes them, and the
+//! harness is in `test-support/machines`.
+
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::tools::{self, Context};
+use crate::unit;
+
+/// The steps `mishaps` and `deploy` build the same programs.
+const PROGRAMS: [&str; 8] = [
+    "kv",
+    "mesh",
+    "cache",
+    "files",
+    "service-kv",
+    "service-redb",
+    "service-locks",
+    "service-counters",
+];
+/// Programs, and their Debian packages.
+const TOOLS: [(&str, &str); 5] = [
+    ("cc", "gcc"),
+    ("ip", "iproute2"),
+    ("nft", "nftables"),
+    ("openssl", "openssl"),
+    ("python3", "python3"),
+];
+const NAMESPACES: &str =
+    "--map-root-user --net --mount --pid --mount-proc --fork nft add table inet faults";
+
+/// Runs the cases that the harness has for the step of this name.
+pub(crate) fn step(context: &Context, name: &str) -> Result<()> {
+    for (program, package) in TOOLS {
+        tools::program(program, package)?;
+    }
+    if !tools::succeeds(Command::new("unshare").args(NAMESPACES.split(' '))) {
+        return tools::skip(format!("`unshare {NAMESPACES}` has to work"));
+    }
+    unit::build_programs(context, &PROGRAMS)?;
+
+    let mut harness = Command::new("python3");
+    harness
+        .arg("-B")
+        .arg(context.root.join("test-support/machines/run.py"))
+        .arg(name)
+        .env("PROGRAMS", context.target.join("debug"));
+    context.stream(&mut harness)
+}
