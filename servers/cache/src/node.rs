@@ -29,7 +29,7 @@ mod watch;
 
 use core::cell::{Cell, Ref, RefCell};
 use core::net::SocketAddr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -113,6 +113,8 @@ pub struct Node {
     peers: RefCell<BTreeMap<u16, Peer>>,
     /// The members that are not in `view`.
     down: RefCell<Vec<u16>>,
+    /// The peers whose own view lacks a node of `view`.
+    stand_ins: RefCell<BTreeSet<u16>>,
     /// The writes of this node that each peer has missed.
     missed: RefCell<BTreeMap<u16, Missed>>,
     started_at: WallTime,
@@ -159,6 +161,7 @@ impl Node {
             view: RefCell::new(Rc::new(view)),
             peers: RefCell::default(),
             down: RefCell::default(),
+            stand_ins: RefCell::default(),
             missed: RefCell::default(),
             started_at: wall(),
             transfers: RefCell::default(),

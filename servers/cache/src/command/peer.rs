@@ -45,6 +45,8 @@ pub enum Peer<'a> {
         /// The encoded request.
         request: Vec<u8>,
     },
+    /// `CACHE.VIEW`: return the ids of the members that this node counts as up.
+    View,
     /// `CACHE.TOUCH key`: mark this key as recently used.
     Touch(&'a [u8]),
     /// `CACHE.BORROW key id`: grant the sender a read lease on this hot key.

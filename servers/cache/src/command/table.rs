@@ -163,6 +163,8 @@ commands! {
     "cache.meet" 3 ADMIN NONE "Internal: checks that both nodes are in one cluster.", peer::meet;
     "cache.beat" 4 ADMIN NONE "Internal: exchanges the list of members.", peer::beat;
     "cache.pull" 3 ADMIN NONE "Internal: returns records of a range.", peer::pull;
+    "cache.view" 1 ADMIN NONE "Internal: lists the nodes that are up.",
+        |_| Ok(Command::Peer(Peer::View));
     "cache.drop" 3 ADMIN NONE "Internal: drops values that may be stale.", peer::drop_all;
     "cache.via" -5 ADMIN NONE "Internal: passes an invalidation on.", peer::via;
     "cache.borrow" 3 ADMIN NONE "Internal: asks to serve a hot key.", peer::borrow;

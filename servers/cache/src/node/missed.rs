@@ -8,6 +8,9 @@
 //!
 //! The notes are bounded. If they overflow, the node is told to drop all that it has. While it
 //! cannot be reached, the other nodes are asked in turn to pass the requests on.
+//!
+//! If only one link is cut, a node that the writer does reach may stand in for another, and hold
+//! copies that the writer's view does not give it. Such a node gets the tombstone with the write.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -86,6 +89,21 @@ impl Node {
     pub(super) fn note_missed(&self, id: u16, name: &[u8], version: Version) {
         let bytes_max = self.settings.memory / MEMORY_RATIO / self.peers.borrow().len().max(1);
         self.with_missed(id, |missed| missed.note(name, version, bytes_max));
+    }
+
+    /// Asks the node `id` which nodes it sees, to find out whether it stands in for one that is up.
+    pub(super) async fn compare_views(&self, id: u16) {
+        let pending = self.ask(id, &wire::request(&[b"CACHE.VIEW"]));
+        // An earlier release answers with an error.
+        let Ok(Outcome::Array(theirs)) = link::answer(pending).await else {
+            return;
+        };
+        let is_seen = |up: u16| theirs.contains(&Outcome::Integer(up.into()));
+        if self.view().up().all(is_seen) {
+            self.stand_ins.borrow_mut().remove(&id);
+        } else {
+            self.stand_ins.borrow_mut().insert(id);
+        }
     }
 
     fn with_missed<T>(&self, id: u16, change: impl FnOnce(&mut Missed) -> T) -> T {
@@ -192,7 +210,7 @@ async fn is_delivered(path: Path, pending: PendingAnswer) -> bool {
 }
 
 /// A tombstone with the latest version that is earlier than `version`.
-fn tombstone_below(version: Version) -> Record {
+pub(super) fn tombstone_below(version: Version) -> Record {
     let time = version.time.bits();
     let below = match version.id.checked_sub(1) {
         Some(id) => wire::version(time, id),

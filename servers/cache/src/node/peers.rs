@@ -35,6 +35,12 @@ impl Node {
                     Outcome::Error("ERR your clock is far ahead of mine".into())
                 }
             }
+            Peer::View => Outcome::Array(
+                self.view()
+                    .up()
+                    .map(|id| Outcome::Integer(id.into()))
+                    .collect(),
+            ),
             Peer::Drop { first, last } => self.on_overflow(first, last),
             // Waiting for a silent node would hold up the replies behind this one.
             Peer::Via { to, .. } if !self.is_up(to) => Outcome::Null,

@@ -14,6 +14,7 @@ use std::rc::Rc;
 use hashring::Key;
 use resp::decode::{Decoder, Limits};
 
+use super::missed::tombstone_below;
 use super::{Node, clock_is_wrong, count};
 use crate::answer::Answer;
 use crate::command::{Command, Peer, Task, parse};
@@ -192,9 +193,15 @@ impl Node {
         let lease_updates = self.update_lease_holders(name, &record);
         let put = wire::record_request(b"CACHE.PUT", name, &record);
         let others = holders.iter().filter(|holder| **holder != id);
-        let acknowledgements: Vec<_> = others
+        let mut acknowledgements: Vec<_> = others
             .map(|holder| (*holder, self.ask(*holder, &put)))
             .collect();
+        for &stand_in in self.stand_ins.borrow().iter() {
+            if !holders.contains(&stand_in) && self.is_up(stand_in) {
+                let put = wire::record_request(b"CACHE.PUT", name, &tombstone_below(version));
+                acknowledgements.push((stand_in, self.ask(stand_in, &put)));
+            }
+        }
         if owners.contains(id) {
             self.store.borrow_mut().put(name, record, now);
         }

@@ -248,6 +248,7 @@ impl Node {
                     peer.is_moving.set(is_moving);
                 }
                 self.merge_members(&members);
+                self.compare_views(id).await;
             }
             sleep(HEARTBEAT_INTERVAL).await;
         }
