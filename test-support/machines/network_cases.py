@@ -42,6 +42,10 @@ def writers(cluster: Cluster) -> Iterator[None]:
     cluster.check_all()
 
 
+def is_readable(stream: socket.socket) -> bool:
+    return bool(select.select([stream], [], [], 0)[0])
+
+
 def is_fully_connected(cluster: Cluster) -> bool:
     counts = [len(cluster.network.connections(node, f"dport {PEER}")) for node in cluster.nodes]
     return min(counts) >= len(cluster.nodes) - 1
@@ -157,13 +161,16 @@ def follower_vanishes(cluster: Kv) -> None:
         # This closes the worker of an earlier attempt, which an election has spoilt.
         workers[:] = [cluster.client(follower)]
         workers[0].send("BLPOP", "jobs", 0)
-        until("the worker blocks", lambda: count_blocked() == 1)
+        until(
+            "the worker blocks or is refused",
+            lambda: count_blocked() == 1 or is_readable(workers[0].stream),
+        )
         lines = network.connections(leader, f"sport {CLIENT} dst {network.addresses[follower]}")
         # An ordinary client's timer starts at a minute.
         is_soon = any(
             re.search(r"keepalive,(\dsec|10sec|[\d.]+ms|\d\.\d+sec)", line) for line in lines
         )
-        return (leader, follower) if is_soon else None
+        return (leader, follower) if is_soon and count_blocked() == 1 else None
 
     def count_blocked() -> int:
         return sum(
@@ -218,7 +225,7 @@ def password_stays(cluster: Kv) -> None:
     with socket.create_server((address, CLIENT)) as stranger:
         with contextlib.suppress(OSError):
             cluster.put(follower, new_key())
-        while select.select([stranger], [], [], 0)[0]:
+        while is_readable(stranger):
             ensure(
                 PASSWORD.encode() not in stranger.accept()[0].recv(1000),
                 "a stranger got the password",

@@ -3,7 +3,7 @@
 import re
 from typing import Any
 
-from checks import retry, until
+from checks import ensure, retry, until
 from clients import Refused, Resp, request, s3_headers
 from cluster import ADMIN, AUTHORITY, CLIENT, PEER, RAFT, Cluster, value_of
 from network import HOME, name
@@ -174,6 +174,11 @@ class Cache(RespCluster):
                 f"--listen {name(node)}:{CLIENT} {' '.join(others)}",
             )
         self.await_ready()
+
+    def check(self, node: int, key: str) -> None:
+        """A miss is always allowed."""
+        value = retry(f"node {node} answers a read", self.call, node, "GET", key)
+        ensure(value in (None, value_of(key)), f"node {node} has a wrong value for {key}")
 
     def count_up(self, node: int) -> int:
         return self.call(node, "CACHE.NODES").count(b" up")

@@ -2,7 +2,7 @@
 
 import json
 
-from checks import retry
+from checks import retry, until
 from clients import Refused, request
 from cluster import ADMIN, AUTHORITY, CLIENT, PEER, ROOT, Cluster, value_of
 from network import HOME, name
@@ -102,6 +102,7 @@ class Locks(Service):
 
 class Host(Service):
     program = "service-counters"
+    domain = "hosts-example"
     flags = "--snapshot-log-bytes 1000"
     load = (30, 0)
     leads = Cluster.leads
@@ -109,6 +110,10 @@ class Host(Service):
     def found(self) -> None:
         super().found()
         self.request_once("shards", "POST /shards")
+        until("every group has all its voters", self.is_settled)
+
+    def is_settled(self) -> bool:
+        return all(group["is_settled"] for group in json.loads(self.admin(1, "GET /groups")))
 
     def recover(self) -> None:
         self.once("salvage", 1, "--id 1 --dir data/r1 --salvage salvaged")
