@@ -67,7 +67,8 @@ pub trait Directory {
 /// A locked folder starts one thread when it first has background work, and its last clone joins
 /// that thread. A write that finds the disk full ends that work, and is tried again.
 ///
-/// While the process has no free file descriptor, a locked folder warns and waits for one.
+/// While the process has no free file descriptor, a locked folder warns and waits for one. That
+/// blocks the calling thread, so a program that serves clients on it must limit their number.
 ///
 /// On Unix, only the owner may read a new directory and its files. New files get the mode of the
 /// file `lock`, less the umask, so a directory that others could read stays readable to them.
@@ -123,9 +124,11 @@ impl Folder {
     /// Any I/O error, or [`ErrorKind::ResourceBusy`] if another process holds the lock.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
-        create(&path, |parent| Self::unlocked(parent).sync_names())?;
+        create(&path, |parent| {
+            descriptors::wait(|| Self::unlocked(parent).sync_names())
+        })?;
 
-        let lock = private::options().create(true).open(path.join("lock"))?;
+        let lock = descriptors::wait(|| private::options().create(true).open(path.join("lock")))?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => {
                 let why = format!(

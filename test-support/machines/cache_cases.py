@@ -1,6 +1,6 @@
 """After a partition, cache returns the later write or a miss."""
 
-from checks import retry, until
+from checks import ensure, retry, until
 from network import between
 
 from servers import Cache
@@ -22,18 +22,15 @@ def cut_and_overwrite(cluster: Cache, unreachable: list[int]) -> None:
         retry("a key changes", cluster.call, 1 + number % 2, *changes[number % 3])
 
 
-def await_no_old_value(cluster: Cache) -> None:
-    def has_old(node: int) -> bool:
-        client = cluster.client(node)
-        return any(client.call("GET", key) == b"old" for key in KEYS)
-
-    until("no overwritten value is left", lambda: not any(map(has_old, cluster.nodes)))
+def has_old_value(cluster: Cache) -> bool:
+    clients = map(cluster.client, cluster.nodes)
+    return any(client.call("GET", key) == b"old" for client in clients for key in KEYS)
 
 
 def heal(cluster: Cache) -> None:
     cluster.network.heal()
     cluster.await_ready()
-    await_no_old_value(cluster)
+    ensure(not retry("all keys are read", has_old_value, cluster), "an old value is back")
 
 
 def node_is_cut_off(cluster: Cache) -> None:
@@ -44,7 +41,7 @@ def node_is_cut_off(cluster: Cache) -> None:
 def link_is_cut(cluster: Cache) -> None:
     """A third node reaches both sides, so old values go while the cut lasts."""
     cut_and_overwrite(cluster, [2])
-    await_no_old_value(cluster)
+    until("the invalidations have passed node 3", lambda: not has_old_value(cluster))
     heal(cluster)
 
 

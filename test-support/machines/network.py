@@ -86,14 +86,13 @@ class Network:
     def unplug(self, host: int) -> None:
         shell(f"ip link delete v{host}; ip netns delete h{host}")
 
-    def add_second_address(self, host: int) -> str:
-        address = f"10.77.{host}.3"
-        shell(f"ip -n h{host} address add {address}/24 dev eth0")
-        return address
-
-    def take_over(self, address: str) -> None:
-        """Makes the traffic for an address end at this process."""
-        shell(f"ip address add {address}/32 dev lo")
+    def take_over(self, address: str, port: int) -> None:
+        """Makes the traffic for an address end at this process, silently except at one port."""
+        rule = f"ip daddr {address} tcp dport != {port} drop"
+        chain = f"chain own {{ type filter hook input priority 0; {rule}; }}"
+        shell(
+            f"nft -f -; ip address add {address}/32 dev lo", f"table inet stranger {{ {chain}; }}\n"
+        )
 
     def prefix(self, host: int) -> list[str]:
         """The words that run a command on a host."""

@@ -10,8 +10,9 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from checks import HANG_SECONDS, Lost, ensure, must_lose, retry, until
+from clients import Resp
 from cluster import CLIENT, PEER, RAFT, Cluster, new_key
-from network import between, name, towards
+from network import between, towards
 
 from servers import PASSWORD, Kv, Shards
 
@@ -44,6 +45,11 @@ def writers(cluster: Cluster) -> Iterator[None]:
 
 def is_readable(stream: socket.socket) -> bool:
     return bool(select.select([stream], [], [], 0)[0])
+
+
+def probes_soon(connections: list[str]) -> bool:
+    """Whether a keepalive timer is within 10 s. That of an ordinary client starts at a minute."""
+    return bool(re.search(r"keepalive,((10|\d(\.\d+)?)sec|[\d.]+ms)", " ".join(connections)))
 
 
 def is_fully_connected(cluster: Cluster) -> bool:
@@ -131,7 +137,13 @@ def slow_link(cluster: Cluster) -> None:
     socket.setdefaulttimeout(30)
     cluster.network.delay(0.6)
     break_peer_connections(cluster)
-    cluster.verify()
+    for node in cluster.nodes:
+        cluster.check(node, cluster.write(node))
+
+
+def slow_link_is_ready(cluster: Cluster) -> None:
+    slow_link(cluster)
+    cluster.await_ready()
 
 
 def keepalive(cluster: Cluster) -> None:
@@ -165,10 +177,8 @@ def follower_vanishes(cluster: Kv) -> None:
             "the worker blocks or is refused",
             lambda: count_blocked() == 1 or is_readable(workers[0].stream),
         )
-        lines = network.connections(leader, f"sport {CLIENT} dst {network.addresses[follower]}")
-        # An ordinary client's timer starts at a minute.
-        is_soon = any(
-            re.search(r"keepalive,(\dsec|10sec|[\d.]+ms|\d\.\d+sec)", line) for line in lines
+        is_soon = probes_soon(
+            network.connections(leader, f"sport {CLIENT} dst {network.addresses[follower]}")
         )
         return (leader, follower) if is_soon and count_blocked() == 1 else None
 
@@ -193,9 +203,18 @@ def firewall_forgets(cluster: Kv) -> None:
     """A follower replaces an idle connection to the leader that passes no more packets."""
     socket.setdefaulttimeout(HANG_SECONDS)
     network = cluster.network
-    follower = cluster.roles()[1]
-    client = cluster.client(follower)
-    retry("a write is forwarded", client.call, "SET", "a", 1)
+
+    def forward() -> tuple[int, Resp] | None:
+        follower = cluster.roles()[1]
+        client = cluster.client(follower)
+        client.call("SET", "a", 1)
+        return (
+            (follower, client)
+            if probes_soon(network.connections(follower, f"dport {CLIENT}"))
+            else None
+        )
+
+    follower, client = until("a follower watches its leader closely", forward)
     network.set_faults([f"tcp dport {CLIENT} drop"])
     until("the connection ends", lambda: not network.connections(follower, f"dport {CLIENT}"))
     network.heal()
@@ -205,26 +224,16 @@ def firewall_forgets(cluster: Kv) -> None:
 def password_stays(cluster: Kv) -> None:
     """No password goes to a remembered address whose owner is not known any more."""
     network = cluster.network
-    # The client ports get names of their own, which lead to second addresses of the hosts.
-    for node in cluster.nodes:
-        network.names.records[f"clients.{name(node)}"] = network.add_second_address(node)
-        cluster.stop([node])
-        cluster.start(node, f"{cluster.lines[node]} --announce clients.{name(node)}:{CLIENT}")
-    until(
-        "all know the new names",
-        lambda: all(
-            cluster.call(node, "CLUSTER", "NODES").count(b"clients.") >= 3 for node in cluster.nodes
-        ),
-    )
-    cluster.verify()
-
+    until("all have dialled each other", lambda: is_fully_connected(cluster))
     leader, follower, _ = cluster.roles()
+    client = retry("a client connects", cluster.client, follower)
     network.names.is_failing = True
-    address = network.names.records[f"clients.{name(leader)}"]
-    network.take_over(address)
+    # The follower must learn of the leader's end only through its timeouts.
+    address = network.addresses[leader]
+    network.take_over(address, CLIENT)
     with socket.create_server((address, CLIENT)) as stranger:
         with contextlib.suppress(OSError):
-            cluster.put(follower, new_key())
+            client.call("GET", "a")
         while is_readable(stranger):
             ensure(
                 PASSWORD.encode() not in stranger.accept()[0].recv(1000),

@@ -149,6 +149,10 @@ impl Name {
     fn handle_answer(&mut self, now: Instant, found: io::Result<Vec<SocketAddr>>) -> Vec<Waker> {
         self.lookup_began = None;
         self.is_unused = found.is_ok();
+        if let Ok(addresses) = &found {
+            // The peer has moved, so no further dial should wait at its old address.
+            self.verified.take_if(|old| !addresses.contains(old));
+        }
         self.answer = Some((now, found));
         std::mem::take(&mut self.waiting)
     }
@@ -230,6 +234,7 @@ mod tests {
             assert_eq!([lab.poll(50, 0), lab.poll(60, 60)], [REMEMBERED; 2]);
             assert_eq!(lab.lookups, 1);
             lab.answer(1500, Ok(vec![NEW]));
+            assert_eq!(lab.name.verified, None);
             assert_eq!(lab.poll(next_dial, next_dial), expected);
         }
     }

@@ -19,8 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quorum::NodeId;
-
+use super::dialer::Target;
 use super::settings::TICKS_PER_TIMEOUT;
 use super::wire::Ping;
 use super::{Closed, Greeting, Legacy, Peers, Refusal};
@@ -115,18 +114,25 @@ impl Connection {
         connection
     }
 
-    /// The dialer's end of a connection to the node `to` at `remote`, with its hello already in the
-    /// output. `application` is the program's own part of the hello.
+    /// The dialer's end of a connection to `target`, with its hello already in the output.
+    /// `application` is the program's own part of the hello.
     pub(super) fn dial(
         now: Instant,
         peers: &Peers,
-        (to, remote): (Option<NodeId>, SocketAddr),
+        target: Target,
         application: &[u8],
         legacy: Option<Arc<dyn Legacy>>,
     ) -> Self {
-        let hello = peers.state().greeting(to, None, application);
+        let mut hello = peers.state().greeting(target.node, None, application);
+        // No name has led here, so a stranger with the peer's name must not think itself displaced.
+        if target.is_remembered
+            && let Some(sighting) = &mut hello.remembers
+        {
+            sighting.address.clear();
+        }
         let own = Box::new(hello.clone());
-        let mut connection = Self::new(now, peers, remote, Role::Dialer { own });
+        let mut connection = Self::new(now, peers, target.remote, Role::Dialer { own });
+        connection.is_remembered = target.is_remembered;
         connection.legacy = legacy;
         connection.send_hello(now, &hello);
         connection

@@ -36,13 +36,25 @@ pub struct Dialer {
     /// The address in `opened` has refused a connection in this attempt.
     is_refused: bool,
     /// A dial has timed out since a handshake last succeeded.
+    #[cfg_attr(
+        any(not(any(feature = "tcp", feature = "tokio")), target_family = "wasm"),
+        allow(dead_code)
+    )]
     has_timed_out: bool,
     resolver: Resolver,
     /// The name that the latest attempt has looked up.
     name: String,
     /// Since when the attempt waits for its addresses.
-    asked: Option<Instant>,
+    pub(super) asked: Option<Instant>,
     /// Whether the attempt dials a [remembered](Addresses::Remembered) address.
+    pub(super) is_remembered: bool,
+}
+
+/// Whom a connection is dialled to.
+#[derive(Clone, Copy)]
+pub(super) struct Target {
+    pub(super) node: Option<NodeId>,
+    pub(super) remote: SocketAddr,
     pub(super) is_remembered: bool,
 }
 
@@ -122,10 +134,12 @@ impl Dialer {
         self.attempt = legacy
             .as_ref()
             .map_or(Attempt::Current, |_| Attempt::Legacy);
-        let mut connection =
-            Connection::dial(now, &self.peers, (self.to, remote), application, legacy);
-        connection.is_remembered = self.is_remembered;
-        connection
+        let target = Target {
+            node: self.to,
+            remote,
+            is_remembered: self.is_remembered,
+        };
+        Connection::dial(now, &self.peers, target, application, legacy)
     }
 
     /// Reports that the handshake has succeeded, which resets the backoff.

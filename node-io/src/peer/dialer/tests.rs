@@ -14,14 +14,22 @@ fn node(cluster: Option<u64>, id: u64) -> Peers {
     Peers::new(identity, settings, History::default(), id).unwrap()
 }
 
-/// Node 1's dialer for node 2, which it has verified where `found` listens now.
+/// Node 1's dialer for node 2, which it has met, and has verified where `found` listens now.
 async fn dialer_that_finds(found: Peers) -> Dialer {
-    let socket = net::tokio::listen("127.0.0.1:0").await.unwrap();
-    let mut dialer = Dialer::new(&node(Some(1), 1), Some(NodeId::new(2)));
+    let own = node(Some(1), 1);
+    own.set_members([1, 2].map(NodeId::new));
+    let mut dialer = Dialer::new(&own, Some(NodeId::new(2)));
+    let met = node(Some(1), 2).state().greeting(None, None, &[]);
+    own.state().record_peer(&met, Some(1));
     dialer.name = NAME.into();
-    dialer.connect(Instant::now(), socket.local_addr().unwrap(), &[]);
+    dialer.connect(Instant::now(), serve(found).await, &[]);
     dialer.handle_open();
+    dialer
+}
 
+async fn serve(found: Peers) -> SocketAddr {
+    let socket = net::tokio::listen("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap();
     let mut listener = Listener::new(&found, socket).unwrap();
     tokio::spawn(async move {
         while let Ok(mut link) = listener.next().await {
@@ -29,7 +37,7 @@ async fn dialer_that_finds(found: Peers) -> Dialer {
             link.idle().await;
         }
     });
-    dialer
+    address
 }
 
 #[tokio::test]

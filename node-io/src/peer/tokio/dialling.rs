@@ -27,6 +27,8 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
         return Err(Closed::Stop(stop));
     }
 
+    // An earlier call may have been cancelled during its lookup.
+    dialer.asked = None;
     let found = wait_for_addresses(|now, waker| dialer.poll_addresses(now, address, waker)).await;
     let unresolved = |error| dialer.unreachable(Instant::now(), address.escape_debug(), &error);
     let remotes = found.map_err(unresolved)?;

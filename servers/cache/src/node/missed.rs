@@ -20,7 +20,7 @@ use hashring::Key;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::Node;
+use super::{DOWN_AFTER, Node};
 use crate::link::{self, PendingAnswer};
 use crate::operation::Outcome;
 use crate::record::{Bytes, Record, Version};
@@ -106,6 +106,17 @@ impl Node {
         }
     }
 
+    /// Whether the node `id` has yet to drop its values, so that none may be fetched from it.
+    pub(super) fn has_overflow(&self, id: u16) -> bool {
+        self.with_missed(id, |missed| missed.overflow.is_some())
+    }
+
+    /// Whether a node that is up has yet to hear of a write that it has missed.
+    pub(super) fn is_invalidating(&self) -> bool {
+        let is_pending = |missed: &mut Missed| !missed.keys.is_empty() || missed.overflow.is_some();
+        self.view().up().any(|id| self.with_missed(id, is_pending))
+    }
+
     fn with_missed<T>(&self, id: u16, change: impl FnOnce(&mut Missed) -> T) -> T {
         change(self.missed.borrow_mut().entry(id).or_default())
     }
@@ -121,6 +132,10 @@ impl Node {
                 let others = Vec::from_iter(view.up().filter(|id| *id != self.settings.id));
                 turn = turn.wrapping_add(1);
                 path.via = turn.checked_rem(others.len()).map(|index| others[index]);
+                // A heartbeat has to come first, because it tells of owners that have joined since.
+                if path.via.is_none() {
+                    continue;
+                }
             }
 
             self.send_overflow(path).await;
@@ -190,8 +205,15 @@ impl Node {
 
     /// Handles `CACHE.DROP`: this node has missed writes to unknown keys, from `first` to `last`.
     pub(super) fn on_overflow(&self, first: Version, last: Version) -> Outcome {
-        // A node that has started since then was not cut off, but down, and has kept nothing.
-        if self.started_at <= first.time.wall() && self.observe(last) {
+        // A node that has started only towards the end was not cut off, but down.
+        let running = last
+            .time
+            .wall()
+            .as_micros()
+            .saturating_sub(self.started_at.as_micros());
+        let was_cut_off =
+            self.started_at <= first.time.wall() || Duration::from_micros(running) > DOWN_AFTER;
+        if was_cut_off && self.observe(last) {
             warn!(
                 "node {} has missed too many writes, and drops its values",
                 self.settings.id

@@ -80,7 +80,7 @@ impl Node {
         let version = |store: &Store| store.peek(name).map(|record| record.version);
         let before = version(&self.store());
         let request = wire::request(&[b"CACHE.READ", name]);
-        for node in sources {
+        for node in sources.iter().filter(|id| !self.has_overflow(**id)) {
             let pending = self.ask(*node, &request);
             let Ok(outcome) = link::answer(pending).await else {
                 continue;

@@ -48,10 +48,11 @@ pub(super) struct Transfer {
 }
 
 impl Node {
-    /// Whether a range is still to be fetched, or the membership has changed since this node last
-    /// updated its view.
+    /// Whether a range is still to be fetched or a copy to be invalidated, or the membership has
+    /// changed since this node last updated its view.
     pub fn is_moving(&self) -> bool {
         !self.transfers.borrow().is_empty()
+            || self.is_invalidating()
             || !self.view().is_current(&self.members(), |id| self.is_up(id))
     }
 
@@ -121,6 +122,9 @@ impl Node {
     /// transfer. Returns `false` if the source failed before the end, and `true` if the transfer is
     /// complete or has been superseded.
     async fn pull(&self, source: u16, since: Time, ranges: &Ranges) -> bool {
+        if self.has_overflow(source) {
+            return false;
+        }
         let ranges = ranges.to_bytes();
         let mut cursor = 0;
         loop {

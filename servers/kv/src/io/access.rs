@@ -66,7 +66,8 @@ impl Access {
     /// The node is unreachable, has an invalid certificate or refuses the password, or the password
     /// would be exposed.
     pub async fn open(&self, member: &Endpoint) -> anyhow::Result<Connection> {
-        self.open_at(member, member.as_str()).await
+        let connection = self.connect_at(member, member.as_str()).await?;
+        self.authenticate(member, connection).await
     }
 
     /// Whether a password goes to whichever server answers, because no certificate is checked.
@@ -74,8 +75,8 @@ impl Access {
         self.password.is_some() && self.tls.is_none()
     }
 
-    /// As [`open`](Self::open), for a caller that knows the addresses of `member`.
-    pub(crate) async fn open_at(
+    /// The first half of [`open`](Self::open), for a caller that knows the addresses of `member`.
+    pub(crate) async fn connect_at(
         &self,
         member: &Endpoint,
         remote: impl ToSocketAddrs,
@@ -88,8 +89,15 @@ impl Access {
             );
         }
 
-        let mut connection =
-            Connection::open_at(member, remote, self.tls.as_ref(), explain).await?;
+        Ok(Connection::open_at(member, remote, self.tls.as_ref(), explain).await?)
+    }
+
+    /// The second half of [`open`](Self::open).
+    pub(crate) async fn authenticate(
+        &self,
+        member: &Endpoint,
+        mut connection: Connection,
+    ) -> anyhow::Result<Connection> {
         let Some(password) = &self.password else {
             return Ok(connection);
         };

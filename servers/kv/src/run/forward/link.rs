@@ -6,7 +6,6 @@
 
 use core::pin::Pin;
 use core::task::{Context, Poll};
-use std::io;
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -18,7 +17,7 @@ use super::queue::Queue;
 use crate::base::endpoint::Endpoint;
 use crate::base::stream::Stream;
 use crate::io::access::Access;
-use crate::io::client::Lost;
+use crate::io::client::{Connection, Lost};
 use crate::io::frame::Framer;
 use crate::io::session::FORWARDER;
 use crate::replicate::gate;
@@ -70,9 +69,14 @@ impl Link {
         let opening = async move {
             let found = routes.client_port(node, &address, &access).await;
             let found = found.with_context(|| format!("cannot resolve {address}"))?;
-            let opened = open(&access, &address, &found, &name).await;
+            let connection = access.connect_at(&address, found.as_slice()).await?;
+            if let Addresses::Remembered(remote) = found
+                && access.has_bare_password()
+            {
+                routes.confirm(node, remote).await?;
+            }
+            let opened = greet(&access, &address, connection, &name).await;
             if let (Addresses::Remembered(remote), Err(error)) = (&found, &opened)
-                && !error.is::<io::Error>()
                 && !error.is::<Lost>()
             {
                 // The network has worked, so another server has answered.
@@ -178,14 +182,14 @@ impl Link {
     }
 }
 
-/// Connects to the client port `address` at one of `found`, and checks that the node `name` answers.
-async fn open(
+/// Authenticates at the client port `address`, and checks that the node `name` answers.
+async fn greet(
     access: &Access,
     address: &Endpoint,
-    found: &Addresses,
+    connection: Connection,
     name: &str,
 ) -> anyhow::Result<Stream> {
-    let mut connection = access.open_at(address, found.as_slice()).await?;
+    let mut connection = access.authenticate(address, connection).await?;
     // This name marks the connection as a forwarder's, so that its requests are not forwarded again.
     connection.push([&b"CLIENT"[..], b"SETINFO", b"LIB-NAME", FORWARDER].into_iter());
     // An address that is meant for clients may lead to another server from this machine, so check

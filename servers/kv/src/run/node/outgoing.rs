@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
 
 use super::Node;
+use super::routes::Connected;
 use crate::io::transport::Link;
 use crate::io::transport::handshake::Welcome;
 
@@ -118,9 +119,15 @@ async fn connect(
         return Err(Refusal::Application(reason).into());
     }
     // A legacy connection has no pings, so it may outlast its peer.
-    if !connection.peer().is_legacy() {
-        node.routes
-            .handle_connected(peer.value(), address, connection.remote());
+    if !connection.peer().is_legacy()
+        && let Some(link) = node.links().find(peer)
+    {
+        let connected = Connected {
+            name: address,
+            remote: connection.remote(),
+            link: Rc::clone(link),
+        };
+        node.routes.handle_connected(peer.value(), connected);
     }
     Ok((connection, welcome))
 }
