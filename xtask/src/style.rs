@@ -8,6 +8,7 @@ mod deprecated;
 mod extremes;
 mod foreign_source;
 mod length;
+mod logs;
 mod no_panic;
 mod secrets;
 mod sockets;
@@ -76,6 +77,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(extremes::check(&files, &CORE_CRATES));
     findings.extend(advice::check(&files));
     findings.extend(deprecated::check(&files));
+    findings.extend(logs::check(&files));
     findings.extend(secrets::check(&files));
     findings.extend(sockets::check(&files));
     findings.extend(foreign_source::check(

@@ -8,11 +8,14 @@
 //! A stopped node waits for its jobs, so a state machine or a disk that hangs would block
 //! `shutdown` forever. The watchdog enforces the timeouts of such calls too.
 //!
+//! Ending a call runs its caller's code, which may block as well. So a second thread does that, from
+//! the first silence on.
+//!
 //! It never logs. It counts silence in its own ticks, so a pause of the whole process is none.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -129,8 +132,8 @@ struct Watch {
     /// The number of renewals at the last tick, and for how long that has not changed.
     renewals: u64,
     silence: Duration,
-    /// By the [`address`] of each call.
-    countdowns: BTreeMap<*const (), Countdown>,
+    /// Passes those two numbers to the thread that ends calls, once that runs.
+    ender: Option<SyncSender<(u64, Duration)>>,
     /// Since when the loop has been silent although the node has stopped, or was asked to.
     closed_since: Option<Instant>,
     /// The name of the work that keeps the node from finishing.
@@ -138,7 +141,7 @@ struct Watch {
 }
 
 impl Watch {
-    fn run(mut self, watched: &Weak<impl Watched>, notices: &Receiver<Notice>) {
+    fn run(mut self, watched: &Weak<impl Watched + 'static>, notices: &Receiver<Notice>) {
         loop {
             match notices.recv_timeout(TICK) {
                 Ok(Notice::WaitsFor(work)) => self.work = work,
@@ -146,10 +149,27 @@ impl Watch {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => thread::sleep(TICK),
             }
-            let Some(watched) = watched.upgrade() else {
+            let Some(alive) = watched.upgrade() else {
                 return;
             };
-            self.tick(&*watched);
+            let was_late = self.silence >= self.late_after;
+            self.tick(&*alive);
+            if was_late || self.silence >= self.late_after {
+                self.prompt_ender(watched);
+            }
+        }
+    }
+
+    /// If the thread cannot be started or is busy, the next tick tries again.
+    fn prompt_ender(&mut self, watched: &Weak<impl Watched + 'static>) {
+        if self.ender.is_none() {
+            let (sender, prompts) = sync_channel(1);
+            let watched = Weak::clone(watched);
+            let started = spawn("deadlines", move || Ender::default().run(&watched, prompts));
+            self.ender = started.ok().map(|_| sender);
+        }
+        if let Some(ender) = &self.ender {
+            let _ = ender.try_send((self.renewals, self.silence));
         }
     }
 
@@ -160,25 +180,48 @@ impl Watch {
             if mem::take(&mut self.silence) >= self.expired_after {
                 for_each(watched, |shared| shared.set_freshness(Freshness::Renewed));
             }
-            self.countdowns.clear();
             self.closed_since = None;
             return;
         }
 
         self.silence += TICK;
         if self.silence >= self.expired_after {
-            for_each(watched, |shared| {
-                shared.set_freshness(Freshness::Expired);
-                shared.end_watches(&STUCK);
-            });
+            for_each(watched, |shared| shared.set_freshness(Freshness::Expired));
         }
-        if self.silence >= self.late_after {
-            self.end_overdue_calls(watched);
+        if self.silence >= GRACE_MIN {
+            for member in watched.members().iter().filter(|member| member.is_closed()) {
+                member.give_up_finishing(self.silence, &self.work);
+            }
         }
         if lifecycle.is_closed() {
             let waited = self.closed_since.get_or_insert_with(Instant::now).elapsed();
             if waited >= GRACE_MIN {
                 lifecycle.give_up_finishing(waited, &self.work);
+            }
+        }
+    }
+}
+
+/// The state of the thread that ends the calls of a silent loop.
+#[derive(Default)]
+struct Ender {
+    /// The number of renewals before the current silence.
+    renewals: u64,
+    /// By the [`address`] of each call.
+    countdowns: BTreeMap<*const (), Countdown>,
+}
+
+impl Ender {
+    fn run(mut self, watched: &Weak<impl Watched>, prompts: Receiver<(u64, Duration)>) {
+        for (renewals, silence) in prompts {
+            if mem::replace(&mut self.renewals, renewals) != renewals {
+                self.countdowns.clear();
+            }
+            if let Some(watched) = watched.upgrade().filter(|_| !silence.is_zero()) {
+                if watched.lifecycle().freshness() == Freshness::Expired {
+                    for_each(&*watched, |shared| shared.end_watches(&STUCK));
+                }
+                self.end_overdue_calls(&*watched);
             }
         }
     }

@@ -230,3 +230,16 @@ fn a_host_whose_members_have_all_stopped_is_not_ready() {
         assert_eq!(readiness(&mut world, [1, 3]), [true, is_ready]);
     }
 }
+
+#[test]
+fn a_host_is_not_ready_while_most_of_its_members_hang() {
+    let mut world = with_group(3, &[1, 2, 3]);
+    world.create(&["b"], &Placement::on(&[1, 2, 3]));
+    let numbers = ["a", "b"].map(|name| world.number(3, name));
+    for (count, is_ready) in [(1, true), (2, false), (0, true)] {
+        world.hang(3, &numbers[..count]);
+        let _writes = ["a", "b"].map(|name| world.group(1, name).execute(&push(4, 0)));
+        world.run_for(6 * SECOND);
+        assert_eq!(readiness(&mut world, [1, 3]), [true, is_ready]);
+    }
+}

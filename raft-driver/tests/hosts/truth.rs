@@ -89,7 +89,8 @@ impl Truth {
             let is_lost =
                 |hosts: &&Vec<u64>| 2 * hosts.iter().filter(is_linked).count() <= hosts.len();
             let lost = groups.iter().filter(is_lost).count();
-            if lost < 2 || 2 * lost <= groups.len() {
+            // The voters of a group that moves are not known here.
+            if !status.is_settled || status.unsettled > 0 || lost < 2 || 2 * lost <= groups.len() {
                 continue;
             }
             let since = before.get(&id).copied().unwrap_or(now);

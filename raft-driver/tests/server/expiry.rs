@@ -1,5 +1,8 @@
 //! Nodes whose log blocks or panics, or whose directory is deleted while they run.
 
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use raft_driver::server::{Error, SmallGroups, Stop, Waiting};
@@ -107,4 +110,30 @@ fn a_node_without_its_directory_is_not_sound_and_still_gives_a_backup() {
 
     std::fs::rename(&aside, &lock).unwrap();
     status_when(&cluster[lost], |status| status.is_ready());
+}
+
+#[slow]
+#[test]
+fn a_caller_that_blocks_at_its_deadline_does_not_keep_the_status_alive() {
+    struct Blocking(Mutex<()>);
+    impl Wake for Blocking {
+        fn wake(self: Arc<Self>) {
+            drop(self.0.lock());
+        }
+    }
+
+    let log = OwnLog::default();
+    let cluster = log.within(|| Cluster::holding(1..=1));
+    let node = &cluster[1];
+    let (_, mut position) = node.execute_indexed(&Command::Push(2)).wait().unwrap();
+    position.index += 100;
+    let caller = Arc::new(Blocking(Mutex::new(())));
+    let waker = Waker::from(Arc::clone(&caller));
+    let _held = caller.0.lock();
+
+    let _blocked = log.block_at("a snapshot");
+    let _snapshot = node.snapshot();
+    let call = pin!(node.with_timeout(SHORT).read_after(position, |_| ()));
+    let _ = call.poll(&mut Context::from_waker(&waker));
+    status_when(node, |status| status.is_expired);
 }

@@ -22,7 +22,8 @@ const PLAIN_TYPES: [&str; 4] = ["String", "str", "u8", "Bytes"];
 /// The only file that may call the PEM parser, whose errors quote their input.
 const PEM_READER: &str = "node-io/src/tls/pem.rs";
 /// Macros whose text goes to a log, an error or a panic.
-const MESSAGES: [&str; 16] = [
+const MESSAGES: [&str; 17] = [
+    "log",
     "trace",
     "debug",
     "info",

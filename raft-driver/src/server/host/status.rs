@@ -42,8 +42,9 @@ pub struct Status {
     /// The host and its members are then not ready, and claim no health.
     pub is_expired: bool,
     /// The host cannot serve most of its groups, counting the catalog: their members here have
-    /// stopped, or they have no majority among the hosts that are up and hear this one. One such
-    /// group is not enough, unless the host has no other group and reaches no other host.
+    /// stopped or stay unready, or they have no majority among the hosts that are up and hear this
+    /// one. One such group is not enough, unless the host has no other group and reaches no other
+    /// host.
     pub is_cut_off: bool,
     /// The worst health of the catalog and of the groups with a member here. A group that another
     /// host leads is reported there, and counts here only if its member has stopped or knows no

@@ -276,13 +276,17 @@ impl Table {
 
     /// Stops a replica and ends its calls, unless it has already stopped.
     pub(super) fn stop(&mut self, slot: u32, stop: Stop) {
-        let Some(entry) = self
+        if let Some((shared, stop)) = self.stop_unlogged(slot, stop) {
+            shared.log_stop(&stop);
+        }
+    }
+
+    /// As [`stop`](Self::stop), but returns what is still to be logged.
+    pub(super) fn stop_unlogged(&mut self, slot: u32, stop: Stop) -> Option<(Arc<Shared>, Stop)> {
+        let entry = self
             .entries
             .get_mut(&slot)
-            .filter(|entry| entry.stop.is_none())
-        else {
-            return;
-        };
+            .filter(|entry| entry.stop.is_none())?;
 
         let stop = with_advice_for_host(stop);
         match entry.replica.take() {
@@ -303,7 +307,6 @@ impl Table {
                 entry
                     .shared
                     .fail_waiting(&Error::Stopped(stop.clone()), std::time::Duration::MAX);
-                entry.shared.log_stop(&stop);
             }
         }
         entry.update_counts(&mut self.counts);
@@ -314,6 +317,7 @@ impl Table {
         entry.stop = Some(stop);
         entry.due = Instant::MAX;
         self.stopped.push(slot);
+        Some((Arc::clone(&entry.shared), entry.shared.stop()?))
     }
 }
 

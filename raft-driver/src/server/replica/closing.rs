@@ -63,6 +63,12 @@ impl Replica {
     /// Publishes why the node has stopped, ends all calls and cancels long jobs. The replica must
     /// not be served again.
     pub(crate) fn halt(&mut self, stop: &Stop) {
+        self.halt_unlogged(stop);
+        self.env.shared.log_stop(stop);
+    }
+
+    /// As [`halt`](Self::halt), for a caller that has more to record before the log may block.
+    pub(super) fn halt_unlogged(&mut self, stop: &Stop) {
         self.env.shared.close(stop);
         self.store.cancel();
 
@@ -83,7 +89,6 @@ impl Replica {
         give_up_all(calls, &error);
         shared.open_calls().trim();
         shared.end_watches(&error);
-        shared.log_stop(stop);
     }
 
     /// Marks the journal as cleanly closed. Call it after [`halt`](Self::halt), with the jobs that

@@ -486,6 +486,6 @@ impl Hosted {
         }
         self.window.leave(budget);
         self.export.end(&mut budget.exports);
-        self.replica.halt(stop);
+        self.replica.halt_unlogged(stop);
     }
 }

@@ -34,9 +34,14 @@ pub(super) struct Summary {
 #[derive(Default)]
 pub(super) struct Reach {
     pub(super) is_cut_off: bool,
+    /// Whether most groups have stopped here, or lack a majority.
+    lacks_most: bool,
     /// The version of the catalog, the number of stopped replicas and the hosts out of reach, for
     /// which that holds.
     inputs: (u64, usize, Vec<NodeId>),
+    /// While most replicas are not ready: how many ran and how many were ready, and since when
+    /// neither number has grown.
+    unready: Option<(usize, usize, Instant)>,
 }
 
 impl Node {
@@ -68,10 +73,30 @@ impl Node {
     }
 
     /// Decides whether the host [is cut off](crate::server::host::Status::is_cut_off).
-    ///
-    /// It goes by the heartbeats between hosts, and not by the readiness of the replicas. Many of
-    /// those may be new, or hold an election, at a host that serves well.
     pub(super) fn review_reach(&mut self) {
+        self.review_majorities();
+        self.reach.is_cut_off = self.review_unready() || self.reach.lacks_most;
+    }
+
+    /// Returns whether most replicas stay unready. Many may be new, or hold an election, at a host
+    /// that serves well, so each that opens or becomes ready starts the wait again.
+    fn review_unready(&mut self) -> bool {
+        let (running, ready) = (self.table.counts.running, self.table.counts.ready);
+        let unready = running.saturating_sub(ready);
+        let patience = Duration::from(self.setup.settings.election_timeout_max).saturating_mul(2);
+        let is_over = |since| self.now.saturating_since(since) >= patience;
+        let since = match self.reach.unready {
+            Some((.., since)) if is_over(since) => since,
+            Some((ran, were_ready, since)) if running <= ran && ready <= were_ready => since,
+            _ => self.now,
+        };
+        let is_most = 2 * unready > self.table.replicas() + 1;
+        self.reach.unready = is_most.then_some((running, ready, since));
+        is_most && is_over(since)
+    }
+
+    /// Goes by the heartbeats between hosts, which show a partition sooner than the replicas do.
+    fn review_majorities(&mut self) {
         let Some(catalog) = &self.view.catalog else {
             return;
         };
@@ -84,7 +109,8 @@ impl Node {
             .replicas()
             .saturating_sub(table.counts.running + table.opening.len());
         if missing.is_empty() && stopped == 0 {
-            self.reach = Reach::default();
+            self.reach.lacks_most = false;
+            self.reach.inputs = Default::default();
             return;
         }
         let inputs = (catalog.version, stopped, missing.clone());
@@ -98,8 +124,12 @@ impl Node {
         };
         let lacks_majority = |id: u32| {
             catalog.groups.get(&id).is_some_and(|group| {
-                let absent = group.hosts().filter(|host| missing.contains(host));
-                2 * absent.count() >= group.hosts().count()
+                // A new slot may or may not have its vote yet.
+                [true, false].into_iter().all(|with_new| {
+                    let voters = group.slots.iter().filter(|slot| with_new || !slot.is_new);
+                    let hosts = voters.map(|slot| NodeId::new(slot.host));
+                    2 * hosts.clone().filter(|host| missing.contains(host)).count() >= hosts.count()
+                })
             })
         };
         let own = table.slots.keys().copied().filter(|id| *id != CATALOG);
@@ -120,7 +150,8 @@ impl Node {
                 "not ready: cut off from most groups"
             );
         }
-        self.reach = Reach { is_cut_off, inputs };
+        self.reach.lacks_most = is_cut_off;
+        self.reach.inputs = inputs;
     }
 
     /// Returns the worst health among the replicas. A host whose directory the catalog does not list

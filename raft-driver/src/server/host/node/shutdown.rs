@@ -49,7 +49,6 @@ impl Node {
     /// `serve` afterwards.
     pub(crate) fn halt(&mut self, stop: &Stop) {
         self.board.lifecycle.close(stop);
-        // Each replica logs its stop, which may block, so the status comes first.
         self.publish();
         self.board.fail_calls();
         for (_, reply, _) in self.mail.calls.drain(..) {
@@ -58,10 +57,16 @@ impl Node {
         self.requests.fail(None, stop);
         self.checks.fail(stop);
 
+        let mut stopped = Vec::new();
         for slot in self.table.entries.keys().copied().collect::<Vec<_>>() {
-            self.table.stop(slot, stop.clone());
+            stopped.extend(self.table.stop_unlogged(slot, stop.clone()));
         }
         self.publish();
+
+        // The log may block, so it comes last.
+        for (shared, stop) in stopped {
+            shared.log_stop(&stop);
+        }
         self.board.lifecycle.log_stop(stop);
     }
 
