@@ -125,6 +125,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             tracing_subscriber::fmt()
                 .with_max_level(LevelFilter::WARN)
                 .with_writer(io::stderr)
+                // Reporting that the log cannot be written would panic.
+                .log_internal_errors(false)
                 .with_ansi(false)
                 .init();
             let member = Member::new(member.into()).context("there is no such member")?;

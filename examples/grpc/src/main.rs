@@ -54,7 +54,8 @@ struct Options {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    tracing_subscriber::fmt::init();
+    // Reporting that the log cannot be written would panic.
+    tracing_subscriber::fmt().log_internal_errors(false).init();
     match Command::parse() {
         Command::Serve(options) => serve(options).await?,
         Command::Add { url, amount } => {

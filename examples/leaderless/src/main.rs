@@ -44,7 +44,11 @@ fn addresses(list: &str) -> Result<[SocketAddr; MEMBERS], &'static str> {
 }
 
 fn main() -> Result<()> {
-    tracing_subscriber::fmt().with_writer(io::stderr).init();
+    tracing_subscriber::fmt()
+        .with_writer(io::stderr)
+        // Reporting that the log cannot be written would panic.
+        .log_internal_errors(false)
+        .init();
     match Arguments::parse() {
         Arguments::Init { directory } => {
             member::create_cluster(&directory).with_context(|| directory.display().to_string())

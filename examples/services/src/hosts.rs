@@ -132,8 +132,16 @@ async fn status(host: State<Host>) -> Json<Value> {
 }
 
 async fn ready(host: State<Host>) -> Reply<&'static str> {
-    let why = "the host has not joined its cluster; start the initial hosts, or add this one";
-    let ready = host.status().is_ready().then_some("ready\n");
+    let status = host.status();
+    let why = if status.is_expired {
+        "the host's thread is blocked; check that its log can be written"
+    } else if status.is_cut_off {
+        "most groups of this host cannot serve; see /groups, and check the other hosts"
+    } else {
+        "the host has not joined its cluster or cannot store; see its log, start the initial hosts, \
+         or add this one"
+    };
+    let ready = status.is_ready().then_some("ready\n");
     ready.ok_or_else(|| Failure::new(StatusCode::SERVICE_UNAVAILABLE, why))
 }
 

@@ -7,7 +7,7 @@ mod http;
 mod options;
 mod port;
 
-use std::io::{self, IsTerminal as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::process::{self, ExitCode};
 use std::time::Duration;
 
@@ -25,6 +25,8 @@ use port::Port;
 
 /// How long the requests in flight may take after SIGTERM.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the whole shutdown may take. A log whose reader hangs would block it for ever.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The limit of open files that the process asks for.
 const OPEN_FILES: u64 = 20_000;
 
@@ -54,6 +56,8 @@ fn main(options: &Options, run: impl FnOnce() -> Result<()>) -> ExitCode {
         .with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into()))
         .with_ansi(io::stderr().is_terminal())
         .with_writer(io::stderr)
+        // Reporting that the log cannot be written would panic.
+        .log_internal_errors(false)
         .init();
     if options.exit_with_stdin {
         std::thread::spawn(|| {
@@ -68,7 +72,8 @@ fn main(options: &Options, run: impl FnOnce() -> Result<()>) -> ExitCode {
     };
     ended.map_or_else(
         |error| {
-            eprintln!("error: {error:#}");
+            // `eprintln!` would panic if the log cannot be written.
+            let _ = writeln!(io::stderr(), "error: {error:#}");
             ExitCode::FAILURE
         },
         |()| ExitCode::SUCCESS,
@@ -125,6 +130,10 @@ impl Ports {
             () = terminated => None,
             stop = stopped => Some(stop?),
         };
+        std::thread::spawn(|| {
+            std::thread::sleep(EXIT_TIMEOUT);
+            process::exit(1);
+        });
         drop(closing);
         let drained = tokio::time::timeout(DRAIN_TIMEOUT, servers.join_all());
         if drained.await.is_err() {

@@ -110,8 +110,13 @@ impl Node {
 
     /// The cached view, unless it is older than `VIEW_AGE_MAX`.
     pub(crate) fn recent_view(&self) -> Option<Arc<View>> {
+        self.view_within(VIEW_AGE_MAX)
+    }
+
+    /// The cached view, if its read began less than `age_max` ago.
+    fn view_within(&self, age_max: Duration) -> Option<Arc<View>> {
         lock(&self.refreshed)
-            .filter(|began| began.elapsed() < VIEW_AGE_MAX)
+            .filter(|began| began.elapsed() < age_max)
             .map(|_| self.agent.view())
     }
 
@@ -370,6 +375,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         holders: Mutex::default(),
         has_compared: watch::Sender::new(false),
     });
+    io.disk.watch(&folder)?;
     io.set_servers(&servers);
 
     let node = Node {

@@ -2,13 +2,15 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use harness::monitoring::{Server, missing};
+use loopback::proxy::{Link, Proxy};
 
 use crate::disasters::wait_for_latest_version;
 use crate::support::{
-    Node, assert_says, expect, free_addresses, remove, run, set_at_leader, wait_for, wait_until,
-    with_one_leader,
+    Node, assert_says, expect, form_group, free_addresses, leader, remove, run, set_at_leader,
+    wait_for, wait_until, with_one_leader,
 };
 
 /// Sends bytes and returns everything that comes back.
@@ -199,4 +201,56 @@ fn silent_connections_make_room_for_a_scrape_and_time_out() {
     let mut silent = [(); 64].map(|()| crate::support::Client::connect(metrics).unwrap());
     assert_eq!(fetch(metrics, "/livez").unwrap().0, 200);
     assert_eq!([silent[0].answer(), silent[63].answer()], ["", ""]);
+}
+
+/// Waits until the answer of `/readyz` contains `part`.
+fn await_readiness(metrics: SocketAddr, part: &str) {
+    wait_for(part, || {
+        fetch(metrics, "/readyz").filter(|(_, text)| text.contains(part))
+    });
+}
+
+#[slow]
+#[test]
+fn a_node_is_not_sound_while_its_directory_is_gone() {
+    let (mut node, metrics) = node(1);
+    node.init();
+    node.start();
+    await_readiness(metrics, "ok\n");
+    let (lock, moved) = (node.directory.join("lock"), node.directory.join("moved"));
+    std::fs::rename(&lock, &moved).unwrap();
+    await_readiness(metrics, "deleted or moved");
+    wait_until("no health", || {
+        sample(metrics, "raft_can_commit") == Some(0.0)
+    });
+    std::fs::rename(&moved, &lock).unwrap();
+    await_readiness(metrics, "ok\n");
+}
+
+#[slow]
+#[test]
+fn a_follower_is_not_ready_while_it_cannot_forward() {
+    let (mut nodes, metrics): (Vec<Node>, Vec<SocketAddr>) = (1..=3).map(node).unzip();
+    form_group("raft", &mut nodes);
+    // Nothing listens at the announced addresses yet.
+    let announced: [SocketAddr; 3] = free_addresses();
+    for (node, address) in nodes.iter_mut().zip(announced) {
+        node.kill();
+        let options = ["--forward", "--announce", &address.to_string()];
+        node.options.extend(options.map(str::to_owned));
+        node.start();
+    }
+    wait_for("a follower that gives up", || {
+        let follower = (leader(&nodes)? + 1) % 3;
+        let mut client = nodes[follower].connect();
+        client.send(b"SET key value\r\n");
+        client.is_answered_within(Duration::from_secs(1));
+        fetch(metrics[follower], "/readyz").filter(|(_, text)| text.contains("cannot forward"))
+    });
+
+    let proxy = |(node, at): (&Node, _)| Proxy::start(at, node.client, &Link::default()).unwrap();
+    let _proxies: Vec<_> = nodes.iter().zip(announced).map(proxy).collect();
+    for metrics in metrics {
+        await_readiness(metrics, "ok\n");
+    }
 }

@@ -16,6 +16,7 @@ use std::time::Instant;
 
 use anyhow::{Context, bail};
 use node_io::Folder;
+use node_io::health::DirectoryWatch;
 use node_io::peer::Security;
 use server_kit::password::Password;
 use server_kit::port::{Port, Ticket};
@@ -179,7 +180,7 @@ fn open(
     address: &str,
     start: Start,
     security: Security,
-) -> anyhow::Result<(Node, Peers)> {
+) -> anyhow::Result<(Node, Peers, DirectoryWatch)> {
     let folder = Folder::open(&options.dir)?;
     // The earlier release a278bbd8 locks the directory itself, and not a file in it. Take that lock
     // while opening, in case such a process still runs.
@@ -190,10 +191,12 @@ fn open(
         );
     }
 
+    // A mesh has no readiness, so the watch only logs.
+    let watch = DirectoryWatch::start(&folder)?;
     let mut node = Node::open(folder, options.id, address, start)?;
     node.barrier.timeout = Duration::from_millis(options.peer_wait.into()).into();
     let peers = Peers::open(&mut node, address, security)?;
-    Ok((node, peers))
+    Ok((node, peers, watch))
 }
 
 /// Runs a node on a `LocalSet`, until SIGTERM or SIGINT. A kill at any moment loses nothing that it
@@ -239,7 +242,8 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let start = contact.map_or(Start::Bootstrap, |_| Start::Join);
 
     let opened = open(&options, &announced, start, security);
-    let (node, peers) = opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
+    let (node, peers, _watch) =
+        opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
     if contact.is_none() && node.is_blank() && !options.bootstrap {
         let remedy = match options.join {
             Some(_) => "--join is its own address, so to join a mesh give that of another node",

@@ -14,10 +14,11 @@ use std::fs;
 use std::io::{self, ErrorKind, Read as _, Seek as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use node_io::health::DirectoryWatch;
 use node_io::{Complaints, Directory as _, Folder};
 use rustix::io::Errno;
 use tokio::sync::Semaphore;
@@ -51,6 +52,7 @@ pub(crate) struct Disk {
     /// Limits the blocking threads for all other calls.
     readers: Arc<Semaphore>,
     state: Mutex<State>,
+    directory: OnceLock<DirectoryWatch>,
     /// Rate-limits the warnings.
     complaints: Complaints,
 }
@@ -96,12 +98,20 @@ impl Disk {
             writers: Arc::new(Semaphore::new(THREADS)),
             readers: Arc::new(Semaphore::new(THREADS)),
             state: Mutex::default(),
+            directory: OnceLock::new(),
             complaints: Complaints::default(),
         };
         (0..FOLDERS).try_for_each(|number| fs::create_dir_all(disk.folder(number)))?;
         Folder::unlocked(&disk.root).sync_names()?;
         Folder::unlocked(directory).sync_names()?;
         Ok(Arc::new(disk))
+    }
+
+    /// From now on, takes no chunks while the locked data directory is gone.
+    pub(crate) fn watch(&self, directory: &Folder) -> io::Result<()> {
+        let watch = DirectoryWatch::start(directory)?;
+        self.directory.get_or_init(|| watch);
+        Ok(())
     }
 
     /// The path of a folder. `number` wraps around at `FOLDERS`.
@@ -147,6 +157,8 @@ impl Disk {
         let room = state.space.map(|space| space.room());
         let why = if state.has_failed_sync {
             "a sync has failed, so it takes no chunks; check the disk, and restart the server"
+        } else if self.directory.get().is_some_and(DirectoryWatch::is_deleted) {
+            "the data directory is gone, so it takes no chunks; move it back, or replace the server"
         } else if room.is_some_and(|room| room.bytes == 0) {
             "the disk is full to 95 %, so it takes no chunks; make room, or add a server"
         } else if room.is_some_and(|room| room.files == 0) {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode, Uri};
+use raft_driver::server::Stop;
 use s3s::Body;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,10 @@ use crate::chunk::{ServerId, SessionId};
 use crate::lock;
 use crate::metadata::{COPIES_MIN, Server};
 use crate::plan::Census;
+
+/// A server is ready while its view is younger than this. A view ages during two reads, each of up
+/// to three round trips.
+const READY_VIEW_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The statistics that the other tasks of a server update.
 #[derive(Default)]
@@ -124,10 +129,16 @@ async fn ask_ok_to_stop(node: &Node, query: Option<&str>) -> Result<(), String> 
 
 /// The reason why this server is not ready for clients, if there is one.
 fn why_not_ready(node: &Node) -> Option<String> {
-    if let Some(waiting) = node.io.raft().and_then(|raft| raft.status().waiting) {
-        return Some(waiting.to_string());
+    if let Some(status) = node.io.raft().map(|raft| raft.status()) {
+        // A server that has left the Raft group goes on without the metadata.
+        if let Some(stop) = status.stop.filter(|stop| !matches!(stop, Stop::Removed)) {
+            return Some(stop.to_string());
+        }
+        if let Some(waiting) = status.waiting {
+            return Some(waiting.to_string());
+        }
     }
-    let Some(view) = node.recent_view() else {
+    let Some(view) = node.view_within(READY_VIEW_AGE_MAX) else {
         return Some("it cannot read the names".into());
     };
     if view.is_leaving(node.agent.id) {

@@ -25,6 +25,9 @@ use resp::reply::Reply;
 /// that a hung node does not hold up the caller.
 const QUERY_TIME_MAX: Duration = Duration::from_secs(3);
 
+/// The error with which a node refuses a connection for lack of room.
+pub(crate) const TOO_MANY_CLIENTS: &str = "max number of clients reached";
+
 /// The retry rules of a query. They set no retry budget (`calls_per_retry` is 0), because each
 /// query has a client of its own, and so no later queries to save retries for.
 const QUERY_RULES: Rules = Rules {
@@ -104,11 +107,15 @@ impl Access {
 
         // Nodes may differ in whether trailing blanks of the password file count, so try each
         // spelling.
-        let is_ok = |reply: &Reply<'_>| matches!(reply, Reply::Simple(_));
+        let judge = |reply: &Reply<'_>| (matches!(reply, Reply::Simple(_)), reply.to_string());
         for spelling in password.spellings() {
             let words: [&[u8]; 2] = [b"AUTH", spelling.as_bytes()];
-            if connection.call(&words, is_ok).await? {
+            let (is_ok, text) = connection.call(&words, judge).await?;
+            if is_ok {
                 return Ok(connection);
+            }
+            if text.ends_with(TOO_MANY_CLIENTS) {
+                bail!("{member}: {TOO_MANY_CLIENTS}; try again later");
             }
         }
         bail!("{member} does not accept the password")

@@ -8,11 +8,13 @@
 //! `Instant` is a time on the protocol's own clock, and `Clock` is the standard library's
 //! `Instant`.
 
+use std::cell::OnceCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant as Clock};
 
 use anyhow::Context;
 use clocks::Instant;
+use node_io::health::DirectoryWatch;
 use node_io::journal::Position;
 use quorum::NodeId;
 use raft_core::{LogIndex, Snapshot};
@@ -95,6 +97,8 @@ pub struct Common {
     pub(crate) gate: Gate,
     /// The failure detector.
     pub(crate) health: Monitor,
+    /// Set by a server once it runs on a real directory.
+    pub(crate) directory: OnceCell<DirectoryWatch>,
     /// The phase of the group's bootstrap.
     pub(super) founding: Founding,
     /// The terms of the committed entries, which are compared with the peers'.
@@ -154,6 +158,7 @@ impl Common {
             clients: 0,
             gate: Gate::default(),
             health: Monitor::default(),
+            directory: OnceCell::new(),
             founding,
             decided,
             metrics,
@@ -254,7 +259,11 @@ impl Common {
 
     /// Whether this node can serve clients if it leads. If not, it should let another member lead.
     pub(super) fn can_serve(&self) -> bool {
-        !self.is_loading && self.trouble.refusal(&self.storage).is_none()
+        !self.is_loading && self.trouble.refusal(&self.storage).is_none() && !self.is_deleted()
+    }
+
+    fn is_deleted(&self) -> bool {
+        self.directory.get().is_some_and(DirectoryWatch::is_deleted)
     }
 
     /// Whether the map may lack data that the group had before this node joined.
@@ -281,9 +290,12 @@ impl Common {
         deadlines.into_iter().flatten().min()
     }
 
-    /// Returns the reason if writes do not reach the disk: the last one failed, or the one in
-    /// flight hangs.
+    /// Returns the reason if writes do not reach the disk: the last one failed, the one in flight
+    /// hangs, or the directory is gone.
     pub(super) fn storage_trouble(&self) -> Option<String> {
+        if self.is_deleted() {
+            return Some("the data directory was deleted or moved; see the log".into());
+        }
         self.trouble.text().map(str::to_owned).or_else(|| {
             let busy_for = Duration::from(self.watch.now().saturating_since(self.storing?));
             (busy_for > STORING_TIME_MAX)

@@ -7,18 +7,22 @@
 //! Verdicts are not stored, and safety does not depend on them.
 //!
 //! Time is counted in *ticks* of a tenth of a second, not read from a clock, so a process that was
-//! suspended hears its peers before it judges them. `run::routing` calls `tick`.
+//! suspended hears its peers before it judges them. `run::routing` calls `tick`. If the ticks end,
+//! the verdicts expire by the clock.
 //!
-//! A report has this layout. Earlier builds omit the last two fields: the phase of the group's
-//! bootstrap (`founding`), and the voters that keep up with the log (`soundness`).
+//! A report has this layout. Earlier builds omit some of the last three fields: the phase of the
+//! group's bootstrap (`founding`), the voters that keep up with the log (`soundness`), and whether
+//! the sender has hardly any room for more clients.
 //!
 //! ```text
 //! ff ff ff ff | own health u8 | from a leader: its members' health, and that of each other shard
-//!             | the phase of its founding u8 | the sound voters
+//!             | the phase of its founding u8 | the sound voters | is full u8
 //! ```
 
 use core::cell::RefCell;
+use core::time::Duration;
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use quorum::NodeId;
 
@@ -37,6 +41,8 @@ const PREFIX: [u8; 4] = [0xff; 4];
 const REPORT_TICKS: u32 = 5;
 /// After this many ticks without a report, a member has failed, and a leader's verdicts expire.
 const SILENT_TICKS_MAX: u32 = 30;
+/// Verdicts that no tick has renewed for this long are no longer believed.
+const AGE_MAX: Duration = Duration::from_secs(3);
 
 /// The id and the health of each node of a group.
 pub(crate) type Members = Vec<(u64, Health)>;
@@ -69,6 +75,15 @@ struct Inner {
     furthest_phase: u8,
     /// Tracks which voters keep up with the log.
     soundness: Soundness,
+    /// When the latest tick began.
+    renewed: Option<Instant>,
+    /// For how many ticks this node has had no connection to its leader.
+    unlinked_ticks: u32,
+    /// For how many ticks its leader has not been sound.
+    unsound_leader_ticks: u32,
+    /// With this many clients, this node reports that it is full.
+    full_at: Option<usize>,
+    is_leader_full: bool,
 }
 
 /// The data that a node had when its process started.
@@ -100,6 +115,17 @@ impl Monitor {
         };
     }
 
+    /// Records how many clients this node takes.
+    pub(crate) fn limit_clients(&self, clients_max: usize) {
+        // Clients come and go between two reports.
+        self.0.borrow_mut().full_at = Some(clients_max - clients_max / 10);
+    }
+
+    /// Whether the leader may refuse connections for lack of room, by its latest report.
+    pub(crate) fn is_leader_full(&self) -> bool {
+        self.0.borrow().is_leader_full
+    }
+
     pub(super) fn start(&self) -> Start {
         self.0.borrow().start
     }
@@ -115,7 +141,25 @@ impl Monitor {
 
     /// Whether the group can commit, and how many failures it can take.
     pub(crate) fn group(&self) -> node_io::health::Health {
-        self.0.borrow().soundness.health.clone()
+        let inner = self.0.borrow();
+        let is_current = !inner.is_expired();
+        let voters = inner.soundness.health.voters().iter();
+        node_io::health::Health::new(voters.map(|&(id, is_sound)| (id, is_sound && is_current)))
+    }
+
+    /// The reason why a node without an [`obstacle`] would still fail its clients, if there is one.
+    /// A node that `forwards` requests serves only while its leader does.
+    pub(crate) fn doubt(&self, forwards: bool) -> Option<&'static str> {
+        let inner = self.0.borrow();
+        if inner.is_expired() {
+            Some("this node has not checked its health for some seconds; see its log")
+        } else if inner.unlinked_ticks > SILENT_TICKS_MAX {
+            Some("this node cannot connect to its leader; see its log")
+        } else if forwards && inner.unsound_leader_ticks > SILENT_TICKS_MAX {
+            Some("the leader cannot take writes; see `kv status`")
+        } else {
+            None
+        }
     }
 
     /// At the leader: returns the reason why this voter must not lose its vote now, or `None` if it
@@ -181,6 +225,7 @@ pub(crate) fn receive_report(engine: &dyn Replica, from: NodeId, frame: &[u8]) -
         inner.shards = shards.into_iter().collect();
         inner.verdict_ticks_left = SILENT_TICKS_MAX;
         inner.soundness.from_leader = Vec::take(&mut rest).ok();
+        inner.is_leader_full = matches!(u8::take(&mut rest), Ok(1));
         // This node knows its own health better than the leader does.
         let own_id = common.settings.id;
         let own_health = find(&inner.members, own_id);
@@ -230,6 +275,15 @@ pub(crate) fn tick(engine: &dyn Replica) {
     inner
         .soundness
         .tick(&facts, is_ready, inner.verdict_ticks_left > 0);
+    inner.renewed = Some(Instant::now());
+
+    // Count for how long the leader has been of no use to this node.
+    let leader = engine.other_leader();
+    let count = |ticks: u32, goes_on| if goes_on { ticks.saturating_add(1) } else { 0 };
+    let is_unlinked = leader.is_some_and(|leader| !common.links.is_connected(leader));
+    let is_unsound = leader.is_some() && inner.soundness.sound_voters().is_empty();
+    inner.unlinked_ticks = count(inner.unlinked_ticks, is_unlinked);
+    inner.unsound_leader_ticks = count(inner.unsound_leader_ticks, is_unsound);
 
     // Age the reports of the current members.
     let mut others = engine.members();
@@ -265,6 +319,7 @@ pub(crate) fn tick(engine: &dyn Replica) {
     report.put(&mut frame);
     common.founding.number().put(&mut frame);
     inner.soundness.sound_voters().put(&mut frame);
+    u8::from(inner.full_at.is_some_and(|count| common.clients >= count)).put(&mut frame);
 
     // A report is due periodically, when it has changed, and after a new connection.
     let links = || common.links.iter().map(|(_, link)| link);
@@ -281,6 +336,10 @@ pub(crate) fn tick(engine: &dyn Replica) {
 }
 
 impl Inner {
+    fn is_expired(&self) -> bool {
+        self.renewed.is_some_and(|at| at.elapsed() >= AGE_MAX)
+    }
+
     /// Replaces the verdict on one member.
     fn set(&mut self, node: u64, health: Health) {
         self.members.retain(|(id, _)| *id != node);
@@ -299,4 +358,14 @@ fn a_report_keeps_its_bytes() {
     report.put(&mut frame);
     assert_eq!(frame, fixture);
     assert_eq!(Report::take(&mut &fixture[4..]).unwrap(), report);
+}
+
+#[test]
+fn verdicts_that_no_tick_renews_expire() {
+    let monitor = Monitor::default();
+    monitor.0.borrow_mut().soundness.health =
+        node_io::health::Health::new([(NodeId::new(1), true)]);
+    assert!(monitor.group().can_commit() && monitor.doubt(false).is_none());
+    monitor.0.borrow_mut().renewed = Instant::now().checked_sub(AGE_MAX);
+    assert!(!monitor.group().can_commit() && monitor.doubt(false).is_some());
 }

@@ -15,6 +15,7 @@
 
 mod link;
 mod queue;
+mod reach;
 
 use core::pin::Pin;
 use core::task::{Context, Poll};
@@ -33,6 +34,7 @@ use crate::run::routing::{Routing, live_leader};
 use link::{Dial, Link};
 use queue::Queue;
 pub(super) use queue::{FAREWELL, Kind, Request, Watch};
+pub(super) use reach::Reach;
 
 /// How long requests wait for a leader that takes them.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(10);
@@ -220,11 +222,13 @@ impl Forwarder {
         {
             *next = now + SEARCH_INTERVAL.max((now - *since) / 8);
             self.upstream = Upstream::Dialing(leader, dial);
+            node.reach.note_dial(leader, now);
         }
 
         if let Upstream::Dialing(_, dial) = &mut self.upstream
             && let Poll::Ready(dialed) = dial.as_mut().poll(context)
         {
+            node.reach.note_outcome(dialed.as_ref().err());
             self.upstream = dialed.map(Upstream::Open).unwrap_or_else(|error| {
                 self.routing.complaints.report(now, &format!("{error:#}"));
                 Upstream::None

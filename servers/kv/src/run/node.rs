@@ -49,6 +49,7 @@ use crate::replicate::info::Usage;
 use crate::replicate::long;
 use crate::replicate::quota::Quota;
 use crate::replicate::replica::Replica;
+use crate::run::forward::Reach;
 use crate::run::shard::{Sharding, status};
 use effort::Effort;
 use network::Network;
@@ -70,6 +71,8 @@ pub struct Node {
     pub(crate) network: Network,
     /// Where other nodes are dialled while lookups fail.
     pub(crate) routes: Rc<Routes>,
+    /// Whether forwarded requests get to the leader.
+    pub(super) reach: Reach,
     /// The engine has had input since its last turn, or has work left.
     is_due: Cell<bool>,
     /// Wakes the event loop.
@@ -123,6 +126,7 @@ impl Node {
             password,
             network,
             routes: Rc::default(),
+            reach: Reach::default(),
             is_due: Cell::new(true),
             loop_waker: RefCell::new(Waker::noop().clone()),
             stalled: RefCell::default(),
@@ -200,7 +204,7 @@ impl Node {
         if *self.is_ending.borrow() {
             Some("this node is ending".into())
         } else {
-            self.look(health::obstacle)
+            self.look(|engine| health::obstacle(engine).or_else(|| self.reach.obstacle(engine)))
         }
     }
 

@@ -14,6 +14,7 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use anyhow::{Context, bail};
+use node_io::health::DirectoryWatch;
 use node_io::peer::Stop;
 use node_io::peer::tokio::Listener;
 use node_io::tls::Tls;
@@ -37,6 +38,7 @@ use crate::io::storage::Done;
 use crate::io::transport::NON_MEMBERS_MAX;
 use crate::replicate::engine::machine::MEMBERS_MAX;
 use crate::replicate::setup::{self, Joining};
+use crate::run::forward::Reach;
 use crate::run::node::network::Network;
 use crate::run::node::{Node, incoming};
 use crate::run::routing::Routing;
@@ -149,7 +151,10 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     }
 
     // Start the engine and the tasks for peers.
+    let directory = DirectoryWatch::start(&restored.folder())?;
     let (mut engine, reports) = restored.start(options.window_len)?;
+    engine.common().directory.get_or_init(|| directory);
+    engine.common().health.limit_clients(ports.clients_max);
     for (peer, at) in &options.peers {
         engine.links().expect(NodeId::new(*peer), at.as_str());
     }
@@ -214,6 +219,9 @@ async fn run_engine(
     node.network.wait_for_earlier_group().await;
     node.check_stop();
     spawn_local(Rc::clone(&routing).follow(Rc::clone(&node)));
+    if let Some(access) = routing.forward.clone() {
+        spawn_local(Reach::watch(Rc::clone(&node), access));
+    }
 
     let shared = Rc::clone(&node);
     let accepting = clients.accept(move |stream, address, ticket| {
@@ -279,6 +287,7 @@ impl Options {
 /// The ports of a node.
 struct Ports {
     clients: Port,
+    clients_max: usize,
     peers: TcpListener,
     metrics: Option<Port>,
 }
@@ -308,6 +317,7 @@ impl Ports {
         }
         Ok(Self {
             clients,
+            clients_max,
             peers,
             metrics,
         })
