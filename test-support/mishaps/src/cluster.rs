@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use rustix::process::Signal;
 
 use crate::cell::{Cell, Poll};
-use crate::columns::{Bootstrap, Contents, Program, Write};
+use crate::columns::{Bootstrap, Contents, LARGE_BYTES_MIN, Program, Write};
 use crate::files;
 use crate::health::Claims;
 use crate::node::{Contact, Entry, Node};
@@ -266,9 +266,12 @@ impl<'a> Cluster<'a> {
             Ok(()) => drop(self.history().acknowledged.insert(number, padding)),
             Err(_) => drop(self.history().uncertain.insert((number, padding))),
         }
-        let scrape = result.is_err().then(|| self.scrape(node).ok()).flatten();
+        // A large write takes so long that two short elections would look like one long failure.
+        let error = result.as_ref().err().filter(|_| padding <= LARGE_BYTES_MIN);
+        let claim = error.and_then(|error| self.claim_despite(node, error));
+        let process = format!("{} (process {})", node.name(), node.pid().unwrap_or(0));
         let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Err(claim) = claims.note(node.name(), began, scrape.as_deref()) {
+        if let Err(claim) = claims.note(&process, began, claim) {
             self.cell
                 .false_health
                 .get_or_init(|| format!("{claim}: {result:?}"));
@@ -385,7 +388,9 @@ impl<'a> Cluster<'a> {
         if self.nodes.len() == 3 && self.program.metrics(&self.nodes[0]).is_some() {
             self.await_tolerance(1)?;
         }
-        Ok(())
+        self.nodes
+            .iter()
+            .try_for_each(|node| self.await_ready(node))
     }
 
     /// The same as [`Self::verify`] for all nodes but one.

@@ -20,17 +20,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use mishaps::tls;
 
 use crate::cell::Cell;
+use crate::health::sample;
 use crate::node::{Contact, Node};
 
 /// How long one request may take before the harness tries another.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A slow link may take long to carry a request above this size.
-const LARGE_BYTES_MIN: usize = 64_000;
+pub(crate) const LARGE_BYTES_MIN: usize = 64_000;
 
 fn request_timeout(bytes: usize) -> Duration {
     REQUEST_TIMEOUT * if bytes > LARGE_BYTES_MIN { 10 } else { 1 }
@@ -220,6 +221,13 @@ pub(crate) trait Program: Sync {
     /// The node's metrics, if the program decides by majority and reports its health.
     fn metrics(&self, _: &Node) -> Option<Result<String>> {
         None
+    }
+
+    /// Succeeds if the node tells a load balancer that it is ready. `scrape` has its metrics.
+    fn check_ready(&self, _: &Node, scrape: &str) -> Result<()> {
+        let ready = sample(scrape, "raft_ready").or_else(|| sample(scrape, "raft_host_ready"));
+        ensure!(ready == Some(1), "its metric of readiness is {ready:?}");
+        Ok(())
     }
 
     /// The answer of the node's route `/ok-to-stop`, if the program has that.

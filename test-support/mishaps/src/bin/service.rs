@@ -73,7 +73,7 @@ impl State for Map {
 
 fn main() -> ExitCode {
     let log = tracing_subscriber::fmt().with_writer(io::stderr);
-    log.with_ansi(false).init();
+    log.with_ansi(false).log_internal_errors(false).init();
     let Err(error) = run(&Options::parse()) else {
         return ExitCode::SUCCESS;
     };

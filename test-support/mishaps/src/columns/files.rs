@@ -230,6 +230,10 @@ impl Program for Store {
         Some(monitor(node, "/metrics"))
     }
 
+    fn check_ready(&self, node: &Node, _: &str) -> Result<()> {
+        monitor(node, "/readyz").map(drop)
+    }
+
     fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
         let status = self.status(node)?;
         let health = status["servers"][peer.to_string()]["health"].as_str();

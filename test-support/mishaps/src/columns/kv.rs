@@ -165,6 +165,10 @@ impl Program for Kv {
         Some(monitor(node, "/metrics"))
     }
 
+    fn check_ready(&self, node: &Node, _: &str) -> Result<()> {
+        monitor(node, "/readyz").map(drop)
+    }
+
     fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
         let status = redis::call(node.contact.client, &["RAFT.STATUS"])?;
         let mut members = status.lines();

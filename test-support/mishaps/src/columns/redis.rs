@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::{Contents, REQUEST_TIMEOUT, Write, request_timeout};
+use crate::health::Redirected;
 
 const KEYS_PER_READ: usize = 50;
 /// The hash tag of all keys, because a shard reads several keys only if they are in one slot.
@@ -60,7 +61,7 @@ pub(super) fn call(address: SocketAddr, request: &[&str]) -> Result<String> {
         };
         let leader: SocketAddr = leader.parse()?;
         ensure!(leader.ip() == address.ip(), "{text} leads elsewhere");
-        call_all(leader, &requests)
+        call_all(leader, &requests).map_err(|error| Redirected(error).into())
     });
     Ok(replies?.concat())
 }

@@ -95,6 +95,7 @@ fn fill(cluster: &Cluster<'_>) -> Result<()> {
 
 fn make_room(cluster: &Cluster<'_>, watch: &Watch<'_>, before: Outcome) -> Result<Outcome> {
     cluster.verify_without(cluster.nodes.len() - 1)?;
+    cluster.await_honesty(watch.node)?;
     watch.node.shim()?.set(Field::CapacityBlocks, 0)?;
     watch.node.shim()?.set(Field::HasNoInodes, 0)?;
     // A node that still ran may have stopped during those writes.
@@ -123,6 +124,7 @@ pub(super) fn disk_hangs(cell: &Cell) -> Result<Outcome> {
     })?;
     cluster.write_many(&cluster.nodes[1], 20)?;
     cluster.verify_without(0).context("while the disk hangs")?;
+    cluster.await_honesty(node)?;
     shim.set(Field::IsHung, 0)?;
     cluster.verify_whole()?;
     Ok(Outcome::Works)
@@ -189,6 +191,9 @@ pub(super) fn majority_hangs(cell: &Cell) -> Result<Outcome> {
         }),
     )?;
 
+    for node in &cluster.nodes {
+        cluster.await_honesty(node)?;
+    }
     for node in others {
         node.shim()?.set(Field::IsHung, 0)?;
     }
