@@ -415,6 +415,12 @@ where
         };
         let to = self.configuration.members.get(frame.to.index())?;
         let len = frame.bytes.len();
+        // Within an epoch a learner neither leads nor counts in a quorum, so a server's learners
+        // need no heartbeats or queries of each other.
+        #[cfg(feature = "std")]
+        if to.standing == raft_core::Standing::Learner && !self.is_voter() {
+            return self.send_multi_frame(is_ready, buffer);
+        }
         // The body is already in the buffer, so only the header is written.
         wire::encode(header, Body::Multi(&[]), buffer)?;
         Some((to.identity.node, HEADER_BYTES + len))
