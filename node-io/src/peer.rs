@@ -27,7 +27,7 @@
 //! | has no certificate for its id, where TLS is on | refused |
 //! | has the id of a process that still answers | refused, and it stops: [`Stop::Duplicate`] |
 //! | remembers a start of this node that this node does not | this node stops: [`Stop::RolledBack`] |
-//! | belongs to another cluster, and has met this node's id at this address | this node stops, unless it has met its own cluster there: [`Stop::Displaced`] |
+//! | belongs to another cluster, and has met this node's id at this address | this node stops, unless it has met its own cluster there, or the other cluster is a copy: [`Stop::Displaced`] |
 //! | belongs to a cluster that has replaced this node's | this node stops, and stays stopped: [`Stop::Replaced`] |
 //! | has no cluster yet, and restores another [backup](Settings::backup) | refused |
 //!
@@ -47,20 +47,24 @@
 //!
 //! # Restored and recovered clusters
 //!
-//! Such a cluster has a [`Lineage`]: the cluster that it replaces, and the addresses of that
-//! cluster's members. The nodes of the old cluster should stop when they meet this *successor*. But
-//! a copy for staging has a lineage too, and must stop nothing. So a node stops only if it has
-//! dialled one of those addresses, and a successor has answered there. Only after
-//! [`Lineage::replace_explicitly`] does the successor's own dial count.
+//! Such a cluster has a [`Lineage`], which names the cluster that its data comes from. It is either
+//! that cluster's *successor* or a *copy* of it. [`Lineage::decide`] settles that once, at the first
+//! node, and the other members learn it from their handshakes.
 //!
-//! Nodes at those addresses also probe the other ones each second, to find a second successor. Of
-//! two successors, the first of these rules that tells them apart decides which one goes on:
+//! - A copy stops no node of a running cluster, wherever it runs later.
+//! - A successor is not created while a voter of its predecessor or another successor answers. Once
+//!   it exists, it stops each node of the predecessor that it meets, and probes their addresses each
+//!   second. So a successor that was created during a partition stops the old majority later.
 //!
-//! 1. The one that replaces explicitly, or the later one if both do.
-//! 2. The one that a second node has joined.
-//! 3. If both have grown: the later one if it runs at the address of a member of the earlier one,
-//!    which it is meant to correct. Otherwise the earlier one, because the later may be a drill.
-//! 4. If both are alone: the one with the better log, and then the earlier one.
+//! Two successors of one cluster can be created while they cannot reach each other. When they meet:
+//!
+//! 1. If both are alone, the one with the better log goes on, and then the earlier one.
+//! 2. If a second node has joined only one of them, that one goes on.
+//! 3. If both have grown, a node of the earlier one stops if it finds the later one at a member's
+//!    address. Otherwise both go on and report a [`Conflict`], because either may be in use.
+//!
+//! Release 5 stores no decision. Its nodes count as a successor's if they answer a dial at an
+//! address of the predecessor, or have been told to [replace](Lineage::replace_explicitly) it.
 //!
 //! A single peer's claim can stop a node, so this does not suit Byzantine protocols.
 
@@ -70,6 +74,7 @@ mod dialer;
 mod greeting;
 mod handler;
 mod history;
+mod inquiry;
 mod legacy;
 mod lineage;
 mod peers;
@@ -80,6 +85,7 @@ mod settings;
 #[cfg(all(any(feature = "tcp", feature = "tokio"), not(target_family = "wasm")))]
 mod socket;
 mod speakers;
+mod succession;
 #[cfg(feature = "tcp")]
 #[cfg_attr(target_family = "wasm", path = "peer/tcp/wasm.rs")]
 pub mod tcp;
@@ -94,10 +100,12 @@ pub use dialer::Dialer;
 pub use greeting::{Greeting, Sighting};
 pub use handler::{Contact, Handler};
 pub use history::History;
+pub use inquiry::{Answer, Inquiry, TcpInquiry};
 pub use legacy::{Legacy, Parsed};
-pub use lineage::{Lineage, Predecessor, resume};
+pub use lineage::{Claim, Lineage, Predecessor, resume};
 pub use peers::Peers;
 pub use settings::{Security, Settings};
+pub use succession::{Conflict, Intent, Objection, Succession};
 pub use wire::{frames, push_frame};
 
 /// Locks a mutex. A panic elsewhere leaves this module's state whole, so poison is ignored.

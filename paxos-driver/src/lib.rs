@@ -117,10 +117,10 @@ pub mod server {
     use std::path::Path;
 
     pub use raft_driver::server::{
-        Alarm, Call, Commands, Context, Counters, Digest, Error, Event, Events, Frozen, Handle,
-        Health, InMemory, Inbox, MemberStatus, Position, Refusal, Settings, SmallGroups,
-        SnapshotReader, StateMachine, Status, Stop, Streamed, Survivor, Transport, Verification,
-        Waiting, resume,
+        Alarm, Call, ClusterId, Commands, Conflict, Context, Counters, Digest, Error, Event,
+        Events, Frozen, Handle, Health, InMemory, Inbox, Intent, MemberStatus, Objection, PeerStop,
+        Position, Reason, Refusal, Settings, SmallGroups, SnapshotReader, StateMachine, Status,
+        Stop, Streamed, Succession, Survivor, Transport, Verification, Waiting, resume,
     };
 
     /// Describes a node, and starts it. It has the methods of [`raft_driver::server::Builder`].

@@ -9,7 +9,7 @@
 //! identity is rebuilt from them.
 
 use std::format;
-use std::io::{Error, Result};
+use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
 use std::string::ToString as _;
 
@@ -19,7 +19,8 @@ use quorum::NodeId;
 use raft_core::GroupId;
 
 use crate::files::JOURNAL;
-use crate::server::error::{invalid_data, prefixed};
+use crate::server::Reason;
+use crate::server::error::prefixed;
 
 /// The program name of a `Member`, in its identity and in its handshakes.
 pub(crate) const PROGRAM: &str = "raft-driver";
@@ -48,7 +49,7 @@ pub(crate) struct Data {
 pub(crate) fn lost_entries() -> Error {
     let why = "this node has lost entries that it had acknowledged, so its directory is an older \
                copy, or the end of its journal was damaged";
-    invalid_data(format!("{why}; {REJOIN}"))
+    Reason::Damaged(why.into()).into_error(ErrorKind::InvalidData)
 }
 
 impl Data {
@@ -131,7 +132,7 @@ impl Data {
         if let Some(marker) = marker {
             self.mark(marker);
         }
-        self.within(Error::other(format!("{stop}{advice}")))
+        self.within(Reason::Peer(stop).with_text(ErrorKind::Other, format!("{stop}{advice}")))
     }
 
     /// Whether the marker [`DISPLACED`] exists.

@@ -20,6 +20,7 @@ mod inbound;
 mod legacy;
 mod reception;
 mod roster;
+mod succession;
 #[cfg(test)]
 mod tests;
 
@@ -33,7 +34,7 @@ use std::time;
 use std::vec::Vec;
 
 use clocks::{Duration, Instant};
-use node_io::peer::{History, Lineage, Peers, Security, Stop};
+use node_io::peer::{History, Peers, Security, Stop};
 use node_io::{ClusterId, Folder};
 use quorum::NodeId;
 use raft_core::{GroupId, LogIndex};
@@ -48,6 +49,7 @@ pub(crate) use custom::{FRAME_BYTES_MIN, TAG_BYTES};
 pub use custom::{Inbox, Transport};
 pub(crate) use inbound::Inbound;
 use roster::Roster;
+pub(crate) use succession::{Choice, backup_id};
 
 /// The timeout of connections that [`tcp`](crate::tcp) and [`udp`](crate::udp) use.
 pub(crate) const TIMEOUT: time::Duration = time::Duration::from_secs(1);
@@ -103,34 +105,9 @@ pub(crate) struct Setup {
     pub(crate) frame_bytes_max: usize,
     /// A connection that is silent for this long is replaced.
     pub(crate) timeout: time::Duration,
-    pub(crate) succession: Succession,
-}
-
-/// The facts about a restore or a recovery that handshakes need, besides the stored *lineage*,
-/// which lists the clusters that this one has replaced.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Succession {
-    /// The identifier of the backup from which the node is to restore a cluster.
-    pub(crate) backup: Option<u64>,
-    /// The cluster that the operator wants stopped, even if this one has other addresses.
-    pub(crate) replaces: Option<GroupId>,
-}
-
-impl Succession {
-    /// Whether the operator has named `predecessor` as the cluster to replace. Fails if the
-    /// operator has named a different one.
-    pub(crate) fn replaces_explicitly(self, predecessor: Option<ClusterId>) -> Result<bool> {
-        let Some(named) = self.replaces.map(|group| ClusterId::new(group.value())) else {
-            return Ok(false);
-        };
-        let why = match predecessor {
-            Some(found) if found == named => return Ok(true),
-            Some(found) => format!("the data is that of cluster {found}, and not of {named}"),
-            None => format!("the backup does not name cluster {named}, because it is too old"),
-        };
-        let why = format!("{why}; correct `replacing`, or leave it out");
-        Err(invalid_input(why))
-    }
+    pub(crate) succession: Choice,
+    /// The inbox of a custom transport that was started early, to ask the old members.
+    pub(crate) inbox: Option<Inbox>,
 }
 
 impl Setup {
@@ -361,12 +338,9 @@ impl Network {
         }
     }
 
-    /// For a host of many groups: records which clusters its own has replaced, unless that is
-    /// known.
-    pub(crate) fn set_lineage(&self, lineage: Lineage) {
-        if let Some(peers) = &self.carrier.peers {
-            peers.set_lineage(lineage);
-        }
+    /// The state of the handshakes, for the node's handles.
+    pub(crate) fn peers(&self) -> Option<Peers> {
+        self.carrier.peers.as_ref().map(Peers::detached)
     }
 
     /// Requests and stores the addresses of the current members, and passes the list of members to
@@ -400,6 +374,7 @@ impl Network {
 
         if let Some(peers) = &self.carrier.peers {
             peers.set_members(members);
+            peers.set_learner(raft.is_some_and(|raft| !raft.is_voter()));
         }
     }
 }

@@ -60,6 +60,7 @@ mod models;
 pub(crate) mod offline;
 mod open_calls;
 mod position;
+mod reason;
 pub(crate) mod replica;
 mod roster;
 mod run;
@@ -83,10 +84,13 @@ pub use digest::{Digest, Verification};
 pub use error::{Error, Refusal, Stop};
 pub use event::{Event, Events};
 pub use handle::Handle;
+pub use node_io::ClusterId;
 pub use node_io::health::{Health, SmallGroups};
+pub use node_io::peer::{Conflict, Intent, Objection, Stop as PeerStop, Succession};
 pub use offline::resume;
 pub use position::Position;
 pub use raft_core::Survivor;
+pub use reason::Reason;
 pub use settings::Settings;
 pub use state::{Context, Frozen, InMemory, SnapshotReader, StateMachine, Streamed};
 pub use status::{Counters, MemberStatus, Status, Waiting};
@@ -110,9 +114,8 @@ pub use status::{Counters, MemberStatus, Status, Waiting};
 /// The directory stores how its cluster began, and a restart takes only addresses from the list.
 /// [`recover`](builder::Builder::recover) is for a cluster that has lost its majority.
 ///
-/// A restored or recovered cluster at its predecessor's addresses *replaces* that cluster: an old
-/// member that comes back stops, and stays stopped until [`resume`]. At
-/// other addresses it is a copy, unless [`replacing`](builder::Builder::replacing) says otherwise.
+/// Say with [`intent`](builder::Builder::intent) whether a restored or recovered cluster is the old
+/// one's *successor* or a *copy*. An old member that meets a successor stops until [`resume`].
 ///
 /// Starting blocks until the snapshot is loaded, and does not wait for a leader.
 pub type Builder = builder::Builder<crate::Machine>;

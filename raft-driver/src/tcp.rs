@@ -134,6 +134,7 @@ fn setup(id: u64, announce: String, listed: Listed, options: &Options) -> Result
     let id = NodeId::new(id);
     Ok(Setup {
         succession: Default::default(),
+        inbox: None,
         id,
         protocol: Protocol::Tcp,
         listen: options.listen.clone().unwrap_or_else(|| announce.clone()),

@@ -27,6 +27,8 @@ pub(crate) const RELEASES: [&str; 5] = [
 const NODE_IO: usize = 2;
 /// The index of the first release with `Host`, and with tags in `files`.
 const HOSTS: usize = 3;
+/// The index of the first release whose members stop beside a successor.
+const LINEAGES: usize = 4;
 /// The index of the first release that CI builds and runs. The soak test takes all.
 const CI_SINCE: usize = 2;
 
@@ -59,8 +61,9 @@ const PROGRAMS: &[Program] = &[
     program("kv", NODE_IO..LATEST, &[
         "upgrade::raft::nodes_are_replaced", "upgrade::paxos::nodes_are_replaced",
         "upgrade::raft::an_older_copy", "upgrade::raft::a_wiped_founder",
-        "cluster::room::slots_move_to_and_from",
+        "cluster::room::slots_move_to_and_from", "upgrade::succession::any_",
     ]),
+    program("kv", LINEAGES..LATEST, &["upgrade::succession::a_"]),
     program("map", 1..NODE_IO, &["upgrade::tcp_"]),
     program("map", NODE_IO..LATEST, &["upgrade::node_io::tcp_"]),
     program("udp", 1..NODE_IO, &["upgrade::udp_"]),

@@ -35,6 +35,8 @@ async fn status<S: StateMachine>(node: State<Handle<S>>) -> Json<Value> {
     Json(json!({
         "id": status.id.value(),
         "cluster": status.cluster.map(|id| id.to_string()),
+        "succession": status.succession.map(|it| it.to_string()),
+        "conflict": status.succession.and_then(|it| it.conflict).map(|it| it.to_string()),
         "leader": status.leader.map(|id| id.value()),
         "term": status.term,
         "waiting": status.waiting.map(|why| why.to_string()),

@@ -1,16 +1,16 @@
 //! The life cycle and the admin routes of a service on a host of many groups.
 
-use std::fs;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
+use node_io::{Directory as _, Folder};
 use raft_driver::server::Error;
 use raft_driver::server::host::{Builder, Group, Host, Peer, Placement};
 use serde_json::{Value, json};
@@ -67,24 +67,14 @@ async fn start(
     terminated: impl Future<Output = ()>,
 ) -> Result<Option<Host>> {
     // A host keeps its command line, and a later start must not need the backup or the others.
-    let progress_file = options.dir.join("restore-progress");
-    let progress = fs::read_to_string(&progress_file).ok();
-    let backup = options.restore.clone();
-    let Some(backup) = backup.filter(|_| progress.as_deref() != Some("done")) else {
-        return options.start_host(builder).map(Some);
-    };
-    ensure!(
-        progress.is_some() || !options.dir.join("journal").exists(),
-        "{} has a host that has not begun with a backup; to restore, move it aside",
-        options.dir.display()
-    );
     let host = options.start_host(builder)?;
-    fs::write(&progress_file, "begun")?;
+    let (Some(backup), true) = (options.restore.clone(), host.awaits_restore()?) else {
+        return Ok(Some(host));
+    };
     tokio::select! {
         ended = restore(host.clone(), backup, options.members.len()) => ended?,
         () = terminated => return Ok(host.shutdown().await.map(|()| None)?),
     }
-    fs::write(&progress_file, "done")?;
     Ok(Some(host))
 }
 
@@ -128,7 +118,12 @@ fn admin_routes(host: Host, backups: Option<PathBuf>) -> Router {
 
 async fn status(host: State<Host>) -> Json<Value> {
     let status = host.status();
-    Json(json!({ "id": status.id, "cluster": status.cluster.map(|id| id.to_string()) }))
+    Json(json!({
+        "id": status.id,
+        "cluster": status.cluster.map(|id| id.to_string()),
+        "succession": status.succession.map(|it| it.to_string()),
+        "conflict": status.succession.and_then(|it| it.conflict).map(|it| it.to_string()),
+    }))
 }
 
 async fn ready(host: State<Host>) -> Reply<&'static str> {
@@ -205,7 +200,9 @@ async fn rebalance(host: State<Host>) -> Reply {
 /// Writes the groups that have a member here into a new directory, and answers with its path.
 async fn backup(host: Host, backups: Option<PathBuf>) -> Reply<String> {
     let path = backup_path(backups, &format!("host-{}", host.status().id))?;
-    let created = fs::create_dir(&path);
+    // The backup syncs its files, and this syncs the name of their directory.
+    let created = node_io::private::create_dir(&path)
+        .and_then(|()| Folder::unlocked(path.join("..")).sync_names());
     created.map_err(|error| Failure::new(StatusCode::INSUFFICIENT_STORAGE, error))?;
     host.backup(&path).await?;
     Ok(format!("{}\n", path.display()))

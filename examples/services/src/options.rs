@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use raft_driver::protocol::{Builder, Server};
 use raft_driver::raft_core::GroupId;
 use raft_driver::server::host::{self, Host};
-use raft_driver::server::{Handle, Settings, StateMachine};
+use raft_driver::server::{Handle, Intent, Settings, StateMachine};
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Protocol {
@@ -56,8 +56,11 @@ pub struct Options {
     /// Let a node run again that has stopped because its cluster was replaced, and exit.
     #[arg(long, group = "start")]
     pub(crate) resume: bool,
-    /// With --restore or --recover at new addresses: stop the members of the old cluster. Never use
-    /// it for a drill or for staging.
+    /// With --restore or --recover: a successor replaces the old cluster, and is refused while that
+    /// runs. A copy runs beside it [default: a successor at an old address, and otherwise a copy].
+    #[arg(long = "as", value_name = "successor|copy")]
+    intent: Option<Intent>,
+    /// With --restore or --recover: replace this cluster even while it runs, and so stop it.
     #[arg(long, value_name = "CLUSTER-ID", value_parser = cluster_id, conflicts_with_all = ["bootstrap", "join"])]
     replace: Option<GroupId>,
 
@@ -142,6 +145,9 @@ impl Options {
         if self.insecure {
             builder = builder.insecure();
         }
+        if let Some(intent) = self.intent {
+            builder = builder.intent(intent);
+        }
         if let Some(predecessor) = self.replace {
             builder = builder.replacing(predecessor);
         }
@@ -180,6 +186,9 @@ impl Options {
         if self.insecure {
             builder = builder.insecure();
         }
+        if let Some(intent) = self.intent {
+            builder = builder.intent(intent);
+        }
         if let Some(predecessor) = self.replace {
             builder = builder.replacing(predecessor);
         }
@@ -195,7 +204,7 @@ impl Options {
                 !self.members.is_empty(),
                 "a host needs --members with --restore"
             );
-            return Ok(builder.bootstrap(&self.members)?);
+            return Ok(builder.for_restore().bootstrap(&self.members)?);
         }
         if self.join.is_empty() {
             return Ok(builder.bootstrap(&self.bootstrap)?);

@@ -51,44 +51,64 @@ pub enum Stop {
     },
 }
 
-impl fmt::Display for Stop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const REJOIN: &str = "and let it join again with an empty directory";
+impl Stop {
+    /// What has happened, without the advice.
+    pub fn cause(&self) -> String {
         match self {
-            Self::RolledBack { peer } => write!(
-                f,
+            Self::RolledBack { peer } => format!(
                 "the data directory is an older copy: node {peer} has met this node at a later \
-                 time, so it has forgotten what it acknowledged, or has lost its file `peers`; remove this node from the \
-                 cluster, {REJOIN}"
+                 time, so it has forgotten what it acknowledged, or has lost its file `peers`"
             ),
-            Self::Duplicate { peer } => write!(
-                f,
-                "another process has the same id, and is connected to node {peer}; stop that \
-                 process first, or give this node a new id and an empty directory"
-            ),
-            Self::Displaced { peer, cluster } => write!(
-                f,
+            Self::Duplicate { peer } => {
+                format!("another process has the same id, and is connected to node {peer}")
+            }
+            Self::Displaced { peer, cluster } => format!(
                 "node {peer} of another cluster, {cluster}, knows this id at this address, so the \
-                 data directory was wiped or replaced; put the right directory back, or remove \
-                 this node from that cluster, {REJOIN}"
+                 data directory was wiped or replaced, or this node has moved to that cluster's \
+                 address"
             ),
-            Self::Replaced { peer, cluster } => write!(
-                f,
+            Self::Replaced { peer, cluster } => format!(
                 "this node's cluster was replaced: node {peer} belongs to cluster {cluster}, which \
-                 a restore or a recovery has created in its place; keep this directory, because it \
-                 may hold writes that cluster {cluster} lacks, and to get them out, recover a copy \
-                 of it at other addresses; to join cluster {cluster}, move the directory aside and \
-                 start with an empty directory; if the replacement was a mistake, stop cluster \
-                 {cluster} and resume this node"
+                 a restore or a recovery has created in its place"
             ),
-            Self::StillRunning { peer, cluster } => write!(
-                f,
+            Self::StillRunning { peer, cluster } => format!(
                 "node {peer} of the running cluster {cluster} knows this node's address, so no \
-                 backup is restored here; to go back to the backup, stop all members first; to \
-                 replace one member, let it join with an empty directory; for a copy, choose other \
-                 addresses"
+                 backup is restored here"
             ),
         }
+    }
+
+    /// What the operator should do, if the directory holds nothing but this node's data.
+    pub const fn advice(&self) -> &'static str {
+        match self {
+            Self::RolledBack { .. } => {
+                "remove this node from the cluster, and let it join again with an empty directory"
+            }
+            Self::Duplicate { .. } => {
+                "stop that process first, or give this node a new id and an empty directory"
+            }
+            Self::Displaced { .. } => {
+                "if it has moved, give it another address; otherwise put the right directory back, \
+                 or remove this node from that cluster, and let it join again with an empty \
+                 directory"
+            }
+            Self::Replaced { .. } => {
+                "keep this directory, because it may hold writes that the new cluster lacks, and \
+                 to get them out, recover a copy of it at other addresses; to join the new \
+                 cluster, move the directory aside and start with an empty directory; if the \
+                 replacement was a mistake, stop the new cluster and resume this node"
+            }
+            Self::StillRunning { .. } => {
+                "to go back to the backup, stop all members first; to replace one member, let it \
+                 join with an empty directory; for a copy, choose other addresses"
+            }
+        }
+    }
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}; {}", self.cause(), self.advice())
     }
 }
 
@@ -184,7 +204,7 @@ impl fmt::Display for Refusal {
             ),
             Self::Backup => f.write_str(
                 "the two nodes do not begin with the same backup; give every member the same \
-                 file, or let a new node join the running cluster without one",
+                 file and the same `--as`, or let a new node join the running cluster without one",
             ),
             Self::Address { wanted, found } => write!(
                 f,
@@ -235,6 +255,20 @@ pub enum Closed {
 }
 
 impl Closed {
+    /// The cluster of the other end, if either end has refused the other for being in another one.
+    pub fn other_cluster(&self) -> Option<ClusterId> {
+        match self {
+            Self::Refused(Refusal::Cluster { theirs, .. }) => Some(*theirs),
+            // A refusal travels as text, so this sentence is part of the released wire format.
+            Self::RefusedByPeer(why) => {
+                let clusters = why.strip_prefix("it belongs to another cluster, ")?;
+                let digits = clusters.split_once(", and not to ")?.1.get(..16)?;
+                u64::from_str_radix(digits, 16).ok().map(ClusterId::new)
+            }
+            _ => None,
+        }
+    }
+
     /// Whether a handshake has found a listener that did not say who it is, because it hangs or
     /// requires TLS. A check that a node has stopped should count that as running.
     pub const fn hides_peer(&self) -> bool {

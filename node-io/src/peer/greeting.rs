@@ -29,6 +29,8 @@ pub struct Greeting {
     pub application: Vec<u8>,
     /// Whether the sender accepts long frames in pieces, and acknowledges the bytes that arrive.
     pub(super) takes_pieces: bool,
+    /// The sender has no vote, so it does not prevent a recovery.
+    pub(super) is_learner: bool,
     /// Identifies the backup that the sender's cluster was restored from, or is about to be.
     pub(super) backup: Option<u64>,
     /// The origin of the sender's cluster, if it was restored or recovered.
@@ -64,6 +66,7 @@ impl Greeting {
             remembers: None,
             application: Vec::new(),
             takes_pieces: false,
+            is_learner: false,
             backup: None,
             lineage: None,
         }

@@ -152,6 +152,11 @@ impl History {
         self.settled.as_deref()
     }
 
+    /// The address that a peer announced when this node last met it.
+    pub fn address_of(&self, node: NodeId) -> Option<&str> {
+        self.sighting(node, None).map(|seen| seen.address.as_str())
+    }
+
     /// The latest sighting of a node in the given incarnation, or with `None` in any.
     pub(super) fn sighting(&self, node: NodeId, incarnation: Option<u64>) -> Option<&Sighting> {
         let of_node = self.sightings.iter().filter(|(other, _)| *other == node);

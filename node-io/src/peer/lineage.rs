@@ -1,28 +1,36 @@
 //! The *lineage* of a restored or recovered cluster: where its data comes from, and so which other
 //! clusters must stop when they meet it.
 //!
-//! The new cluster is the *successor* of the one that its data comes from, the *predecessor*. Two
-//! successors of the same cluster are *siblings*, and only one of them may go on. The `peer` module
-//! states the rules.
+//! The new cluster is a *copy* or the *successor* of the one that its data comes from, the
+//! *predecessor*. Two successors of the same cluster are *siblings*. The `peer` module states the
+//! rules, and `decision` chooses between copy and successor.
 //!
 //! The file `lineage` and the handshake have the same lines. Numbers are hexadecimal, and a line
 //! that is not known is skipped:
 //!
 //! ```text
 //! cluster ID | backup CHECKSUM | replaces ID... | address ADDRESS... | last TERM INDEX
-//! | created MICROSECONDS | explicit | grown
+//! | created MICROSECONDS | explicit | grown | as INTENT | inferred
+//! | proposed | place ADDRESS... | listed ADDRESS...
 //! ```
+//!
+//! Release 5 knows the lines up to `grown`. A copy writes `copies` and `original` in place of
+//! `replaces` and `address`, so that release reads it as a cluster that has replaced nothing.
 //!
 //! The file `replaced` keeps a node stopped. It has three ids: the node's cluster, the successor,
 //! and the node of the successor that this node has met.
+
+mod decision;
 
 use std::time::UNIX_EPOCH;
 
 use quorum::NodeId;
 
-use super::Stop;
 use super::greeting::is_plain;
+use super::{Intent, Stop, Succession};
 use crate::{ClusterId, Directory, Error, file};
+pub use decision::Claim;
+use decision::Proposal;
 
 const FILE: &str = "lineage";
 const REPLACED_FILE: &str = "replaced";
@@ -57,15 +65,25 @@ pub struct Lineage {
     last: (u64, u64),
     /// When the cluster was created, in microseconds since the Unix epoch.
     created: u64,
-    /// The operator has asked to replace the predecessor, wherever the new members run.
+    /// The operator has named the cluster to replace. A decided lineage has this only in a probe
+    /// for a node of release 5, which otherwise ignores a successor that has dialled it.
     pub(super) is_explicit: bool,
     /// A second node has joined the cluster.
     pub(super) has_grown: bool,
+    /// `None` in a lineage of release 5, and in a proposal without a stated intent.
+    pub(super) intent: Option<Intent>,
+    /// The intent was inferred from addresses.
+    pub(super) is_inferred: bool,
+    /// Present until the decision. A proposal takes no part in handshakes.
+    proposal: Option<Proposal>,
 }
 
 impl Lineage {
     /// The lineage of a cluster that is created now. `backup` identifies the file that it begins
     /// with, as in [`Settings::backup`](super::Settings::backup).
+    ///
+    /// It has no intent, so its nodes are judged by their addresses at each handshake. Prefer
+    /// [`propose`](Self::propose).
     pub fn new(cluster: ClusterId, backup: Option<u64>, predecessor: Option<Predecessor>) -> Self {
         let age = UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut lineage = Self::empty(cluster);
@@ -88,12 +106,30 @@ impl Lineage {
             created: 0,
             is_explicit: false,
             has_grown: false,
+            intent: None,
+            is_inferred: false,
+            proposal: None,
         }
     }
 
     /// The cluster that this one was restored or recovered from, if that is known.
     pub fn predecessor(&self) -> Option<ClusterId> {
         self.replaced.first().copied()
+    }
+
+    /// Whether the cluster is a successor or a copy, once that is decided.
+    pub fn succession(&self) -> Option<Succession> {
+        Some(Succession {
+            intent: self.intent.filter(|_| !self.is_proposal())?,
+            is_inferred: self.is_inferred,
+            predecessor: self.predecessor(),
+            conflict: None,
+        })
+    }
+
+    /// Whether the lineage is [proposed](Self::propose), and not decided yet.
+    pub const fn is_proposal(&self) -> bool {
+        self.proposal.is_some()
     }
 
     /// Makes the members dial the predecessor's addresses, and stop its members there. A cluster at
@@ -113,26 +149,47 @@ impl Lineage {
         file::load(directory, FILE)?.map(parse).transpose()
     }
 
-    /// Stores the lineage atomically and durably. In the directory of a surviving member, the new
-    /// cluster also replaces the clusters that its predecessor had replaced.
+    /// Stores the lineage atomically and durably. One from [`new`](Self::new) first
+    /// [inherits](Self::inherit).
     ///
     /// # Errors
     ///
     /// The disk is full or failed.
     pub fn store(mut self, directory: &mut dyn Directory) -> Result<(), Error> {
-        // A damaged file must not prevent a recovery.
-        if let Ok(Some(earlier)) = Self::load(directory) {
-            // Inherit the predecessor's claims only if it really replaced a cluster. A copy for
-            // staging has a lineage too, but has replaced nothing.
-            let has_taken_over = self
-                .addresses
-                .iter()
-                .any(|address| earlier.is_active_at(address));
-            if Some(earlier.cluster) == self.predecessor() && has_taken_over {
-                self.extend(&earlier.replaced, &earlier.addresses);
-            }
+        if self.intent.is_none() && !self.is_proposal() {
+            self.inherit(directory);
         }
         self.overwrite(directory)
+    }
+
+    /// In the directory of a survivor: takes over the clusters that the predecessor had replaced.
+    /// A recovery that is repeated also keeps what its first attempt had taken over.
+    pub fn inherit(&mut self, directory: &mut dyn Directory) {
+        // A damaged file must not prevent a recovery.
+        let Ok(Some(earlier)) = Self::load(directory) else {
+            return;
+        };
+        let is_of_predecessor = Some(earlier.cluster) == self.predecessor();
+        let is_first_attempt = self.predecessor().is_some_and(|old| earlier.replaces(old));
+
+        if let (Some(own), Some(first)) = (&mut self.proposal, &earlier.proposal)
+            && is_of_predecessor
+        {
+            // The cluster in between has never run, so its predecessor comes first.
+            own.places.clone_from(&first.places);
+            self.intent = earlier.intent;
+            let between = std::mem::replace(&mut self.replaced, earlier.replaced);
+            return self.extend(&between, &earlier.addresses);
+        }
+
+        let has_taken_over = earlier.intent == Some(Intent::Successor)
+            || self
+                .addresses
+                .iter()
+                .any(|address| earlier.is_successor_at(address));
+        if has_taken_over && (is_of_predecessor || is_first_attempt) {
+            self.extend(&earlier.replaced, &earlier.addresses);
+        }
     }
 
     /// Stores the lineage as it is, without merging it with the one in the directory.
@@ -142,7 +199,11 @@ impl Lineage {
 
     /// Adds replaced clusters and their members' addresses, as far as the limits allow.
     fn extend(&mut self, replaced: &[ClusterId], addresses: &[String]) {
-        self.replaced.extend(replaced);
+        for cluster in replaced {
+            if !self.replaces(*cluster) {
+                self.replaced.push(*cluster);
+            }
+        }
         self.replaced.truncate(PREDECESSORS_MAX);
 
         let line_bytes = |address: &String| "address \n".len() + address.len();
@@ -158,13 +219,51 @@ impl Lineage {
 
     /// Whether a member that announces this address acts as a successor, and may stop the nodes of
     /// the replaced clusters. Otherwise it counts as a member of a harmless copy.
-    pub(super) fn is_active_at(&self, address: &str) -> bool {
-        // A node that announces no address cannot tell. Old members reach it only at one of theirs.
-        let is_listed = self.addresses.iter().any(|listed| listed == address);
-        self.is_explicit || is_listed || address.is_empty()
+    pub(super) fn is_successor_at(&self, address: &str) -> bool {
+        match self.intent {
+            Some(intent) => intent == Intent::Successor,
+            // The rule of release 5. Old members reach a node without an address only at theirs.
+            None => {
+                let is_listed = self.addresses.iter().any(|listed| listed == address);
+                self.is_explicit || is_listed || address.is_empty()
+            }
+        }
+    }
+
+    pub(super) fn is_copy(&self) -> bool {
+        self.intent == Some(Intent::Copy)
+    }
+
+    /// Orders what the members of one cluster know of it, so that all end with the same. A
+    /// promotion overrides an inferred copy, and nothing overrides a stated one.
+    pub(super) fn authority(&self) -> (u8, bool) {
+        let level = match (self.intent, self.is_inferred) {
+            (None, _) => 0,
+            (Some(Intent::Copy), true) => 1,
+            (Some(Intent::Successor), true) => 2,
+            (Some(Intent::Successor), false) => 3,
+            (Some(Intent::Copy), false) => 4,
+        };
+        // A member of release 5 has dropped the predecessor of a copy.
+        (level, self.predecessor().is_some())
+    }
+
+    /// The lineage for the greeting of a node at this address. Release 5 takes a node for a
+    /// successor's only if its address is listed.
+    pub(super) fn announced_at(&self, address: &str) -> Option<Self> {
+        let mut announced = self.clone();
+        if self.intent == Some(Intent::Successor)
+            && !self.addresses.iter().any(|old| old == address)
+        {
+            announced.addresses.clear();
+            announced.extend(&[], &[address.to_owned()]);
+            announced.extend(&[], &self.addresses);
+        }
+        (!self.is_proposal()).then_some(announced)
     }
 
     /// Whether `cluster` is the predecessor, or one of the clusters that the predecessor replaced.
+    /// For a copy, these are the clusters that it would replace as a successor.
     pub(super) fn replaces(&self, cluster: ClusterId) -> bool {
         self.replaced.contains(&cluster)
     }
@@ -179,28 +278,24 @@ impl Lineage {
     /// Whether both have replaced the same cluster, and neither has replaced the other.
     pub(super) fn is_sibling_of(&self, other: &Self) -> bool {
         let is_related = self.replaces(other.cluster) || other.replaces(self.cluster);
-        !is_related && other.replaced.iter().any(|cluster| self.replaces(*cluster))
+        let has_copy = self.is_copy() || other.is_copy();
+        !is_related && !has_copy && other.replaced.iter().any(|cluster| self.replaces(*cluster))
     }
 
     /// Orders the successors of one cluster: the higher rank wins. A rank never falls, so two nodes
     /// cannot stop each other. The fields are compared in this order:
     ///
-    /// 1. 2 for an explicit replacement, 1 for a cluster that has grown, and 0 for a single node.
+    /// 1. Whether the cluster has grown.
     /// 2. For a single node, the term and the index of its last inherited entry.
     /// 3. The time of creation. It is inverted for a single node, so that the earlier one wins.
     /// 4. The cluster's id, to break a tie.
-    pub(super) fn rank(&self) -> (u8, (u64, u64), u64, ClusterId) {
-        if self.is_explicit || self.has_grown {
-            // An operator has completed both, so the later one is a correction of the earlier one.
-            (
-                1 + u8::from(self.is_explicit),
-                (0, 0),
-                self.created,
-                self.cluster,
-            )
+    fn rank(&self) -> (bool, (u64, u64), u64, ClusterId) {
+        if self.has_grown {
+            // A later cluster at the addresses of an earlier one is a correction of it.
+            (true, (0, 0), self.created, self.cluster)
         } else {
             // With equal logs the earlier one wins, because it may have taken writes already.
-            (0, self.last, u64::MAX - self.created, self.cluster)
+            (false, self.last, u64::MAX - self.created, self.cluster)
         }
     }
 
@@ -208,16 +303,24 @@ impl Lineage {
     pub(super) fn text(&self) -> String {
         let mut lines = vec![format!("cluster {}", self.cluster)];
         lines.extend(self.backup.map(|backup| format!("backup {backup:x}")));
-        lines.extend(self.replaced.iter().map(|id| format!("replaces {id}")));
-        lines.extend(
-            self.addresses
-                .iter()
-                .map(|address| format!("address {address}")),
-        );
+        let (relation, place) = if self.is_copy() {
+            ("copies", "original")
+        } else {
+            ("replaces", "address")
+        };
+        lines.extend(self.replaced.iter().map(|id| format!("{relation} {id}")));
+        lines.extend(address_lines(place, &self.addresses));
         lines.push(format!("last {:x} {:x}", self.last.0, self.last.1));
         lines.push(format!("created {:016x}", self.created));
         lines.extend(self.is_explicit.then(|| "explicit".to_owned()));
         lines.extend(self.has_grown.then(|| "grown".to_owned()));
+        lines.extend(self.intent.map(|intent| format!("as {intent}")));
+        lines.extend(self.is_inferred.then(|| "inferred".to_owned()));
+        if let Some(proposal) = &self.proposal {
+            lines.push("proposed".to_owned());
+            lines.extend(address_lines("place", &proposal.places));
+            lines.extend(address_lines("listed", &proposal.listed));
+        }
         lines.join("\n") + "\n"
     }
 
@@ -229,19 +332,29 @@ impl Lineage {
         for line in lines {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["backup", backup] => lineage.backup = Some(parse_hex(backup)?),
-                ["replaces", cluster] => {
+                ["replaces" | "copies", cluster] => {
                     lineage.extend(&[ClusterId::new(parse_hex(cluster)?)], &[]);
                 }
-                ["address", address] => lineage.extend(&[], &[address.to_owned()]),
+                ["address" | "original", address] => lineage.extend(&[], &[address.to_owned()]),
                 ["last", term, index] => lineage.last = (parse_hex(term)?, parse_hex(index)?),
                 ["created", time] => lineage.created = parse_hex(time)?,
                 ["explicit"] => lineage.is_explicit = true,
                 ["grown"] => lineage.has_grown = true,
+                ["as", intent] => lineage.intent = Some(intent.parse().ok()?),
+                ["inferred"] => lineage.is_inferred = true,
+                ["proposed"] => lineage.proposal = Some(Proposal::default()),
+                ["place", address] => lineage.proposal.as_mut()?.places.push(address.to_owned()),
+                ["listed", address] => lineage.proposal.as_mut()?.listed.push(address.to_owned()),
                 _ => {}
             }
         }
         Some(lineage)
     }
+}
+
+fn address_lines(key: &str, addresses: &[String]) -> impl Iterator<Item = String> {
+    let plain = addresses.iter().filter(|address| is_plain(address));
+    plain.map(move |address| format!("{key} {address}"))
 }
 
 fn parse_hex(digits: &str) -> Option<u64> {

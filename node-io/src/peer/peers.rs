@@ -6,9 +6,8 @@
 //! The [parent module](super) explains start numbers, which detect a directory that was rolled
 //! back, and lineages, which tell a restored cluster from the one that it replaces.
 //!
-//! A cluster that was restored or recovered from another is its *successor*. If that was done
-//! twice, there is a *second successor*. The two find each other by probes, and one of them stops.
-//! A node's *succession* is its stored part in this: its lineage, and whether it was replaced.
+//! A cluster that was restored or recovered from another is its *successor* or a *copy*. A node's
+//! *succession* is its stored part in this: its lineage, and whether it was replaced.
 //! `Stop::Replaced` ends a node whose cluster has a successor. `Closed::Replaced` is unrelated: it
 //! ends one connection that is no longer needed.
 
@@ -18,7 +17,7 @@ mod succession;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::DerefMut;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -29,7 +28,7 @@ use quorum::NodeId;
 
 use super::greeting::is_plain;
 use super::speakers::Speakers;
-use super::{Closed, Greeting, History, Legacy, Lineage, Refusal, Settings, Stop};
+use super::{Closed, Conflict, Greeting, History, Legacy, Lineage, Refusal, Settings, Stop};
 use super::{lineage, lock, probe};
 use crate::identity::check_program;
 use crate::{ClusterId, Complaints, Directory, Error, Identity, random};
@@ -85,9 +84,14 @@ pub(super) struct State {
     /// The backup that this node is about to restore; see [`Settings::backup`].
     backup: Option<u64>,
     lineage: Option<Lineage>,
-    /// How many probes each node has answered, for the clusters that replaced the same cluster as
-    /// this one, but earlier. This node stops after enough answers from one of them.
-    rival_answers: BTreeMap<(ClusterId, NodeId), u8>,
+    /// The probed addresses at which a replaced node has answered and not stopped, as release 5
+    /// does. The next probe there is explicit. No other is, since it would stop a sibling too.
+    unconvinced: BTreeSet<String>,
+    /// The latest conflict with another cluster, and when it was last seen.
+    conflict: Option<(Conflict, Instant)>,
+    is_learner: bool,
+    /// See [`Peers::begin_bootstrap`].
+    is_bootstrapping: bool,
     /// The lineage was set while the node ran, so earlier handshakes lack it.
     pub(super) is_lineage_late: bool,
 }
@@ -157,6 +161,10 @@ impl Peers {
                     return;
                 }
 
+                // The lineage goes first. A member of a copy that remembered its peers without it
+                // could displace another node.
+                let updated = succession.update(&state, &mut directory);
+
                 // Store the history in any case, and add a new start number if one is due.
                 let is_renewal_due = renewed_at.is_none_or(|at| at.elapsed() >= RENEWAL_TIME);
                 let start = random().ok().filter(|_| is_renewal_due);
@@ -165,8 +173,8 @@ impl Peers {
                     renewed_at = Some(Instant::now());
                 }
 
-                // Store the files `lineage` and `replaced`. A failure is retried in the same way.
-                if let Err(error) = succession.update(&state, &mut directory) {
+                // A failure to store `lineage` or `replaced` is retried in the same way.
+                if let Err(error) = updated {
                     crate::log!(debug, "the succession is not stored yet: {error}");
                     is_stored = false;
                 }
@@ -197,6 +205,12 @@ impl Peers {
     /// The settings that the node was created with.
     pub fn settings(&self) -> &Settings {
         &self.0.settings
+    }
+
+    /// Another handle to this node that does not keep its directory locked, as for a status.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        self.0.without_directory()
     }
 
     /// This node's identity.
@@ -241,11 +255,13 @@ impl Peers {
         self.state().predecessor = Some(cluster);
     }
 
-    /// Gives a running cluster its lineage, unless it has one. The other members learn it, and a
-    /// node with a directory stores it.
-    pub fn set_lineage(&self, lineage: Lineage) {
+    /// Gives a running cluster its lineage, unless it has one that is as firmly decided. The other
+    /// members learn it, and a node with a directory stores it.
+    pub fn set_lineage(&self, mut lineage: Lineage) {
         let mut state = self.state();
-        if state.own_lineage().is_none() {
+        let is_news = |own: &Lineage| own.authority() < lineage.authority();
+        if state.own_lineage().is_none_or(is_news) {
+            lineage.has_grown |= lineage.intent.is_some() && state.members.len() > 1;
             state.lineage = Some(lineage);
             state.is_lineage_late = true;
             state.note_change();
@@ -388,7 +404,10 @@ impl State {
             predecessor: None,
             backup: None,
             lineage: None,
-            rival_answers: BTreeMap::new(),
+            unconvinced: BTreeSet::new(),
+            conflict: None,
+            is_learner: false,
+            is_bootstrapping: false,
             is_lineage_late: false,
         }
     }
@@ -460,13 +479,15 @@ impl State {
         // 2. It has met that id at this address. A peer with a wrong address in its list has not.
         // 3. This node has not claimed the address as its own; see `Peers::settle`.
         // 4. The peer's cluster is not the one from whose backup this start has restored.
-        // 5. This node's lineage does not name the peer's cluster as one that it replaces.
+        // 5. This node's lineage does not name the peer's cluster as its origin.
+        // 6. The peer's cluster is no copy, or this node's has never served.
         let remembered = peer.remembers.as_ref().map(|seen| &seen.address);
         if peer.to == Some(self.identity.node)
             && remembered.is_some_and(|address| !address.is_empty() && *address == self.announce)
             && self.history.settled.as_ref() != Some(&self.announce)
             && self.predecessor != Some(theirs)
             && !self.own_lineage().is_some_and(|own| own.replaces(theirs))
+            && (self.is_bootstrapping || !peer.own_lineage().is_some_and(Lineage::is_copy))
         {
             return Err(self.halt(Stop::Displaced {
                 peer: peer.node(),
@@ -479,7 +500,7 @@ impl State {
     /// Stops this node, and returns the error that closes the calling connection.
     pub(super) fn halt(&mut self, stop: Stop) -> Closed {
         if self.stop.is_none() {
-            crate::log!(error, "{stop}");
+            crate::log!(error, advice = stop.advice(), "{}", stop.cause());
         }
         Closed::Stop(*self.stop.get_or_insert(stop))
     }

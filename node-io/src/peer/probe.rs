@@ -1,13 +1,13 @@
-//! The thread with which a restored or recovered node looks for rivals: other clusters that have
-//! replaced the same predecessor, and run at its addresses.
+//! The thread with which a successor's node dials the addresses of its predecessor, to find old
+//! members and other successors.
 //!
-//! Two such clusters have no members in common, so no ordinary connection would bring them
-//! together. A *probe* is a handshake that only exchanges greetings, from which the losing node
-//! learns that it has to stop. `Peers::open` starts the thread. It has its own sockets, so that
-//! every transport has the same behaviour.
+//! They have no members in common, so no ordinary connection may bring them together. A *probe* is
+//! a handshake that only exchanges greetings, from which the losing node learns that it has to stop.
+//! `Peers::open` starts the thread. It has its own sockets, so that every transport has the same
+//! behaviour, and it looks each name up afresh.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -31,73 +31,77 @@ pub(super) fn run(peers: &Peers) {
         let mut addresses = peers.state().addresses_to_probe();
         addresses.retain(|address| !paused.contains_key(address));
 
-        for addresses in addresses.chunks(PARALLEL_PROBES_MAX) {
-            let foreign = find_foreign(peers, addresses);
-            paused.extend(foreign.into_iter().map(|address| (address, Instant::now())));
-        }
+        let find_foreign = |name: &String| is_foreign(peers, name).then(|| name.clone());
+        let foreign = in_parallel(&addresses, find_foreign).into_iter().flatten();
+        paused.extend(foreign.map(|address| (address, Instant::now())));
         thread::sleep(INTERVAL);
     }
 }
 
-/// Probes these addresses in parallel, and returns those whose answer was missing or refused, which
-/// indicates another program or an earlier release.
-fn find_foreign(peers: &Peers, addresses: &[String]) -> Vec<String> {
-    thread::scope(|scope| {
-        let spawn = |address: &'_ String| {
-            let address = address.clone();
-            let run = move || is_foreign(peers, &address).then_some(address);
-            thread::Builder::new().spawn_scoped(scope, run).ok()
-        };
-        let probes: Vec<_> = addresses.iter().filter_map(spawn).collect();
-        let ended = probes.into_iter().filter_map(|probe| probe.join().ok());
-        ended.flatten().collect()
-    })
+/// Runs `work` for each address, so that a machine that is down does not delay the others.
+pub(super) fn in_parallel<T: Send>(
+    addresses: &[String],
+    work: impl Fn(&String) -> T + Sync,
+) -> Vec<T> {
+    let work = &work;
+    let mut results = Vec::new();
+    for addresses in addresses.chunks(PARALLEL_PROBES_MAX) {
+        thread::scope(|scope| {
+            let spawn = |address| thread::Builder::new().spawn_scoped(scope, move || work(address));
+            let threads: Vec<_> = addresses.iter().map(spawn).collect();
+            for (thread, address) in threads.into_iter().zip(addresses) {
+                // A lack of threads must not make a running node look absent.
+                let result = thread.ok().and_then(|thread| thread.join().ok());
+                results.push(result.unwrap_or_else(|| work(address)));
+            }
+        });
+    }
+    results
 }
 
-/// Probes the addresses of `name` until a node answers, so that another listener cannot hide it.
-///
-/// It goes no further, because a rival's answers are counted as one for each round.
+/// Probes all addresses of `name`, so that another listener cannot hide a node. Returns whether
+/// only other programs or earlier releases listen there.
 fn is_foreign(peers: &Peers, name: impl ToSocketAddrs) -> bool {
     let mut is_refused = false;
+    let mut is_answered = false;
     for remote in name.to_socket_addrs().into_iter().flatten() {
-        match probe(peers, remote) {
-            Ok(Closed::Replaced | Closed::Stop(_)) => return false,
-            Ok(Closed::Unanswered | Closed::Refused(_)) => is_refused = true,
+        // The connection itself acts on the answer. A node that has been dropped must not stop
+        // another node.
+        let mut probe = Connection::probe(Instant::now(), peers, remote);
+        match exchange(&mut probe, remote, || peers.state().is_open()) {
+            Some(Closed::Replaced | Closed::Stop(_)) => is_answered = true,
+            Some(Closed::Unanswered | Closed::Refused(_)) => is_refused = true,
             _ => {}
         }
     }
-    is_refused
+    is_refused && !is_answered
 }
 
-/// Runs one probe's handshake, and returns how it ended. The `Connection` itself acts on the
-/// answer, and stops this node if it has to.
-fn probe(peers: &Peers, remote: SocketAddr) -> io::Result<Closed> {
-    let mut stream = crate::net::connect_blocking(remote, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
+/// Runs a handshake while `is_wanted`, and returns how it ended, or `None` if nothing listens.
+pub(super) fn exchange(
+    connection: &mut Connection,
+    remote: SocketAddr,
+    is_wanted: impl Fn() -> bool,
+) -> Option<Closed> {
+    let mut stream = crate::net::connect_blocking(remote, TIMEOUT).ok()?;
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+    stream.set_write_timeout(Some(TIMEOUT)).ok()?;
 
     let began = Instant::now();
     let mut buffer = [0; 4096];
-    let mut connection = Connection::probe(began, peers, remote);
-    // A node that has been dropped must not stop another node.
-    while peers.state().is_open() && began.elapsed() < 2 * TIMEOUT {
-        if let Some(closed) = connection.closed() {
-            return Ok(closed.clone());
-        }
-
+    while connection.closed().is_none() && is_wanted() && began.elapsed() < 2 * TIMEOUT {
         let output = connection.poll_output();
-        stream.write_all(output)?;
+        let written = stream.write_all(output);
         connection.handle_sent(output.len());
-        match stream.read(&mut buffer) {
-            Ok(0) => connection.handle_lost(Instant::now(), io::ErrorKind::UnexpectedEof),
+        let read = written.and_then(|()| stream.read(&mut buffer));
+        match read.map_err(|error| error.kind()) {
+            Ok(0) => connection.handle_lost(Instant::now(), ErrorKind::UnexpectedEof),
             Ok(len) => connection.handle_input(Instant::now(), &buffer[..len]),
-            Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {
-                connection.handle_lost(Instant::now(), error.kind());
-            }
-            Err(error) => return Err(error),
+            Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {}
+            Err(kind) => connection.handle_lost(Instant::now(), kind),
         }
     }
-    Ok(Closed::Silent)
+    Some(connection.closed().cloned().unwrap_or(Closed::Silent))
 }
 
 #[cfg(test)]

@@ -27,13 +27,13 @@ const WAITING_FRAMES_MAX: usize = 16;
 const ON_DEMAND_TIMEOUTS: u32 = 2;
 
 /// The dialer's hello. This and the next five constants are the kinds of messages.
-const HELLO: u8 = 0;
+pub const HELLO: u8 = 0;
 /// The dialer's frames and pings.
 const FRAMES: u8 = 1;
 /// The dialer ends its session.
 const BYE: u8 = 2;
 /// The acceptor's answer to a hello.
-const ANSWER: u8 = 3;
+pub const ANSWER: u8 = 3;
 /// The acceptor's pings.
 const PINGS: u8 = 4;
 /// The acceptor does not know the session.

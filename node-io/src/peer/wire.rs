@@ -13,7 +13,7 @@
 //! greeting:  program | has cluster u8 | cluster u64 | node u64 | incarnation u64 | start u64
 //!            | process u64 | address | has to u8 | to u64
 //!            | remembered incarnation u64 | start u64 | address | length u16 | application
-//!            | features u8 [ | has backup u8 | backup u64 | length u16 | lineage ]
+//!            | features u8 [ | has backup u8 | backup u64 | length u16 | lineage [ | address ] ]
 //! frame:     length u32 | bytes
 //! ping:      length u32 with the top bit set | has cluster u8 | cluster u64 | start u64 | challenge u64
 //! piece:     length u32 with the top two bits set | a part of one frame, which begins with its length
@@ -26,6 +26,9 @@
 //!
 //! Only restored and recovered clusters send the part in brackets, and only they send probes. The
 //! release at commit 639d299d ignores that part, and hangs up on a probe.
+//!
+//! Bit 1 of `features` says that the sender is a learner. A member of a copy leaves the remembered
+//! address empty, and sends it last, where releases up to 5 cannot take it for a reason to stop.
 //!
 //! A program name or an address follows its length, which takes one byte. A later release may
 //! append to a greeting or a ping. The releases of Quorate's programs that had handshakes of their
@@ -59,6 +62,8 @@ const PIECE_FLAG: u32 = 1 << 30;
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// Bit 0 of a greeting's `features`.
 const TAKES_PIECES: u8 = 1;
+/// Bit 1.
+const IS_LEARNER: u8 = 2;
 
 /// The kind of a message on an open connection, as the top bits of its length give it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -230,17 +235,23 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     let sighting = greeting.remembers.as_ref().unwrap_or(&none);
     out.extend(sighting.incarnation.to_le_bytes());
     out.extend(sighting.start.to_le_bytes());
-    put_text(out, &sighting.address);
+    let is_copy = greeting.lineage.as_ref().is_some_and(Lineage::is_copy);
+    put_text(out, if is_copy { "" } else { &sighting.address });
 
     out.extend((greeting.application.len() as u16).to_le_bytes());
     out.extend(&greeting.application);
-    out.push(u8::from(greeting.takes_pieces) * TAKES_PIECES);
+    out.push(
+        u8::from(greeting.takes_pieces) * TAKES_PIECES + u8::from(greeting.is_learner) * IS_LEARNER,
+    );
     if greeting.backup.is_some() || greeting.lineage.is_some() {
         let lineage = greeting.lineage.as_ref().map(Lineage::text);
         let lineage = lineage.unwrap_or_default();
         put_option(out, greeting.backup);
         out.extend((lineage.len() as u16).to_le_bytes());
         out.extend(lineage.as_bytes());
+    }
+    if is_copy {
+        put_text(out, &sighting.address);
     }
 }
 
@@ -271,11 +282,20 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
     greeting.application = rest.split_off(..len.into())?.to_vec();
 
     // The remaining fields are optional, because earlier releases do not send them.
-    greeting.takes_pieces = take(rest).is_some_and(|[features]| features & TAKES_PIECES != 0);
+    let [features] = take(rest).unwrap_or_default();
+    greeting.takes_pieces = features & TAKES_PIECES != 0;
+    greeting.is_learner = features & IS_LEARNER != 0;
     if let (Some(backup), Some(len)) = (take_option(rest), take(rest)) {
         let lineage = rest.split_off(..u16::from_le_bytes(len).into());
         greeting.backup = backup;
-        greeting.lineage = lineage.and_then(Lineage::parse);
+        greeting.lineage = lineage
+            .and_then(Lineage::parse)
+            .filter(|lineage| !lineage.is_proposal());
+    }
+    if greeting.lineage.as_ref().is_some_and(Lineage::is_copy)
+        && let (Some(sighting), Some(address)) = (&mut greeting.remembers, take_text(rest))
+    {
+        sighting.address = address;
     }
     Some(greeting)
 }

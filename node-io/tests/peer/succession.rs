@@ -1,6 +1,10 @@
 //! Restored and recovered clusters beside their predecessor and each other, without sockets.
 //!
-//! Production is cluster 1, with the nodes 1 to 3 at `host-1:1` to `host-3:1`.
+//! Production is cluster 1, with the nodes 1 to 3 at `host-1:1` to `host-3:1`. The lineages in this
+//! file have no intent, like those of release 5.
+
+mod decisions;
+mod model;
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -139,7 +143,7 @@ fn of_two_successors_the_grown_one_goes_on_and_otherwise_the_one_with_the_better
 }
 
 #[test]
-fn a_drill_on_retired_machines_stops_itself_and_not_the_recovered_cluster() {
+fn of_two_grown_successors_the_earlier_stops_only_if_the_later_has_its_members_address() {
     let grown = |cluster, host| {
         // The clock orders the two.
         std::thread::sleep(std::time::Duration::from_millis(2));
@@ -152,7 +156,10 @@ fn a_drill_on_retired_machines_stops_itself_and_not_the_recovered_cluster() {
         probe(&recovered, &drill);
         probe(&drill, &recovered);
     }
-    assert_eq!([&recovered, &drill].map(replaced_by), [None, Some(2)]);
+    assert_eq!([&recovered, &drill].map(replaced_by), [None, None]);
+    Pair::dial(&mut Dialer::new(&drill, Some(id(2))), &recovered);
+    Pair::dial(&mut Dialer::new(&recovered, Some(id(2))), &drill);
+    assert_eq!([&recovered, &drill].map(replaced_by), [Some(3), None]);
 }
 
 #[test]

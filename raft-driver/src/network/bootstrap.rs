@@ -9,15 +9,16 @@
 //! turn.
 
 use std::collections::BTreeSet;
-use std::format;
-use std::io::{Error, Result};
+use std::io::{ErrorKind, Result};
 use std::sync::{Arc, OnceLock};
 
 use node_io::ClusterId;
 use node_io::peer::Greeting;
 use quorum::NodeId;
+use raft_core::GroupId;
 
 use crate::message::DriverMessage;
+use crate::server::Reason;
 
 /// The first peer whose handshake says that it has met this node's id at this address, and that
 /// peer's cluster. The transport's handler sets it.
@@ -70,12 +71,11 @@ impl Bootstrap {
     /// empty storage, so that the node would now create a second cluster.
     pub(super) fn check(&self) -> Result<()> {
         match self.running_cluster.get() {
-            Some((peer, cluster)) if self.undecided.is_empty() => Err(Error::other(format!(
-                "the data directory was wiped: node {peer} of the running cluster {cluster} knows \
-                 this id at this address, and this node must not create a second cluster; put the \
-                 right directory back, or keep the empty directory and start the node with `join` \
-                 and the addresses of the running members"
-            ))),
+            Some((peer, cluster)) if self.undecided.is_empty() => Err(Reason::Wiped {
+                peer: *peer,
+                cluster: GroupId::new(cluster.value()),
+            }
+            .into_error(ErrorKind::Other)),
             Some(_) | None => Ok(()),
         }
     }

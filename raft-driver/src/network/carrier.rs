@@ -11,7 +11,7 @@ use std::net::UdpSocket;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_io::peer::{Lineage, Peers, Security, Settings, tcp, udp};
+use node_io::peer::{Peers, Security, Settings, tcp, udp};
 use quorum::NodeId;
 
 use super::bootstrap::RunningCluster;
@@ -74,19 +74,11 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
     }
     settings.backup = setup.succession.backup;
 
-    let mut folder = data.folder.clone();
-    let identity = data.identity.clone();
-    // If the operator has named the cluster that this one replaces, its members are to be stopped
-    // even at other addresses.
-    if let Some(mut lineage) = Lineage::load(&mut folder)?
-        && setup
-            .succession
-            .replaces_explicitly(lineage.predecessor())?
-    {
-        lineage.replace_explicitly();
-        lineage.store(&mut folder)?;
-    }
-    Ok(Peers::open(folder, identity, settings)?)
+    Ok(Peers::open(
+        data.folder.clone(),
+        data.identity.clone(),
+        settings,
+    )?)
 }
 
 impl Carrier {
@@ -110,7 +102,7 @@ impl Carrier {
         let mut dial_time_max = peers.settings().redial_time_max() * 2;
         let protocol = std::mem::replace(&mut setup.protocol, Protocol::Unplugged);
         if let Protocol::Custom(transport) = protocol {
-            let custom = Custom::start(transport, &setup, &peers, book, running_cluster)?;
+            let custom = Custom::start(transport, &mut setup, &peers, book, running_cluster)?;
             return Ok(Carrier {
                 kind: Kind::Custom(Box::new(custom)),
                 peers: Some(peers),

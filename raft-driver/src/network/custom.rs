@@ -4,6 +4,7 @@
 //! handshake and the pings of the built-in transport, and so makes the same checks of the peer's
 //! identity. The sessions run on the node's thread. `wire.rs` has the format of the messages.
 
+mod inquiry;
 mod wire;
 
 use std::boxed::Box;
@@ -24,6 +25,7 @@ use super::inbound::{Inbound, Queue};
 use super::{Setup, lock};
 use crate::book::{ADDRESS_BYTES_MAX, Book};
 use crate::server::error::invalid_input;
+pub(super) use inquiry::CustomInquiry;
 use wire::{Message, Parts, Remote, Tag, Wire};
 
 /// The length of the tag that precedes each message on the transport.
@@ -36,8 +38,9 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Carries frames between the nodes of a cluster, in place of the built-in TCP transport.
 ///
 /// Frames may be lost, duplicated and reordered, but each one that arrives has to be complete,
-/// unchanged and attributed to its true sender. All methods but `start` run on the node's thread
-/// and must not block. The transport is dropped when the node stops.
+/// unchanged and attributed to its true sender. All methods but `start` run on the node's thread,
+/// or before that on the thread that starts the node, and must not block.
+/// The transport is dropped when the node stops.
 ///
 /// The handshake of the built-in transport runs inside these frames. So a second process with a
 /// member's id, an older copy of a directory and a member of a replaced cluster stop, and a wiped
@@ -58,8 +61,8 @@ pub trait Transport: Send + 'static {
 
     /// Sends a frame to whichever node is at an address. A restored or recovered cluster does that
     /// to find its predecessor, and other recoveries of that predecessor. By default the frame is
-    /// dropped: `replacing` then has no effect, and two recoveries of one cluster both keep
-    /// running.
+    /// dropped: a successor then stops only old members that dial it, the promotion of a copy asks
+    /// nobody, and two recoveries of one cluster may both keep running.
     fn probe(&mut self, address: &str, frame: &[u8]) {
         let _ = (address, frame);
     }
@@ -98,6 +101,23 @@ struct Shared {
 }
 
 impl Inbox {
+    /// Starts the transport, unless an inquiry has done so, and returns its inbox.
+    fn open(transport: &mut dyn Transport, setup: &mut Setup, program: &str) -> io::Result<Self> {
+        if let Some(inbox) = &setup.inbox {
+            return Ok(inbox.clone());
+        }
+        Custom::check(transport, &setup.announce)?;
+        let carried = transport.frame_bytes_max().saturating_sub(TAG_BYTES);
+        let inbox = Inbox(Arc::new(Shared {
+            tag: Tag::of(program),
+            frame_bytes_max: setup.frame_bytes_max.min(carried),
+            queue: Arc::default(),
+            complaints: Complaints::default(),
+        }));
+        transport.start(inbox.clone())?;
+        Ok(setup.inbox.insert(inbox).clone())
+    }
+
     /// Copies a frame for the node, and never waits for the node. The frame is dropped with a
     /// warning if 16 MiB are already waiting, or if it is not of this cluster.
     pub fn deliver(&self, from: NodeId, frame: &[u8]) {
@@ -180,22 +200,13 @@ impl Custom {
     /// Gives the transport its inbox, and creates the sessions over it.
     pub(super) fn start(
         mut transport: Box<dyn Transport>,
-        setup: &Setup,
+        setup: &mut Setup,
         peers: &Peers,
         book: Arc<Mutex<Book>>,
         running_cluster: RunningCluster,
     ) -> io::Result<Self> {
-        let tag = Tag::of(&peers.identity().program);
-        let carried = transport.frame_bytes_max().saturating_sub(TAG_BYTES);
-        let shared = Arc::new(Shared {
-            tag,
-            frame_bytes_max: setup.frame_bytes_max.min(carried),
-            queue: Arc::default(),
-            complaints: Complaints::default(),
-        });
-        transport.start(Inbox(Arc::clone(&shared)))?;
-
-        let wire = Wire::new(transport, tag, setup.announce.clone(), book);
+        let Inbox(shared) = Inbox::open(&mut *transport, setup, &peers.identity().program)?;
+        let wire = Wire::new(transport, shared.tag, setup.announce.clone(), book);
         Ok(Custom {
             sessions: Sessions::new(peers, wire, node_io::random()?),
             shared,

@@ -30,6 +30,7 @@ fn data(program: &str) -> (TempDir, Data) {
 fn open(protocol: Protocol, data: &Data) -> Result<Network> {
     let setup = Setup {
         succession: Default::default(),
+        inbox: None,
         id: id(1),
         protocol,
         listen: "127.0.0.1:0".into(),

@@ -18,13 +18,11 @@ use super::replica::open::{Parts, ReplayedJournal, StartMode};
 use super::settings::FRAME_BYTES_LIMIT;
 use super::storage::Storage;
 use super::typed::Typed;
-use super::{Handle, Settings, StateMachine, Transport, runtime};
+use super::{Handle, Intent, Settings, StateMachine, Transport, runtime};
 use crate::book::is_address;
 use crate::data::Data;
 use crate::member::MEMBERS_MAX;
-use crate::network::{
-    FRAME_BYTES_MIN, Protocol, Setup, Succession, TAG_BYTES, claim_address, unlisted,
-};
+use crate::network::{Choice, FRAME_BYTES_MIN, Protocol, Setup, TAG_BYTES, unlisted};
 use crate::protocol::Server;
 use crate::tcp::Options;
 
@@ -42,8 +40,7 @@ pub struct Builder<P> {
     has_tls: bool,
     transport: Option<Box<dyn Transport>>,
     pub(super) settings: Settings,
-    /// The cluster that this one replaces, if any.
-    pub(super) succession: Succession,
+    pub(super) succession: Choice,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -62,7 +59,7 @@ impl<P: Server> Builder<P> {
             has_tls: false,
             transport: None,
             settings: Settings::new(),
-            succession: Succession::default(),
+            succession: Choice::default(),
             protocol: PhantomData,
         }
     }
@@ -119,9 +116,34 @@ impl<P: Server> Builder<P> {
         self
     }
 
-    /// Lets a restored or recovered cluster at new addresses stop the members of `predecessor`: it
-    /// dials their addresses, and each member that answers stops. That choice is stored. The start
-    /// fails if the data comes from another cluster. A custom transport needs [`Transport::probe`].
+    /// Says whether a restored or recovered cluster is the old one's successor, or a copy. The first
+    /// start stores that, and [`Status::succession`](super::Status::succession) shows it. Give all
+    /// listed members the same. Messages call this option `--as`.
+    ///
+    /// A successor is [refused](super::Reason::Refused) while an old voter answers, and asking takes
+    /// a few seconds if machines are down. Afterwards it stops each old member that it meets, also
+    /// a majority that was only out of reach. A copy stops nothing, and is refused at an address of
+    /// the original.
+    ///
+    /// Without this call, a cluster that begins at an old address is a successor, and any other a
+    /// copy. To promote such a copy, restart one member with [`Intent::Successor`].
+    #[doc(alias("as", "successor", "copy", "drill"))]
+    pub const fn intent(mut self, intent: Intent) -> Self {
+        self.succession.intent = Some(intent);
+        self
+    }
+
+    /// For a tool that restores or recovers a directory offline: the node asks nobody and stops
+    /// nobody, and the next start without this call decides the [intent](Self::intent). The node
+    /// must serve no client meanwhile.
+    pub const fn postpone_intent(mut self) -> Self {
+        self.succession.is_postponed = true;
+        self
+    }
+
+    /// Makes a restored or recovered cluster the successor of `predecessor` **even while that
+    /// runs**, and so stops it. Prefer [`intent`](Self::intent). The start fails if the data comes
+    /// from another cluster. A custom transport needs [`Transport::probe`].
     ///
     /// **Never use it for a drill or for staging.**
     pub const fn replacing(mut self, predecessor: GroupId) -> Self {
@@ -152,7 +174,7 @@ impl<P: Server> Builder<P> {
     /// acknowledges no command until all of them vote, and nodes with different files refuse each
     /// other. Indexes, the cluster's clock and idempotency keys continue from the backup.
     ///
-    /// Stop the old members first: a node stops if a running cluster knows its address.
+    /// State the [`intent`](Self::intent). A node stops if a running cluster knows its address.
     ///
     /// # Errors
     ///
@@ -246,7 +268,8 @@ impl<P: Server> Builder<P> {
     ///
     /// # Errors
     ///
-    /// As [`bootstrap`](Self::bootstrap). Also if the directory does not belong to that cluster.
+    /// As [`bootstrap`](Self::bootstrap). Also if the directory does not belong to that cluster,
+    /// or the [`intent`](Self::intent) is refused.
     #[doc(alias("force_new_cluster", "quorum_loss"))]
     pub fn recover<S: StateMachine>(self, lost: GroupId, state: S) -> io::Result<Handle<S>> {
         self.start(BTreeMap::new(), StartMode::Recover(lost), state)
@@ -357,6 +380,7 @@ impl<P: Server> Builder<P> {
                 .election_timeout_max
                 .max(crate::network::TIMEOUT),
             succession: self.succession,
+            inbox: None,
         })
     }
 
@@ -396,13 +420,9 @@ impl<P: Server> Builder<P> {
         let setup = self.network(&listed, &program, announce)?;
 
         // Lock the directory, and read its journal.
-        let mut data = Data::open(&self.directory, &program, id)?;
+        let data = Data::open(&self.directory, &program, id)?;
         let storage = Storage::new(data.folder.clone());
         let replayed = ReplayedJournal::read(P::engine(), &storage, &self.settings);
-        let replayed = replayed.and_then(|replayed| {
-            prepare(&mut data, &replayed, &mode, &setup.announce)?;
-            Ok(replayed)
-        });
         let replayed = replayed.map_err(|error| data.within(error))?;
 
         let parts = Parts {
@@ -431,39 +451,6 @@ pub(crate) fn check_size(members: usize) -> io::Result<()> {
              others from the cluster, to which `add` and `add_learner` add more"
         )))
     }
-}
-
-/// If this start restores or recovers a cluster, prepares the directory for the new cluster id.
-/// Each step can be repeated after a crash.
-fn prepare(
-    data: &mut Data,
-    replayed: &ReplayedJournal,
-    mode: &StartMode,
-    announce: &str,
-) -> io::Result<()> {
-    if !replayed.is_new_cluster(mode, &Storage::new(data.folder.clone()))? {
-        return Ok(());
-    }
-
-    if let StartMode::Recover(lost) = mode {
-        data.forget_group()?;
-        node_io::log!(
-            warn,
-            "recovering from cluster {}: this node becomes the only member of a new cluster",
-            node_io::ClusterId::new(lost.value())
-        );
-    } else {
-        data.note_group(None)?;
-        // Members of the old cluster may still know this address, and must not stop the node.
-        claim_address(&mut data.folder, announce)?;
-    }
-
-    // A node is *displaced* if another cluster has claimed its id and address, and would then wait
-    // for that cluster at its start. The node of a new cluster must not wait.
-    if data.was_displaced()? {
-        data.forget_displaced()?;
-    }
-    Ok(())
 }
 
 impl<P> fmt::Debug for Builder<P> {

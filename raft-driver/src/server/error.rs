@@ -11,7 +11,7 @@ use quorum::NodeId;
 use raft_core::error::{HandleError, RestoreError};
 
 use super::prelude::*;
-use super::{Position, Waiting};
+use super::{Position, Reason, Waiting};
 
 /// Why a call has no result. Unless [`may_have_applied`](Self::may_have_applied) says otherwise,
 /// the command was not applied and never will be.
@@ -200,7 +200,7 @@ pub enum Stop {
     Amnesia,
     /// The transport has failed, or the node's peers have shown that it must not continue: another
     /// process runs under its id, its directory is an older copy, or its cluster is the wrong one
-    /// or was replaced.
+    /// or was replaced. [`stop_reason`](super::Handle::stop_reason) tells these apart.
     Network(String),
     /// The Raft state machine has found one of its invariants broken.
     Internal(String),
@@ -214,11 +214,15 @@ impl Stop {
     /// directory is no cure where the directory also holds other data.
     ///
     /// ```
+    /// # #![allow(deprecated)]
     /// use raft_driver::server::Stop;
     /// assert_eq!(Stop::Removed.cause(), "it was removed from the cluster");
     /// assert!(Stop::Panicked("a; b".into()).cause().ends_with(r#""a; b""#));
     /// ```
     #[must_use]
+    #[deprecated(
+        note = "it cuts at a semicolon, which a path may contain; use `Handle::stop_reason`"
+    )]
     pub fn cause(&self) -> String {
         // The advice follows a semicolon. The message of a panic may have its own.
         let mut text = self.to_string();
@@ -319,7 +323,11 @@ pub(crate) fn invalid_data(why: impl Into<Box<dyn error::Error + Send + Sync>>) 
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Puts `prefix` before an error's message, and keeps its kind.
+/// Puts `prefix` before an error's message, and keeps its kind and its reason.
 pub(crate) fn prefixed(prefix: impl fmt::Display, error: io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("{prefix}: {error}"))
+    let text = format!("{prefix}: {error}");
+    match Reason::of(&error) {
+        Some(reason) => reason.with_text(error.kind(), text),
+        None => io::Error::new(error.kind(), text),
+    }
 }

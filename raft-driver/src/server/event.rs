@@ -10,6 +10,7 @@ use quorum::NodeId;
 
 use super::call::block_on;
 use super::prelude::*;
+use super::reason::Findings;
 use super::shared::Shared;
 use super::{Stop, Waiting};
 
@@ -97,7 +98,7 @@ impl Event {
     }
 
     /// Logs the event through `tracing`, at a level that matches its severity.
-    pub(super) fn log(&self, node: NodeId) {
+    pub(super) fn log(&self, node: NodeId, findings: &Findings) {
         let node = node.value();
         match self {
             Event::LeaderChanged { .. }
@@ -115,7 +116,15 @@ impl Event {
             | Event::StorageDamaged(_)
             | Event::StorageFull
             | Event::Missed(_) => node_io::log!(warn, node, "{self}"),
-            Event::Stopped(_) => node_io::log!(error, node, "{self}"),
+            Event::Stopped(stop) => {
+                let reason = findings.reason_for(stop.clone());
+                match reason.advice() {
+                    Some(advice) => {
+                        node_io::log!(error, node, advice, "the node has stopped: {reason}")
+                    }
+                    None => node_io::log!(error, node, "{self}"),
+                }
+            }
         }
     }
 }

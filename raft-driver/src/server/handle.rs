@@ -22,8 +22,8 @@ use super::runtime::Running;
 use super::shared::{Mail, Request, Shared};
 use super::storage::backup::Backup;
 use super::{
-    Call, Error, Events, Position, Settings, SmallGroups, StateMachine, Status, Stop, Verification,
-    codec, envelope,
+    Call, Error, Events, Position, Reason, Settings, SmallGroups, StateMachine, Status, Stop,
+    Verification, codec, envelope,
 };
 use crate::book::ADDRESS_BYTES_MAX;
 
@@ -336,6 +336,13 @@ impl<S: StateMachine> Handle<S> {
     /// [`shutdown`](Self::shutdown) does.
     pub fn stopped(&self) -> Call<Stop> {
         self.node.shared.stopped(self.timeout)
+    }
+
+    /// Why the node has stopped, if it has, in more detail than [`Stop`] and with the advice apart.
+    #[must_use]
+    pub fn stop_reason(&self) -> Option<Reason> {
+        let shared = &self.node.shared;
+        shared.stop().map(|stop| shared.findings.reason_for(stop))
     }
 
     /// Begins a payload with the header of a command without a key.

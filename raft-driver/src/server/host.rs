@@ -60,6 +60,7 @@ mod requests;
 mod runtime;
 mod setup;
 mod status;
+mod succession;
 mod table;
 pub(crate) mod task;
 mod view;

@@ -105,6 +105,14 @@ impl Roster {
         })
     }
 
+    /// The members and their addresses, or none if this is not the list of `group`.
+    pub(super) fn addresses_in(&self, group: GroupId) -> BTreeMap<NodeId, String> {
+        let members = self.iter().filter(|_| self.is_of(group));
+        members
+            .map(|(node, listing)| (node, listing.address.clone()))
+            .collect()
+    }
+
     pub(super) fn raise_floor(&mut self, version: u8) {
         self.floor = self.floor.max(version);
     }

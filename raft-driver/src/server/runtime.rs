@@ -8,6 +8,7 @@
 //! job has ended. So neither `apply` nor the disk delays a heartbeat by more than a quarter of its
 //! interval.
 
+mod opening;
 mod threads;
 
 use std::collections::VecDeque;
@@ -27,11 +28,10 @@ use super::prelude::*;
 use super::replica::Replica;
 use super::replica::open::{Parts, ReplayedJournal};
 use super::shared::{Mail, Shared};
-use super::storage::Storage;
 use super::watchdog::{Notifier, Watchdog};
 use crate::book::is_address;
 use crate::data::Data;
-use crate::network::{Inbound, Network, Protocol, Setup};
+use crate::network::{Inbound, Network, Protocol, Setup, backup_id};
 use threads::run;
 
 /// Jobs of a kind run on the loop's thread while they take less than this on average.
@@ -107,10 +107,7 @@ pub(crate) fn start(
     // The standby thread notices a slow job within two ticks.
     let tick = parts.settings.heartbeat_interval / 8;
     let settings = parts.settings.clone();
-    let storage = Storage::new(data.folder.clone());
-    let seed = node_io::random()?;
-    let mut replica =
-        Replica::open(parts, &storage, replayed, seed).map_err(|error| data.within(error))?;
+    let mut replica = opening::open_replica(&mut data, replayed, parts, &mut setup)?;
     if data.identity.cluster.is_some() {
         // A restored node need not listen for a running cluster again: the directory has a cluster
         // id, so an earlier release may have served this cluster already.
@@ -125,9 +122,11 @@ pub(crate) fn start(
     };
     replica.shared().set_security(setup.security.clone());
     // The handshake compares backups, so that only nodes with the same one restore together.
-    setup.succession.backup = replica.restoring();
-    let network = open_network(setup, &mut data)?;
+    setup.succession.backup = replica
+        .restoring()
+        .map(|backup| backup_id(backup, setup.succession.intent));
     let shared = replica.shared();
+    let network = open_network(setup, &mut data, &shared)?;
     let wake = network.waker();
     shared.set_waker(Arc::clone(&wake));
 
@@ -162,8 +161,18 @@ pub(crate) fn start(
 
 /// Opens the network. If the node's cluster was replaced, this fails before the node can serve
 /// anything.
-pub(super) fn open_network(setup: Setup, data: &mut Data) -> io::Result<Network> {
+pub(super) fn open_network(
+    mut setup: Setup,
+    data: &mut Data,
+    shared: &Shared,
+) -> io::Result<Network> {
+    if let Some(succession) = setup.review(data).map_err(|error| data.within(error))? {
+        node_io::log!(info, "this cluster is a {succession}");
+    }
     let network = Network::open(setup, data)?;
+    if let Some(peers) = network.peers() {
+        shared.findings.peers.get_or_init(|| peers);
+    }
     match network.stop() {
         Some(stop @ node_io::peer::Stop::Replaced { .. }) => Err(data.note_stop(stop)),
         Some(_) | None => Ok(network),
@@ -268,7 +277,9 @@ impl Loop {
     /// Fails if the network has learned from a peer that this node must stop.
     fn check_peers(&mut self) -> Result<(), Stop> {
         let stop = self.network.stop();
-        stop.map_or(Ok(()), |stop| Err(Stop::network(self.data.note_stop(stop))))
+        stop.map_or(Ok(()), |stop| {
+            Err(self.shared.findings.stop_for(self.data.note_stop(stop)))
+        })
     }
 
     /// Waits for the members of a running cluster to dial this node, if the node is about to
@@ -339,7 +350,7 @@ impl Loop {
         let now = self.now;
         self.network
             .update_cluster(now, self.replica.raft())
-            .map_err(Stop::network)?;
+            .map_err(|error| self.shared.findings.stop_for(error))?;
         let served = self.replica.serve(now, &mut self.network);
         if let Some(addresses) = self.replica.poll_addresses() {
             self.network.set_addresses(&addresses);
@@ -357,7 +368,7 @@ impl Loop {
         self.network.flush();
         served?;
         let noted = self.data.note_group(self.replica.stored_group());
-        noted.map_err(Stop::network)?;
+        noted.map_err(|error| self.shared.findings.stop_for(error))?;
 
         // Quick jobs stay on this thread. All others go to the thread for their kind.
         while let Some(job) = self.replica.poll_job() {

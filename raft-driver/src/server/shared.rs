@@ -21,6 +21,7 @@ use super::call::{Charge, Reply, Slot};
 use super::job::Job;
 use super::open_calls::{OpenCalls, give_up_all};
 use super::prelude::*;
+use super::reason::Findings;
 use super::sync::{Mutex, MutexGuard, lock};
 use super::{Call, Error, Event, Status, Stop};
 use crate::server::Machine;
@@ -216,6 +217,7 @@ pub(crate) struct Shared {
     /// Interrupts the event loop's wait.
     waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
     security: OnceLock<Security>,
+    pub(super) findings: Findings,
     /// The accounted size of the calls in flight.
     queued_bytes: Arc<AtomicUsize>,
     queue_bytes_max: usize,
@@ -248,6 +250,7 @@ impl Shared {
             renewals: AtomicU64::new(0),
             waker: OnceLock::new(),
             security: OnceLock::new(),
+            findings: Findings::default(),
             queued_bytes: Arc::default(),
             queue_bytes_max,
             hosting: None,
@@ -443,6 +446,7 @@ impl Shared {
     /// Replaces the status. Calls that wait for a change end unless only its numbers have changed.
     pub(super) fn publish(&self, mut status: Status) {
         self.renew();
+        status.succession = self.findings.succession();
         status.certificate_expiry = self.security.get().and_then(Security::certificate_expiry);
         let mut board = lock(&self.board);
         let has_changed = !status.is_like(&board.status);
@@ -467,7 +471,7 @@ impl Shared {
             if group.is_some_and(|name| name != CATALOG_NAME) && event.is_routine() {
                 node_io::log!(debug, node = self.id.value(), "{event}");
             } else {
-                event.log(self.id);
+                event.log(self.id, &self.findings);
             }
         }));
     }

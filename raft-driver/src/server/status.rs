@@ -6,6 +6,7 @@
 use std::fmt::{self, Write as _};
 use std::time::{Duration, SystemTime};
 
+use node_io::peer::Succession;
 use quorum::NodeId;
 use raft_core::{GroupId, Incarnation, Role};
 
@@ -69,6 +70,9 @@ pub struct Status {
     pub common_version: u8,
     /// With TLS: the earliest expiry of the certificates in use, including the authority's.
     pub certificate_expiry: Option<SystemTime>,
+    /// For a restored or recovered cluster: whether it is a successor or a copy, and any conflict
+    /// with another cluster.
+    pub succession: Option<Succession>,
     /// The node's activity since its start.
     pub counters: Counters,
     /// Counts the changes that [`Handle::changed`](super::Handle::changed) waits for.
@@ -183,7 +187,7 @@ impl fmt::Display for Waiting {
         match self {
             Waiting::Discovery { silent } if silent.is_empty() => f.write_str(
                 "no peer knows a cluster yet; check that all initial members bootstrap with the \
-                 same list, or restore a backup if every member has lost its directory",
+                 same list; if every member has lost its directory, see the manual on disasters",
             ),
             Waiting::Discovery { silent } => {
                 write!(
@@ -201,7 +205,7 @@ impl fmt::Display for Waiting {
             ),
             Waiting::Promotion => f.write_str("it gets its vote once it has caught up"),
             Waiting::NotAdded => {
-                f.write_str("it is not on the cluster's list of members; add it at any member")
+                f.write_str("it is not on the cluster's list of members yet, and waits until it is added at any member")
             }
             Waiting::AdmissionBlocked => f.write_str(
                 "the leader cannot add it, because voters are down or the cluster is full; \
@@ -325,6 +329,7 @@ impl Status {
             state_bytes: 0,
             common_version: 0,
             certificate_expiry: None,
+            succession: None,
             counters: Counters::default(),
             revision: 0,
         }
@@ -461,7 +466,7 @@ impl Status {
             write_metric(&mut text, &format!("{name}_total"), help, value);
         }
 
-        describe_metric(&mut text, "alarm", "Whether a condition needs an operator.");
+        begin_alarms(&mut text, self.succession);
         for name in Alarm::NAMES {
             let value = u8::from(self.alarms.iter().any(|alarm| alarm.name() == name));
             let _ = writeln!(text, "raft_alarm{{alarm=\"{name}\"}} {value}");
@@ -494,4 +499,11 @@ impl Status {
         );
         text
     }
+}
+
+/// Begins the metric `raft_alarm` with the one alarm that nodes and hosts have in common.
+pub(super) fn begin_alarms(text: &mut String, succession: Option<Succession>) {
+    describe_metric(text, "alarm", "Whether a condition needs an operator.");
+    let value = u8::from(succession.is_some_and(|succession| succession.conflict.is_some()));
+    let _ = writeln!(text, "raft_alarm{{alarm=\"succession_conflict\"}} {value}");
 }

@@ -227,3 +227,63 @@ fn the_sleeping_members_of_a_host_without_its_directory_are_not_ready() {
     wait_for(|| (group.status().waiting == Some(Waiting::Storage)).then_some(()));
     wait_for(|| (!host.status().is_ready()).then_some(()));
 }
+
+#[slow]
+#[test]
+fn a_restore_is_refused_while_an_old_host_answers_and_is_awaited_until_it_has_succeeded() {
+    let (root, all) = (tempfile::tempdir().unwrap(), addresses(2));
+    let (root, alone) = (root.path(), Placement::any(1));
+    let old = builder(root, 1).bootstrap(&all[..1]).unwrap();
+    old.create::<Ledger>("a", alone.clone()).wait().unwrap();
+    wait_for(|| {
+        old.backup(root)
+            .wait()
+            .ok()
+            .filter(|names| names.len() == 1)
+    });
+    let start = || {
+        let builder = builder(root, 2).intent(server::Intent::Successor);
+        builder.for_restore().bootstrap(&all[1..]).unwrap()
+    };
+    let refused = start();
+    assert_says(
+        refused.restore(root, &alone).wait().unwrap_err(),
+        "is still running",
+    );
+    assert!(matches!(
+        refused.restore_objection(),
+        Some(server::Objection::Running { .. })
+    ));
+    drop(refused);
+    drop(old);
+
+    let new = start();
+    assert!(new.awaits_restore().unwrap() && new.groups().is_empty());
+    new.restore(root, &alone).wait().unwrap();
+    drop(new);
+    assert_eq!(fs::read(root.join("2/restore-progress")).unwrap(), b"done");
+    let old = builder(root, 1).bootstrap(&all[..1]).unwrap();
+    let new = start();
+    assert!(!new.awaits_restore().unwrap());
+    assert_says(old.stopped().wait().unwrap(), "was replaced");
+    assert!(matches!(old.stop_reason(), Some(server::Reason::Peer(_))));
+}
+
+#[slow]
+#[test]
+fn a_host_that_awaits_a_restore_brings_no_group_back_into_the_cluster_of_the_backup() {
+    let root = tempfile::tempdir().unwrap();
+    let host = builder(root.path(), 1)
+        .for_restore()
+        .bootstrap(&addresses(1))
+        .unwrap();
+    host.create::<Ledger>("a", Placement::any(1))
+        .wait()
+        .unwrap();
+    wait_for(|| host.backup(&root).wait().ok()?.pop());
+    host.destroy("a").wait().unwrap();
+    assert_says(
+        host.restore(&root, &Placement::any(1)).wait().unwrap_err(),
+        "has rejoined it",
+    );
+}

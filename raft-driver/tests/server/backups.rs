@@ -173,6 +173,7 @@ fn the_best_survivor_is_recovered_while_old_members_still_run() {
         let node = cluster
             .site
             .builder(2)
+            .replacing(best.group)
             .recover(best.group, Ledger::default());
         cluster.adopt(node.unwrap());
         cluster.settle(&[2], &[]);

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use proof_kit::Random;
 use proof_kit::random::Stream;
-use raft_driver::server::{Context, Settings, StateMachine, Stop, inspect, resume};
+use raft_driver::server::{
+    Context, Intent, Objection, PeerStop, Reason, Settings, StateMachine, Stop, inspect, resume,
+};
 use raft_driver::testing;
 
 use super::cluster::{Cluster, SHORT, Site, assert_says, push, stop_of, wait_for};
@@ -84,13 +86,22 @@ fn an_old_majority_stops_beside_a_recovered_node_until_it_is_resumed() {
     for id in 1..=2 {
         cluster.start(id);
         assert_says(stop_of(&cluster[id]), "keep this directory");
+        assert!(matches!(
+            cluster[id].stop_reason(),
+            Some(Reason::Peer(PeerStop::Replaced { .. }))
+        ));
         cluster.stop(id);
     }
     push(&cluster[3], 4..=4);
     cluster.stop(3);
 
     for id in 1..=2 {
-        assert_says(cluster.try_start(id).unwrap_err(), "was replaced");
+        let error = cluster.try_start(id).unwrap_err();
+        assert!(matches!(
+            Reason::of(&error),
+            Some(Reason::Peer(PeerStop::Replaced { .. }))
+        ));
+        assert_says(error, "was replaced");
         assert!(wait_for(|| resume(cluster.site.path(id)).ok()));
         cluster.start(id);
     }
@@ -112,6 +123,58 @@ fn a_backup_is_not_mixed_with_the_log_of_a_cluster_that_has_not_begun_with_it() 
         stop_of(&cluster[1]),
         "has not begun with this node's backup",
     );
+}
+
+#[test]
+fn a_recovery_is_refused_while_another_voter_answers_and_the_node_stays_a_member() {
+    for site in [Site::tcp(), Site::addressed(), Site::switched()] {
+        let mut cluster: Cluster = Cluster::on(site, 3);
+        push(&cluster[3], 1..=1);
+        cluster.stop(3);
+        push(&cluster[1], 2..=2);
+        let before = inspect(cluster.site.path(3)).unwrap();
+        let error = cluster
+            .site
+            .builder(3)
+            .recover(before.group, Ledger::default())
+            .unwrap_err();
+        assert!(
+            matches!(
+                Reason::of(&error),
+                Some(Reason::Refused(Objection::Running { .. }))
+            ),
+            "{error}"
+        );
+        assert_eq!(inspect(cluster.site.path(3)).unwrap(), before);
+        cluster.start(3);
+        cluster.assert_holds(1..=2);
+    }
+}
+
+#[slow]
+#[test]
+fn a_stated_successor_at_a_new_address_is_not_refused_for_a_learner_and_stops_it() {
+    let mut old: Cluster = Cluster::tcp(1);
+    old.add_learner(2);
+    push(&old[2], 1..=1);
+    let backup = old.backup(1, "backup");
+    let site = Site::tcp();
+    let start = |intent| {
+        site.builder(1)
+            .intent(intent)
+            .restore(&backup, Ledger::default())
+    };
+    assert_says(start(Intent::Successor).unwrap_err(), "node 1 of cluster");
+    old.stop(1);
+    let new = start(Intent::Successor).unwrap();
+    assert_says(stop_of(&old[2]), "was replaced");
+    let shown = wait_for(|| new.status().succession);
+    assert_eq!(
+        (shown.intent, shown.is_inferred),
+        (Intent::Successor, false)
+    );
+    drop(new);
+    assert_says(start(Intent::Copy).unwrap_err(), "is a successor");
 }
 
 /// The applied index and the sum of each node's state on disk.

@@ -164,6 +164,18 @@ fn a_restart_with_the_same_backup_logs_no_warning() {
     cluster.assert_holds([1, 3]);
 }
 
+#[test]
+fn a_later_backup_at_the_path_of_the_restored_one_does_not_prevent_a_restart() {
+    let (mut cluster, path) = with_backup(Site::switched());
+    restore_again(&mut cluster, &path);
+    push(&cluster[1], 3..=3);
+    cluster.backup(1, "backup");
+    push(&cluster[1], 4..=4);
+    cluster.stop(1);
+    restore(&mut cluster, &path).unwrap();
+    cluster.assert_holds([1, 3, 4]);
+}
+
 fn assert_restore_stops(cluster: &mut Cluster, path: &Path, why: &str) {
     // On a loaded machine the others may be too slow to be heard.
     let stop = (0..5).find_map(|_| {
@@ -205,9 +217,14 @@ fn a_restore_of_a_running_clusters_own_backup_creates_no_second_cluster() {
         let mut cluster = Cluster::on(site, 3);
         push(&cluster[1], 1..=1);
         let path = cluster.backup(1, "backup");
-        assert_restore_stops(&mut cluster, &path, "stop all members first");
+        cluster.stop(1);
+        cluster.wipe(1);
+        assert_says(
+            restore(&mut cluster, &path).unwrap_err(),
+            "stop all members first",
+        );
         cluster.stop_all(2..=3);
-        restore_again(&mut cluster, &path);
+        restore(&mut cluster, &path).unwrap();
         push(&cluster[1], 2..=2);
         assert_eq!(numbers(&cluster[1]), [1, 2]);
     }

@@ -22,6 +22,7 @@ mod recover;
 mod setup;
 mod succession;
 
+use std::fmt;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -30,7 +31,9 @@ use anyhow::{Context as _, Result};
 use clap::{Args, Parser, Subcommand};
 use server_kit::completions::Completions;
 use server_kit::process::unless_interrupted;
+use tracing::field::Field;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
 
 use crate::client::{Client, Key};
 use crate::server::{self, options::Options};
@@ -161,25 +164,13 @@ async fn run(command: Command) -> Result<()> {
     }
 }
 
-/// Writes log lines to stderr. It cuts the driver's advice, which follows a semicolon, from the
-/// stops after a restore or a recovery: an empty directory would lose the chunks. The server exits
-/// with its own advice.
-struct Log;
-
-impl io::Write for Log {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        const CAUSES: [&str; 2] = ["cluster was replaced", "no backup is restored here"];
-        let text = String::from_utf8_lossy(line);
-        let cause = CAUSES.into_iter().find_map(|cause| text.find(cause));
-        match cause.and_then(|start| Some(start + text[start..].find(';')?)) {
-            Some(end) => writeln!(io::stderr(), "{}", &text[..end])?,
-            None => io::stderr().write_all(line)?,
-        }
-        Ok(line.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+/// Writes one field of a log line. It leaves out the libraries' advice, because an empty directory
+/// would lose the chunks. The server exits with its own advice.
+fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    match field.name() {
+        "advice" => Ok(()),
+        "message" => write!(line, "{value:?}"),
+        name => write!(line, " {name}={value:?}"),
     }
 }
 
@@ -202,7 +193,8 @@ pub fn main() -> ExitCode {
         .log_internal_errors(false);
     logger
         .with_ansi(io::stderr().is_terminal())
-        .with_writer(|| Log)
+        .with_writer(io::stderr)
+        .fmt_fields(debug_fn(write_field))
         .init();
 
     let runtime = tokio::runtime::Builder::new_current_thread()

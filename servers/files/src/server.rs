@@ -25,6 +25,7 @@ pub(crate) mod restore;
 mod scrub;
 pub(crate) mod space;
 mod split;
+pub(crate) mod succession;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -36,7 +37,7 @@ use node_io::peer::tokio::Listener;
 use node_io::peer::{self, Peers, Security};
 use node_io::tls::ServerCertificate;
 use node_io::{Complaints, Folder, Identity};
-use raft_driver::server::{Builder, Handle, Settings, Stop};
+use raft_driver::server::{Builder, Handle, Reason, Settings, Stop};
 use server_kit::port::Port;
 use server_kit::process;
 use tokio::signal::unix::{SignalKind, signal};
@@ -201,9 +202,9 @@ impl Node {
             if let Some(stop) = self.io.network.peers.stop() {
                 return stop.into();
             }
-            match self.io.raft().and_then(|raft| raft.status().stop) {
-                None | Some(Stop::Removed) => sleep(TICK / 5).await,
-                Some(stop) => return split::explain(&self.options, stop.into()),
+            match self.io.raft().and_then(|raft| raft.stop_reason()) {
+                None | Some(Reason::Other(Stop::Removed)) => sleep(TICK / 5).await,
+                Some(reason) => return split::advise(&self.options, &reason),
             }
         }
     }
@@ -300,7 +301,7 @@ fn s3_certificate(
 async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contacts)> {
     let Directory {
         folder,
-        identity,
+        mut identity,
         cluster,
         mut contacts,
     } = Directory::open(&options.dir)?;
@@ -348,6 +349,15 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     // Large enough for the chunk list of the largest object.
     settings.frame_bytes_max = 32 << 20;
     settings.timeout = Duration::from_secs(4);
+
+    succession::review(
+        &options,
+        cluster,
+        &mut identity,
+        &recorded,
+        &mut contacts,
+        &settings.security,
+    )?;
 
     // Only a copy that dials none of the original's peers, at either port, may run beside it.
     if contacts.shares_address(&recorded) || (!recorded.is_recovered() && has_raft_group(&options)?)

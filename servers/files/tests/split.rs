@@ -120,6 +120,7 @@ async fn a_mistaken_recovery_is_undone_by_resuming_the_others() -> Result<()> {
     stop_all(&mut cluster).await?;
     cluster.run("recover --dir 1").await?;
     cluster.serve(1)?;
+    cluster.status().await?;
     cluster.serve(2)?;
     assert_eq!(superseded(&mut cluster).await?, 2);
     cluster.kill(1).await?;

@@ -167,6 +167,12 @@ async fn listed_servers_form_one_cluster_once_all_have_the_same_backup() -> Resu
     let listed = servers.iter();
     let listed = listed.filter_map(|(id, it)| Some(format!("{id}={}", it.profile.raft.as_ref()?)));
     let listed = Vec::from_iter(listed);
+    cluster.kill(1).await?;
+    let early = format!(
+        "restore --dir 1 --from saved --members {}",
+        listed.join(",")
+    );
+    refused(cluster.run(&early).await, "is still running");
     stop_all(&mut cluster).await?;
     let restore = |id, backup, list: &[String]| {
         let list = list.join(",");
@@ -275,7 +281,10 @@ async fn a_server_that_follows_from_its_old_address_stops_the_old_majority() -> 
     let mut cluster = start(4, "").await?;
     stop_all(&mut cluster).await?;
     let peer = free_address()?;
-    let line = format!("recover --dir 1 --peer {peer} --raft {}", free_address()?);
+    let line = format!(
+        "recover --dir 1 --as successor --peer {peer} --raft {}",
+        free_address()?
+    );
     cluster.run(&line).await?;
     cluster.serve(1)?;
     cluster.serve_with(4, &format!("--contact 1={peer}"))?;
@@ -285,4 +294,56 @@ async fn a_server_that_follows_from_its_old_address_stops_the_old_majority() -> 
         .await?;
     serve_all(&mut cluster, &[2, 3])?;
     holds([2, 3].contains(&superseded(&mut cluster).await?))
+}
+
+#[tokio::test]
+async fn a_recovery_that_has_not_run_yet_does_not_start_beside_the_old_majority() -> Result<()> {
+    let mut cluster = start(3, "").await?;
+    stop_all(&mut cluster).await?;
+    cluster.run("recover --dir 3 --as successor").await?;
+    serve_all(&mut cluster, &[1, 2])?;
+    put(&cluster.servers[&1], "a", "bytes").await?;
+    cluster.serve(3)?;
+    assert!(!cluster.servers[&3].process.expect_exit().success());
+    has(&cluster.servers[&3].log(), "files restore --follow");
+    holds(get(&cluster.servers[&2], "a").await? == "bytes")
+}
+
+#[tokio::test]
+async fn an_interrupted_init_or_recovery_finishes_when_it_is_run_again() -> Result<()> {
+    let mut cluster = start(1, "").await?;
+    stop_all(&mut cluster).await?;
+    let directory = cluster.servers[&1].directory.clone();
+    std::fs::rename(directory.join("names"), directory.join("names.new"))?;
+    cluster.run("recover --dir 1 --as successor").await?;
+
+    let copy = format!(
+        "recover --dir 1 --as copy --peer {} --raft {}",
+        free_address()?,
+        free_address()?
+    );
+    cluster.run(&copy).await?;
+    refused(
+        cluster.run("recover --dir 1 --as successor").await,
+        "prepared as a copy",
+    );
+    std::fs::create_dir(directory.join("names.new"))?;
+    cluster.serve(1)?;
+    assert!(!cluster.servers[&1].process.expect_exit().success());
+    has(&cluster.servers[&1].log(), "was interrupted");
+    cluster.run(&copy).await?;
+
+    // A directory that has only lost its identity is no interrupted one.
+    std::fs::remove_file(directory.join("identity"))?;
+    let init = format!(
+        "init --dir 1 --id 1 --peer {} --raft {}",
+        free_address()?,
+        free_address()?
+    );
+    refused(cluster.run(&init).await, "is not empty");
+    let mut folder = Folder::unlocked(&directory);
+    file::store(&mut folder, "creating", b"7\n")?;
+    cluster.run(&init).await?;
+    let identity = node_io::Identity::load(&mut folder)?.context("no identity")?;
+    holds(identity.incarnation == 7 && !directory.join("creating").exists())
 }

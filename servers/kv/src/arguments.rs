@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser};
 use clocks::Duration;
 use kv::admin::recover::Consent;
-use kv::admin::restore::{Plan, Target, parse_group, parse_member};
+use kv::admin::restore::{Plan, Target, parse_member};
 use kv::base::endpoint::Endpoint;
 use kv::base::protection::{Password, Protection, Trust};
 use kv::base::protocol::ProtocolOption;
@@ -20,6 +20,8 @@ use kv::base::tls::{self, Files};
 use kv::chaos;
 use kv::io::access::Access;
 use kv::io::settings::{Changes, Settings, Timing};
+use kv::replicate::setup::succession::Choice;
+use node_io::peer::Intent;
 use server_kit::completions::Completions;
 use server_kit::health::Outage;
 use server_kit::parse::{self, MIB};
@@ -72,6 +74,9 @@ pub(crate) enum Command {
         max_memory: Option<usize>,
         #[command(flatten)]
         changes: Changes,
+        /// For a group that was inferred to be a copy: promote it to a successor, or confirm it.
+        #[arg(long = "as", value_name = "successor|copy")]
+        intent: Option<Intent>,
         /// Another node's new peer address. Repeat it for each peer if all have moved at once.
         #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_member)]
         peer: Vec<(u64, Endpoint)>,
@@ -95,7 +100,7 @@ pub(crate) enum Command {
     /// survivors, and recover the one with the highest last term, and among those the longest log. It
     /// bootstraps a new group, which the others join with empty directories. Acknowledged writes that
     /// this node lacks are lost, and uncommitted writes that it holds take effect. Nodes of the old
-    /// group stop when they reach it.
+    /// group stop when they meet a successor.
     Recover {
         /// The data directory of the survivor, which is not running.
         #[arg(long, value_name = "DIRECTORY")]
@@ -106,11 +111,10 @@ pub(crate) enum Command {
         /// Recover the node, although acknowledged writes may be lost.
         #[arg(long)]
         accept_data_loss: bool,
-        /// Stop the members of this group, the survivor's, even if the node gets another address.
-        #[arg(long, value_name = "GROUP", value_parser = parse_group)]
-        replace: Option<u64>,
+        #[command(flatten)]
+        choice: Choice,
         /// Write all that the node holds into this new backup file, and change nothing else.
-        #[arg(long, value_name = "FILE", conflicts_with_all = ["accept_data_loss", "replace"])]
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["accept_data_loss", "replace", "intent"])]
         to: Option<PathBuf>,
     },
     /// Let a node run again that has stopped because a restore or a recovery replaced its group.

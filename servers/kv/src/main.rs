@@ -95,6 +95,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
             lease_drift,
             election_timeout,
             max_memory,
+            intent,
             changes,
             peer,
             secret,
@@ -102,28 +103,32 @@ fn run(command: Command) -> anyhow::Result<bool> {
             forward,
             sentinel_name,
             exit_with_stdin,
-        } => server::serve(server::Options {
-            directory: dir,
-            window_len: window,
-            changes,
-            peers: peer,
-            password: secret.read()?,
-            protection: tls_options.protection(),
-            timing: Timing {
-                drift: lease_drift,
-                election_timeout,
-            },
-            max_memory,
-            metrics,
-            forwards: forward,
-            sentinel_name,
-            exits_with_stdin: exit_with_stdin,
-        })?,
+        } => {
+            recover::finish_copy(&dir, window, &changes, intent)?;
+            server::serve(server::Options {
+                intent,
+                directory: dir,
+                window_len: window,
+                changes,
+                peers: peer,
+                password: secret.read()?,
+                protection: tls_options.protection(),
+                timing: Timing {
+                    drift: lease_drift,
+                    election_timeout,
+                },
+                max_memory,
+                metrics,
+                forwards: forward,
+                sentinel_name,
+                exits_with_stdin: exit_with_stdin,
+            })?;
+        }
         Command::Recover {
             dir,
             window: window_len,
             accept_data_loss,
-            replace,
+            choice,
             to,
         } => {
             // With `--to`, only save the node's data to a file.
@@ -135,7 +140,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
 
             // If the directory cannot be read, the recovery below reports why.
             eprint!("{}", recover::losses(&dir, window_len).unwrap_or_default());
-            print!("{}", recover::recover(&dir, window_len, consent, replace)?);
+            print!("{}", recover::recover(&dir, window_len, consent, choice)?);
         }
         Command::Resume { dir } => println!("{}", recover::resume(&dir)?),
         Command::Backup { member, to } => {
@@ -151,7 +156,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
             plan,
         } => {
             let target = new_node.target(&protocol_option, &plan)?;
-            println!("{}", block_on(restore::restore(&target, &from))?);
+            println!("{}", restore::restore(&target, &from)?);
         }
         Command::Export { from } => {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;

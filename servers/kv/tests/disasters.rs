@@ -1,6 +1,6 @@
 //! The start of a new group, and restores with a list of members. The mishap table has the rest.
 
-use crate::identity::wait_for_key;
+use crate::identity::{trio_with_key, wait_for_key};
 use crate::support::{
     Node, ask_leader, assert_says, for_both, form_group, leader, refusal, set_at_leader, succeed,
     trio, wait_for, wait_until,
@@ -12,6 +12,9 @@ for_both! {
     #[slow] a_restored_group_waits_for_its_members_and_refuses_one_with_another_backup;
     #[slow] a_repeated_recovery_still_stops_the_old_members;
     #[slow] a_recovered_shard_moves_to_another_address_only_if_it_is_told_to_replace;
+    #[slow] a_recovery_beside_a_running_majority_leaves_the_node_a_member;
+    #[slow] a_recovered_copy_announces_no_address_of_the_original;
+    #[slow] an_interrupted_join_is_finished_by_join_and_by_serve;
 }
 
 fn version(node: &Node) -> Option<String> {
@@ -108,8 +111,9 @@ fn a_repeated_recovery_still_stops_the_old_members(protocol: &str) {
     nodes.iter_mut().for_each(Node::kill);
     nodes[2].recover(&[]);
     nodes[2].recover(&[]);
-    nodes.iter_mut().for_each(Node::start);
+    nodes[2].start_and_lead();
     for old in &mut nodes[..2] {
+        old.start();
         assert!(old.last_words().contains("cluster was replaced"));
     }
     assert_eq!(ask_leader(&nodes[2..], &["GET", "key"]), "value");
@@ -126,9 +130,118 @@ fn a_recovered_shard_moves_to_another_address_only_if_it_is_told_to_replace(prot
     assert_eq!(pinned, Some(nodes[0].peer.to_string().into_bytes()));
     nodes[0].options = vec![format!("--peer-listen={}", Node::temporary(2).peer)];
     nodes[0].start();
-    let said = nodes[0].last_words();
-    let (_, group) = said.split_once("--replace ").expect(&said);
-    nodes[0].recover(&["--replace", &group[..16]]);
+    assert_says(nodes[0].last_words(), "--as successor");
+    nodes[0].options.push("--as=successor".into());
     nodes[0].start();
     assert_eq!(ask_leader(&nodes, &["GET", "key"]), "value");
+}
+
+fn status(node: &Node) -> String {
+    node.connect();
+    succeed(&["status", "--member", &node.client.to_string()])
+}
+
+fn a_recovery_beside_a_running_majority_leaves_the_node_a_member(protocol: &str) {
+    let mut nodes = trio_with_key(protocol);
+    wait_for_key(&nodes[2]);
+    nodes[2].kill();
+    set_at_leader(&nodes[..2], "order", "paid");
+    let directory = format!("--dir={}", nodes[2].directory.display());
+    assert_says(succeed(&["recover", &directory]), "a successor is refused");
+    let stated = [
+        "recover",
+        &directory,
+        "--accept-data-loss",
+        "--as=successor",
+    ];
+    assert_says(refusal(&stated), "nothing was changed");
+
+    // Without `--as` it may be a drill, until the start shows the old addresses.
+    nodes[2].recover(&[]);
+    assert!(nodes[2].directory.join("copying").exists());
+    nodes[2].start();
+    assert_says(nodes[2].last_words(), "kv resume");
+    succeed(&["resume", &directory]);
+    nodes[2].start();
+    wait_until("the later write", || nodes[2].call(&["DBSIZE"]) == ":2");
+}
+
+fn a_recovered_copy_announces_no_address_of_the_original(protocol: &str) {
+    let mut original = Node::alone(protocol);
+    original.end();
+    original.options = vec![format!("--announce={}", original.client)];
+    original.start_and_lead();
+    original.end();
+    let mut drill = Node::temporary(1);
+    loopback::copy_directory(&original.directory, &drill.directory).unwrap();
+    original.start_and_lead();
+
+    drill.recover(&[]);
+    drill.options = vec![
+        format!("--listen={}", drill.client),
+        format!("--peer-listen={}", drill.peer),
+    ];
+    drill.start();
+    assert_says(drill.last_words(), "its own --announce");
+    drill.options.push(format!("--announce={}", drill.client));
+    drill.start_and_lead();
+    assert!(
+        !drill
+            .call(&["CLUSTER", "NODES"])
+            .contains(&original.client.to_string())
+    );
+    assert_says(drill.call(&["RAFT.STATUS"]), "copy of cluster");
+    assert_says(drill.call(&["RAFT.STATUS"]), "(inferred");
+    set_at_leader(&[original], "key", "value");
+}
+
+fn an_interrupted_join_is_finished_by_join_and_by_serve(protocol: &str) {
+    let mut nodes = trio(protocol);
+    nodes.iter_mut().for_each(Node::kill);
+    nodes[2].start();
+    let mut newcomers = [4, 5].map(Node::temporary);
+    for node in &newcomers {
+        let mut join = std::process::Command::new(&node.program);
+        join.args(node.words("join", &["--member", &nodes[2].client.to_string()]));
+        node.process.start(&mut join).unwrap();
+        wait_until("the new node", || node.directory.join("kv.redb").exists());
+        node.process.kill();
+    }
+
+    nodes[..2].iter_mut().for_each(Node::start);
+    set_at_leader(&nodes, "key", "value");
+    newcomers[0].join(&nodes[0]);
+    for node in &mut newcomers {
+        node.start();
+        wait_for_key(node);
+    }
+}
+
+#[slow]
+#[test]
+fn an_inferred_copy_that_the_original_dials_raises_an_alarm_and_can_be_promoted() {
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("backup").display().to_string();
+    let mut old = Node::alone("raft");
+    set_at_leader(std::slice::from_ref(&old), "key", "value");
+    old.back_up(&file);
+    let mut late = Node::temporary(2);
+    late.join(&old);
+    std::fs::remove_dir_all(&late.directory).unwrap();
+    assert_says(
+        succeed(&late.words("restore", &["--from", &file])),
+        "(inferred",
+    );
+    late.start_and_lead();
+    wait_until("the alarm", || status(&late).contains("alarm: "));
+
+    late.end();
+    late.options = vec!["--as=successor".into()];
+    late.start();
+    assert_says(late.last_words(), "does not start as a successor");
+    old.kill();
+    late.start_and_lead();
+    assert_says(status(&late), "is a successor");
+    old.start();
+    assert_says(old.last_words(), "cluster was replaced");
 }

@@ -152,8 +152,8 @@ fn refusals(metrics: std::net::SocketAddr) -> Option<u64> {
 
 /// Node 1 has begun a new group. Old node 3 comes back, and node 2 joins at its old address.
 fn outlive_old_members(nodes: &mut [Node]) {
+    nodes[0].start_and_lead();
     nodes[2].start();
-    nodes[0].start();
     assert_says(nodes[2].last_words(), "cluster was replaced");
     fs::remove_dir_all(&nodes[1].directory).unwrap();
     nodes[1].join(&nodes[0]);
@@ -175,7 +175,7 @@ fn outlive_old_members(nodes: &mut [Node]) {
     wait_for_key(&nodes[1]);
 }
 
-fn trio_with_key(protocol: &str) -> Vec<Node> {
+pub(crate) fn trio_with_key(protocol: &str) -> Vec<Node> {
     let nodes = trio(protocol);
     set_at_leader(&nodes, "a", "1");
     wait_until_met(&nodes, &nodes[2]);

@@ -44,11 +44,11 @@ fn a_survivor_goes_on_with_what_it_holds() {
         succeed(&words(&nodes[last], &["--accept-data-loss"])),
         "the only one",
     );
-    // The old majority comes back, and does not meet it.
+    nodes[last].start_and_lead();
+    // The old majority comes back.
     for number in (0..3).filter(|number| *number != last) {
         nodes[number].start();
     }
-    nodes[last].start();
     holds(&nodes[last], "one", "kept");
     let (_, mut client) = set_at_leader(&nodes[last..=last], "two", "new");
     for number in (0..3).filter(|number| *number != last) {

@@ -6,6 +6,7 @@
 
 mod migration;
 mod peers;
+mod succession;
 mod writer;
 
 use std::fs;

@@ -224,7 +224,7 @@ async fn join_through(server: &Server, contact: &str) -> anyhow::Result<()> {
                 handshake(server, &mut dialer, contact, None),
             )
             .await
-            && closed.to_string().contains("belongs to another")
+            && closed.other_cluster().is_some()
         {
             bail!(
                 "the directory is that of another mesh than the one at --join {contact}; start the \

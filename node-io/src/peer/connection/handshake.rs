@@ -208,21 +208,21 @@ impl Connection {
         }
 
         let found = answer.node();
-        // Only a probe or a dial to a current member can reveal a successor. The address of a
-        // former member may belong to a mere copy of the cluster by now.
         let is_member = |node| self.peers.state().members.contains(&node);
-        if (self.is_probe || own.to.is_some_and(is_member))
-            && self.channel.verify_node(found).is_ok()
-        {
+        if self.channel.verify_node(found).is_ok() {
             let source = if self.is_probe {
                 Source::Probe
-            } else {
+            } else if own.to.is_some_and(is_member) {
                 Source::Member
+            } else {
+                Source::Hello
             };
             self.peers.state().check_successor(&answer, source)?;
         }
         if self.is_probe {
             // The probe has its answer, and ends here.
+            self.peers.state().note_probed(&self.probed, &answer);
+            self.peer = Some(answer);
             return Err(Closed::Replaced);
         }
 

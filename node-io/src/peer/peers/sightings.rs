@@ -27,8 +27,12 @@ impl State {
             remembers: remembers.cloned(),
             application: application.to_vec(),
             takes_pieces: true,
+            is_learner: self.is_learner,
             backup: self.backup(),
-            lineage: self.lineage.clone(),
+            lineage: self
+                .lineage
+                .as_ref()
+                .and_then(|own| own.announced_at(&self.announce)),
         }
     }
 

@@ -1,26 +1,25 @@
 //! The handshake's checks for restored and recovered clusters. [`crate::peer`] states the rules.
 //!
-//! Such a cluster is a *successor* of the one that it replaces. Two successors of the same cluster
-//! are *siblings*, or rivals, and only one of them may go on. A cluster has *grown* once a second
-//! node has joined it. A *drill* is a trial restore, which must not stop the real cluster.
+//! Such a cluster is a *copy* or the *successor* of another. Two successors of the same cluster are
+//! *siblings*, or rivals. A cluster has *grown* once a second node has joined it.
 //!
 //! The cluster's *lineage* records its origin. A *probe* is a handshake with an address of the
-//! replaced cluster, which a successor makes to find siblings.
+//! replaced cluster, which a successor makes to find old members and siblings.
 
-use quorum::NodeId;
+use std::time::{Duration, Instant};
 
-use super::State;
+use super::{Peers, State};
 use crate::peer::lineage::{self, Lineage};
-use crate::peer::{Closed, Greeting, Refusal, Stop};
+use crate::peer::{Closed, Conflict, Greeting, Refusal, Stop, Succession};
 use crate::{Directory, Error};
 
-/// An earlier sibling has to answer this many probes, a second apart, before a node yields to it.
-const RIVAL_ANSWERS_MIN: u8 = 6;
+/// A conflict is reported for this long after it was last seen.
+const CONFLICT_TIME: Duration = Duration::from_secs(60);
 
 /// How a greeting has reached this node.
 #[derive(Clone, Copy)]
 pub(in crate::peer) enum Source {
-    /// The peer has dialled this node.
+    /// The peer has dialled this node, or has answered at the address of a node that is no member.
     Hello,
     /// The peer has answered a dial to the address of a current member.
     Member,
@@ -63,10 +62,48 @@ impl Stored {
 
 impl Greeting {
     /// The lineage in this greeting, if it belongs to the sender's current cluster.
-    fn own_lineage(&self) -> Option<&Lineage> {
+    pub(in crate::peer) fn own_lineage(&self) -> Option<&Lineage> {
         self.lineage
             .as_ref()
             .filter(|lineage| Some(lineage.cluster) == self.identity.cluster)
+    }
+}
+
+impl Peers {
+    /// The lineage of this node's cluster, if that was restored or recovered.
+    pub fn lineage(&self) -> Option<Lineage> {
+        self.state().own_lineage().cloned()
+    }
+
+    /// Whether this node's cluster is a successor or a copy, if it is either.
+    pub fn succession(&self) -> Option<Succession> {
+        let state = self.state();
+        let mut succession = state.own_lineage()?.succession()?;
+        succession.conflict = state.conflict();
+        Some(succession)
+    }
+
+    /// The addresses that a transport without TCP should [probe](crate::peer::Connection::probe)
+    /// each second.
+    pub fn addresses_to_probe(&self) -> Vec<String> {
+        self.state().addresses_to_probe()
+    }
+
+    /// Says whether this node is a member without a vote, whose answer prevents no recovery.
+    pub fn set_learner(&self, is_learner: bool) {
+        self.state().is_learner = is_learner;
+    }
+
+    /// Says that this node's cluster is new and serves nothing yet. Until
+    /// [`end_bootstrap`](Self::end_bootstrap) even a copy can [displace](Stop::Displaced) the node,
+    /// which may be a member of that copy whose directory was wiped.
+    pub fn begin_bootstrap(&self) {
+        self.state().is_bootstrapping = true;
+    }
+
+    /// Call it before a new cluster serves.
+    pub fn end_bootstrap(&self) {
+        self.state().is_bootstrapping = false;
     }
 }
 
@@ -74,9 +111,9 @@ impl State {
     /// The lineage of this node's cluster. The stored one may be for a cluster that is not created
     /// yet, or that an interrupted start did not create.
     pub(in crate::peer) fn own_lineage(&self) -> Option<&Lineage> {
-        self.lineage
-            .as_ref()
-            .filter(|lineage| Some(lineage.cluster) == self.identity.cluster)
+        self.lineage.as_ref().filter(|lineage| {
+            Some(lineage.cluster) == self.identity.cluster && !lineage.is_proposal()
+        })
     }
 
     /// The backup that this node's cluster has begun with, or is to begin with.
@@ -84,9 +121,7 @@ impl State {
         self.own_lineage().map_or(self.backup, |own| own.backup)
     }
 
-    /// Stops this node if the peer's cluster has replaced this node's. Unless the operator has
-    /// asked for the replacement explicitly, only the answer to a dial counts, because it proves
-    /// that the peer is at the address that was dialled.
+    /// Stops this node if the peer's cluster has replaced this node's.
     pub(in crate::peer) fn check_successor(
         &mut self,
         peer: &Greeting,
@@ -95,22 +130,27 @@ impl State {
         let (Some(own), Some(theirs)) = (self.identity.cluster, peer.own_lineage()) else {
             return Ok(());
         };
-        // A successor at an address that the replaced cluster never had is a copy, and stops no
-        // node unless the operator has asked for that.
         let is_other = theirs.cluster != own && peer.identity.program == self.identity.program;
-        if !(is_other && theirs.is_active_at(&peer.address)) {
+        if !(is_other && theirs.is_successor_at(&peer.address)) {
             return Ok(());
         }
 
         // `supersedes` covers both a successor of this cluster and a sibling of higher rank.
         let is_superseded = theirs.supersedes(own, self.own_lineage());
-        let must_stop = match source {
-            _ if theirs.is_explicit => is_superseded,
-            Source::Hello => false,
-            Source::Member => is_superseded,
-            Source::Probe => self.yields_to_probed(peer.node(), theirs),
+        let sibling = self.own_lineage().filter(|own| own.is_sibling_of(theirs));
+        let have_both_grown = sibling.is_some_and(|own| own.has_grown && theirs.has_grown);
+        let is_binding = match source {
+            Source::Member => true,
+            // The later one has taken no address of this cluster, so it need not be a correction.
+            Source::Hello | Source::Probe if have_both_grown => false,
+            Source::Probe => true,
+            // With release 5, only an answer proves that the peer is at the address that it names.
+            Source::Hello => theirs.intent.is_some() || theirs.is_explicit,
         };
-        if !must_stop {
+        if have_both_grown {
+            self.raise(Conflict::SecondSuccessor(theirs.cluster));
+        }
+        if !(is_superseded && is_binding) {
             return Ok(());
         }
 
@@ -122,41 +162,55 @@ impl State {
         Err(closed)
     }
 
-    /// Whether this node has to stop for the cluster of `node`, which has answered a probe.
-    ///
-    /// A probe reaches addresses that this cluster has given up, where a drill may run by now. So
-    /// of two grown clusters the later one yields here, although it has the higher rank.
-    fn yields_to_probed(&mut self, node: NodeId, theirs: &Lineage) -> bool {
-        let Some(own) = self.own_lineage().filter(|own| own.is_sibling_of(theirs)) else {
-            return false;
+    /// The conflict to report, unless it is old or the operator has settled it.
+    fn conflict(&self) -> Option<Conflict> {
+        let (conflict, seen) = self.conflict?;
+        let own = self.own_lineage()?;
+        let is_open = match conflict {
+            Conflict::DialledByOriginal(_) => own.is_copy() && own.is_inferred,
+            Conflict::SecondSuccessor(_) => true,
         };
-        if own.is_explicit || !own.has_grown {
-            // The special rule is only for grown clusters that are not explicit, so the rank
-            // decides.
-            return own.rank() < theirs.rank();
-        }
+        (is_open && seen.elapsed() < CONFLICT_TIME).then_some(conflict)
+    }
 
-        // This cluster has grown, so it yields neither to a single node nor to a later cluster.
-        if !theirs.has_grown || own.rank() < theirs.rank() {
-            return false;
+    fn raise(&mut self, conflict: Conflict) {
+        if self.conflict().is_none() {
+            crate::log!(error, "{conflict}");
         }
+        self.conflict = Some((conflict, Instant::now()));
+    }
 
-        // Wait before yielding. If this cluster has taken the address of a member of the earlier
-        // cluster, it is a correction, and the earlier cluster stops in the meantime.
-        let rival = (theirs.cluster, node);
-        let answers = self.rival_answers.entry(rival).or_default();
-        *answers = answers.saturating_add(1);
-        *answers >= RIVAL_ANSWERS_MIN
+    /// This node's hello in a probe of `address`.
+    pub(in crate::peer) fn probe_greeting(&mut self, address: &str) -> Greeting {
+        let mut hello = self.greeting(None, None, &[]);
+        if let Some(lineage) = &mut hello.lineage {
+            lineage.is_explicit |= self.unconvinced.remove(address);
+        }
+        hello
+    }
+
+    /// Notes the answer to a probe of `address`.
+    pub(in crate::peer) fn note_probed(&mut self, address: &str, peer: &Greeting) {
+        if let (Some(theirs), Some(own)) = (peer.identity.cluster, self.own_lineage())
+            && own.intent.is_some()
+            && !own.is_copy()
+            && own.replaces(theirs)
+        {
+            self.unconvinced.insert(address.to_owned());
+        }
     }
 
     /// Refuses a dialer whose cluster was replaced by this node's. The answer tells the dialer so.
-    pub(in crate::peer) fn check_predecessor(&self, peer: &Greeting) -> Result<(), Refusal> {
+    pub(in crate::peer) fn check_predecessor(&mut self, peer: &Greeting) -> Result<(), Refusal> {
         let (Some(theirs), Some(own)) = (peer.identity.cluster, self.own_lineage()) else {
             return Ok(());
         };
-        let is_active = self.stop.is_none() && own.is_active_at(&self.announce);
+        let is_active = self.stop.is_none() && own.is_successor_at(&self.announce);
         if is_active && theirs != own.cluster && own.supersedes(theirs, peer.own_lineage()) {
             return Err(Refusal::Replaced(theirs));
+        }
+        if own.is_copy() && own.is_inferred && own.replaces(theirs) {
+            self.raise(Conflict::DialledByOriginal(theirs));
         }
         Ok(())
     }
@@ -187,21 +241,21 @@ impl State {
         Ok(())
     }
 
-    /// Marks the cluster as grown, because this node has met another member. A node without a
-    /// lineage adopts that member's. `has_met_this_node` says that the member has already accepted
-    /// this node.
+    /// Marks the cluster as grown, because this node has met another member. It adopts that
+    /// member's lineage if it has none, or one of less authority. `has_met_this_node` says that the
+    /// member has already accepted this node.
     ///
     /// A new member must not count the cluster as grown before the bootstrap node does. Otherwise a
     /// rival could stop the bootstrap node, and be stopped by the new member.
     pub(super) fn share_lineage(&mut self, member: &Greeting, has_met_this_node: bool) {
         let theirs = member.own_lineage();
-        let known = self
-            .own_lineage()
-            .or(theirs.filter(|theirs| theirs.has_grown || has_met_this_node));
-        if let Some(known) = known
-            && !self.own_lineage().is_some_and(|own| own.has_grown)
-        {
-            let mut lineage = known.clone();
+        let theirs = theirs.filter(|theirs| theirs.has_grown || has_met_this_node);
+        let news = match (self.own_lineage(), theirs) {
+            (Some(own), Some(theirs)) if own.authority() < theirs.authority() => Some(theirs),
+            (Some(own), _) => Some(own).filter(|own| !own.has_grown),
+            (None, theirs) => theirs,
+        };
+        if let Some(mut lineage) = news.cloned() {
             lineage.has_grown = true;
             self.lineage = Some(lineage);
             self.note_change();
@@ -212,13 +266,13 @@ impl State {
     pub(super) fn may_probe(&self) -> bool {
         self.lineage
             .as_ref()
-            .is_some_and(|lineage| lineage.is_active_at(&self.announce))
+            .is_some_and(|lineage| lineage.is_successor_at(&self.announce))
     }
 
     /// The replaced clusters' addresses at which another cluster may run.
     pub(in crate::peer) fn addresses_to_probe(&self) -> Vec<String> {
         let lineage = self.own_lineage().filter(|_| self.stop.is_none());
-        let Some(lineage) = lineage.filter(|own| own.is_active_at(&self.announce)) else {
+        let Some(lineage) = lineage.filter(|own| own.is_successor_at(&self.announce)) else {
             return Vec::new();
         };
 

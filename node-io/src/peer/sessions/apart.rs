@@ -89,9 +89,10 @@ impl<P: Port> Sessions<P> {
     pub fn probe(&mut self, now: Instant, remote_at: impl Fn(String) -> P::Remote) {
         self.probes.clear();
         let addresses = self.peers.state().addresses_to_probe();
-        for remote in addresses.into_iter().map(remote_at) {
+        for address in addresses {
+            let remote = remote_at(address.clone());
             self.last_number = self.last_number.wrapping_add(1);
-            let connection = Connection::probe(now, &self.peers, P::shown(&remote));
+            let connection = Connection::probe_at(now, &self.peers, P::shown(&remote), address);
             let mut session = Session::new(self.last_number, remote, connection);
             session.send_greeting(&mut self.port, HELLO);
             self.probes.push(session);

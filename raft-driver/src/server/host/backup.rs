@@ -30,6 +30,10 @@ const ENDING: &str = ".backup";
 /// has the index and the time of the last command.
 const HEAD_BYTES: u64 = 64 << 10;
 
+/// The group, the kind and the name in the catalog (see `path_of`) of each backup in a directory.
+pub(super) type Backups = Vec<(String, String, String)>;
+pub(super) type OnSuccess = Box<dyn FnOnce() + Send>;
+
 /// Combines the results of many groups into one call. Each unfinished group holds a reference, and
 /// the call ends when the last one is dropped.
 struct Tally {
@@ -37,7 +41,7 @@ struct Tally {
     slot: Arc<Slot<Vec<String>>>,
     results: Mutex<Results>,
     /// Called when the first group has succeeded.
-    on_success: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+    on_success: Mutex<Option<OnSuccess>>,
 }
 
 #[derive(Default)]
@@ -141,9 +145,8 @@ pub(super) fn path_of(backup: &str) -> PathBuf {
         .into()
 }
 
-/// Lists the backups in a directory. Returns for each its group, its kind, and its name in the
-/// catalog (see `path_of`).
-fn list(directory: &Path) -> io::Result<Vec<(String, String, String)>> {
+/// Lists the backups in a directory.
+fn list(directory: &Path) -> io::Result<Backups> {
     let mut found = Vec::new();
     for entry in fs::read_dir(std::path::absolute(directory)?)? {
         let path = entry?.path();
@@ -226,11 +229,11 @@ impl Host {
     /// until the call has succeeded.
     ///
     /// Every host may make the same call, with the same files under the same path. If the backups
-    /// are of another cluster, and this one runs at its addresses, this one replaces it: an old
-    /// host that comes back stops. See also [`Builder::replacing`](super::Builder::replacing).
+    /// are of another cluster, this one becomes its successor or a copy, as
+    /// [`Builder::intent`](super::Builder::intent) says. A refusal is an [`Error::Invalid`], and
+    /// creates no group.
     pub fn restore(&self, directory: impl AsRef<Path>, placement: &Placement) -> Call<Vec<String>> {
         let directory = directory.as_ref();
-        let (tally, call) = Tally::new();
         let found = match list(directory) {
             Ok(found) if found.is_empty() => Err(format!("it has no file GROUP.KIND{ENDING}")),
             found => found.map_err(|error| error.to_string()),
@@ -246,20 +249,18 @@ impl Host {
             let header = inspect(&path_of(backup), kind.format).ok()?;
             header.roster.predecessor(header.last)
         });
-        let cluster = predecessor.as_ref().map(|old| old.cluster);
-        let is_own_cluster =
-            cluster.map(|id| id.value()) == self.status().cluster.map(|id| id.value());
-        // If the operator has named the cluster to replace, the backups must be from it.
-        if !is_own_cluster && let Err(error) = self.setup.succession.replaces_explicitly(cluster) {
-            return failed(Error::Invalid(error.to_string()));
-        }
+        self.restore_from(predecessor, found, placement.clone())
+    }
 
-        // A restore that has failed must not stop the old cluster, so take over only after the
-        // first group has been restored.
-        let board = Arc::clone(&self.board);
-        let take_over = predecessor.map(|old| move || board.post_predecessor(old));
-        *lock(&tally.on_success) = take_over.map(|callback| Box::new(callback) as _);
-
+    /// Creates a group from each backup, and calls `on_success` once the first one exists.
+    pub(super) fn create_from(
+        &self,
+        found: Backups,
+        placement: &Placement,
+        on_success: Option<OnSuccess>,
+    ) -> Call<Vec<String>> {
+        let (tally, call) = Tally::new();
+        *lock(&tally.on_success) = on_success;
         for (name, kind, backup) in found {
             let has_kind = self.setup.kinds.iter().any(|known| known.name == kind);
             let command = if has_kind {

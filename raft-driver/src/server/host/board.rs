@@ -9,8 +9,6 @@ use std::mem;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use node_io::peer::Predecessor;
-
 use super::super::call::Reply;
 use super::super::shared::Shared;
 use super::super::sync::{Mutex, lock};
@@ -29,8 +27,6 @@ pub(super) struct Mail {
     pub(super) done: Vec<Task>,
     /// The calls of `Host`, each with its timeout.
     pub(super) calls: Vec<(HostCall, Reply, Duration)>,
-    /// The cluster whose backups are being restored, and which this cluster may thus replace.
-    pub(super) predecessor: Option<Predecessor>,
 }
 
 /// The mail, and the flags that keep a wake-up from being lost.
@@ -126,10 +122,6 @@ impl Board {
         // The host may have stopped meanwhile. The loop sets its reason to stop before it empties
         // the mailbox for the last time, so either the loop fails this call or this check does.
         self.fail_calls();
-    }
-
-    pub(super) fn post_predecessor(&self, predecessor: Predecessor) {
-        self.post(|mail| mail.predecessor = Some(predecessor));
     }
 
     /// The calls in the mailbox, each with its timeout. It frees those that have ended.

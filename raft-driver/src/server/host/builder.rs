@@ -13,14 +13,14 @@ use raft_core::GroupId;
 
 use super::catalog::HOSTS_MAX;
 use super::setup::{Kind, Setup, check_name};
-use super::{Group, Host, Replica, runtime};
+use super::{Group, Host, Replica, runtime, succession};
 use crate::data::Data;
 use crate::files::JOURNAL;
-use crate::network::{Protocol, unlisted};
+use crate::network::{Protocol, backup_id, unlisted};
 use crate::server::error::invalid_input;
 use crate::server::prelude::*;
 use crate::server::settings::wrong;
-use crate::server::{self, Settings, StateMachine};
+use crate::server::{self, Intent, Settings, StateMachine};
 
 /// The lowest value of `log_bytes_max`.
 const LOG_BYTES_MIN: u64 = 256 << 10;
@@ -45,6 +45,8 @@ pub struct Builder {
     log_bytes_max: u64,
     /// The usual number of threads that apply commands.
     threads: usize,
+    /// The cluster is to begin with backups.
+    is_for_restore: bool,
 }
 
 impl Builder {
@@ -55,6 +57,7 @@ impl Builder {
             memory_bytes_max: 512 << 20,
             log_bytes_max: 256 << 20,
             threads: 2,
+            is_for_restore: false,
         }
     }
 
@@ -89,6 +92,20 @@ impl Builder {
     /// See [`server::Builder::insecure`].
     pub fn insecure(self) -> Self {
         self.map(server::Builder::insecure)
+    }
+
+    /// See [`server::Builder::intent`]. It takes effect when [`Host::restore`] is called with
+    /// backups of another cluster.
+    pub fn intent(self, intent: Intent) -> Self {
+        self.map(|node| node.intent(intent))
+    }
+
+    /// Says that the cluster is to begin with backups. From its first start until a
+    /// [`Host::restore`] has succeeded, across restarts, the host then
+    /// [awaits its restore](Host::awaits_restore). A directory that has begun otherwise is refused.
+    pub const fn for_restore(mut self) -> Self {
+        self.is_for_restore = true;
+        self
     }
 
     /// See [`server::Builder::replacing`]. It takes effect when [`Host::restore`] is called with
@@ -222,6 +239,12 @@ impl Builder {
         let announce = self.node.announced()?;
         let directory = self.node.directory.clone();
         let threads = self.threads;
+        let is_for_restore = self.is_for_restore;
+        // Hosts that were told to be a copy form no cluster with others.
+        let choice = &mut self.node.succession;
+        if is_for_restore && choice.intent == Some(Intent::Copy) {
+            choice.backup = Some(backup_id(0, choice.intent));
+        }
         let network = self.node.network(&listed, &program, announce)?;
         let mut setup = self.into_setup(listed)?;
         // Within this time, each running host that knows this address dials it. So a host that
@@ -236,6 +259,9 @@ impl Builder {
                 "another cluster knows this host at this address; to return to that cluster, start \
                  with an empty directory, or else stop its hosts and remove the file `displaced`",
             )));
+        }
+        if is_for_restore {
+            succession::begin_restore(&mut data.folder).map_err(|error| data.within(error))?;
         }
         setup.directory = Some(directory);
         runtime::start(setup, data, network, threads)

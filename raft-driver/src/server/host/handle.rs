@@ -23,7 +23,7 @@ use crate::server::handle::failed;
 use crate::server::prelude::*;
 use crate::server::runtime::Running;
 use crate::server::shared::{Freshness, Shared};
-use crate::server::{Call, Error, Handle, SmallGroups, StateMachine, Stop};
+use crate::server::{Call, Error, Handle, Reason, SmallGroups, StateMachine, Stop};
 
 /// A running host. Any host takes any change, and clones can be shared by tasks and threads.
 ///
@@ -235,6 +235,7 @@ impl Host {
     #[must_use]
     pub fn status(&self) -> Status {
         let mut status = lock(&self.board.status).clone();
+        status.succession = self.board.lifecycle.findings.succession();
         if self.board.lifecycle.freshness() == Freshness::Expired {
             status.expire();
         }
@@ -266,6 +267,13 @@ impl Host {
     /// journal or its network stops the host. The failure of a group does not.
     pub fn stopped(&self) -> Call<Stop> {
         self.board.lifecycle.stopped(self.timeout)
+    }
+
+    /// Why the host has stopped, if it has, in more detail than [`Stop`] and with the advice apart.
+    #[must_use]
+    pub fn stop_reason(&self) -> Option<Reason> {
+        let shared = &self.board.lifecycle;
+        shared.stop().map(|stop| shared.findings.reason_for(stop))
     }
 
     /// Drains a host. `duty` says whether it is then kept or forgotten.

@@ -21,7 +21,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
-use node_io::peer::{Contact, Predecessor};
+use node_io::peer::Contact;
 use quorum::NodeId;
 use raft_core::GroupId;
 
@@ -107,8 +107,6 @@ pub(crate) struct Node {
     has_new_hosts: bool,
     /// The real time at which a graceful shutdown ends at the latest.
     shutdown_deadline: Option<Instant>,
-    /// The cluster whose backups were restored, until the runtime has taken it.
-    pub(super) predecessor: Option<Predecessor>,
     /// The mail that `collect` has taken, until `serve` handles it.
     mail: Mail,
     /// A reused buffer for the mail of the replica whose turn it is.
@@ -175,7 +173,6 @@ impl Node {
             timers: Timers::default(),
             has_new_hosts: true,
             shutdown_deadline: None,
-            predecessor: None,
             mail: Mail::default(),
             replica_mail: Vec::new(),
             random,
@@ -343,7 +340,6 @@ impl Node {
                 entry.has_mail = true;
             }
         }
-        self.predecessor = self.predecessor.take().or(self.mail.predecessor.take());
         self.register_calls();
         for (host_call, reply, timeout) in mem::take(&mut self.mail.calls) {
             match host_call {

@@ -10,9 +10,7 @@ use std::sync::Arc;
 use std::time::{self, Duration, SystemTime};
 
 use clocks::Instant;
-use node_io::ClusterId;
 use node_io::health::DirectoryWatch;
-use node_io::peer::Lineage;
 
 use super::Host;
 use super::board::Board;
@@ -50,8 +48,7 @@ pub(super) fn start(
     let node = node.map_err(|error| data.within(error))?;
     data.note_group(node.cluster())?;
 
-    let is_replacing = network.succession.replaces.is_some();
-    let network = open_network(network, &mut data)?;
+    let network = open_network(network, &mut data, &node.board().lifecycle)?;
     let board = Arc::clone(node.board());
     board.set_waker(network.waker());
 
@@ -70,7 +67,6 @@ pub(super) fn start(
         data,
         began: time::Instant::now(),
         inbound: Inbound::default(),
-        is_replacing,
     };
     let watchdog = Watchdog::start(&board, &setup.settings)?;
     let thread = spawn("host", move || event_loop.run(watchdog))?;
@@ -108,8 +104,6 @@ struct Loop {
     began: time::Instant,
     /// A reused buffer for the packets and events that the network has received.
     inbound: Inbound,
-    /// Whether the operator has named the cluster that a restore replaces.
-    is_replacing: bool,
 }
 
 impl Loop {
@@ -128,7 +122,6 @@ impl Loop {
             self.data.note_group(Some(cluster)).map_err(Stop::storage)?;
             self.network.update_hosts(cluster, &hosts);
         }
-        self.follow_restore();
         self.network.flush();
 
         // Hand the new tasks to their pools.
@@ -162,7 +155,8 @@ impl Loop {
             .wait(timeout, &mut self.inbound)
             .map_err(Stop::network)?;
         if let Some(stop) = self.network.stop() {
-            return Err(Stop::network(self.data.note_stop(stop)));
+            let findings = &self.node.board().lifecycle.findings;
+            return Err(findings.stop_for(self.data.note_stop(stop)));
         }
 
         // Failures of peers come last, because a packet that was sent before a failure would look
@@ -180,21 +174,6 @@ impl Loop {
         }
         self.inbound.clear();
         Ok(())
-    }
-
-    /// After a restore from another cluster's backups, tells the network that this cluster is its
-    /// successor.
-    fn follow_restore(&mut self) {
-        if let Some(cluster) = self.node.cluster().map(|id| ClusterId::new(id.value()))
-            && let Some(predecessor) = self.node.predecessor.take()
-            && predecessor.cluster != cluster
-        {
-            let mut lineage = Lineage::new(cluster, None, Some(predecessor));
-            if self.is_replacing {
-                lineage.replace_explicitly();
-            }
-            self.network.set_lineage(lineage);
-        }
     }
 
     /// Runs turns until the host stops, and then releases its resources.

@@ -12,7 +12,7 @@ use std::{fs, io};
 
 use quorum::NodeId;
 
-use crate::network::Succession;
+use crate::network::Choice;
 use crate::server::applier::{App, Format};
 use crate::server::prelude::*;
 use crate::server::typed::Typed;
@@ -103,8 +103,8 @@ pub(crate) struct Setup {
     pub(super) memory_bytes_max: usize,
     pub(super) log_bytes_max: u64,
     pub(super) kinds: Vec<Kind>,
-    /// Names the cluster that a restore replaces, if the operator has chosen one.
-    pub(super) succession: Succession,
+    /// What the operator has said about a restore.
+    pub(super) succession: Choice,
     /// Whether the host was started only to salvage its groups: to write backups of them, without a
     /// network.
     pub(super) is_offline: bool,

@@ -8,8 +8,8 @@ use node_io::health::Gauges;
 use raft_core::GroupId;
 
 use crate::server::prelude::*;
-use crate::server::status::{describe_metric, write_metric};
-use crate::server::{self, Stop};
+use crate::server::status::{begin_alarms, describe_metric, write_metric};
+use crate::server::{self, Stop, Succession};
 
 /// The status of a host at one moment. Its size does not depend on the number of groups.
 ///
@@ -38,6 +38,9 @@ pub struct Status {
     pub catalog: Option<server::Status>,
     /// Why the host has stopped, if it has.
     pub stop: Option<Stop>,
+    /// For a restored or recovered cluster: whether it is a successor or a copy, and any conflict
+    /// with another cluster.
+    pub succession: Option<Succession>,
     /// The host's event loop has not run for several seconds, for example because the log blocks.
     /// The host and its members are then not ready, and claim no health.
     pub is_expired: bool,
@@ -263,6 +266,7 @@ impl Status {
             write_metric(&mut text, &format!("host_{name}"), help, value);
         }
 
+        begin_alarms(&mut text, self.succession);
         describe_metric(&mut text, "host_up", "Whether a host is up.");
         for Peer { id, is_up, .. } in &self.hosts {
             let _ = writeln!(text, "raft_host_up{{host=\"{id}\"}} {}", u8::from(*is_up));

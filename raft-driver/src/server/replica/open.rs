@@ -16,6 +16,7 @@ use std::sync::Arc;
 use clocks::Instant;
 use node_io::Journal;
 use node_io::journal::Options;
+use node_io::peer::Lineage;
 use quorum::NodeId;
 use raft_core::error::RestoreError;
 use raft_core::{GroupId, LogIndex};
@@ -66,6 +67,11 @@ pub(crate) enum StartMode {
     /// The node has no network and only writes backups, so it may start even if it has diverged.
     Salvage,
 }
+
+/// Decides the proposed lineage of a new cluster, given the old members and their addresses. It is
+/// called before anything of that cluster is stored.
+pub(crate) type Decide<'a> =
+    &'a mut dyn FnMut(Lineage, &BTreeMap<NodeId, String>) -> io::Result<Lineage>;
 
 /// The inputs for building a replica.
 pub(crate) struct Parts {
@@ -198,8 +204,21 @@ impl Replica {
         replayed: ReplayedJournal,
         seed: u64,
     ) -> io::Result<Self> {
+        Self::open_deciding(parts, storage, replayed, seed, &mut |proposal, _| {
+            Ok(proposal)
+        })
+    }
+
+    /// Like [`open`](Self::open), for a node that has handshakes of its own.
+    pub(crate) fn open_deciding(
+        parts: Parts,
+        storage: &Storage,
+        replayed: ReplayedJournal,
+        seed: u64,
+        decide: Decide<'_>,
+    ) -> io::Result<Self> {
         // After a panic in the state machine, the state is never used again.
-        catch_panic(|| Ok(Self::build(parts, storage, replayed, seed)))?
+        catch_panic(|| Ok(Self::build(parts, storage, replayed, seed, decide)))?
     }
 
     fn build(
@@ -207,6 +226,7 @@ impl Replica {
         storage: &Storage,
         replayed: ReplayedJournal,
         seed: u64,
+        decide: Decide<'_>,
     ) -> io::Result<Self> {
         let settings = parts.settings;
         let format = parts.format;
@@ -265,18 +285,20 @@ impl Replica {
             // Only the first seed imports the backup. It sends the state to the other seeds as it
             // would to any new member, and they read their own copies only to identify the backup.
             StartMode::Restore(path) if is_new && seeds.first() != Some(&parts.id) => {
+                origin::decide_restore(path, format, decide)?;
                 let file = backup::read(path, format, |_| Ok(()));
                 origin.note_backup(Some(file.map_err(|error| backup::within(path, &error))?))?;
                 Machine::blank(config, recovered.vacant())
             }
             StartMode::Restore(path) if is_new => {
+                let lineage = origin::decide_restore(path, format, decide)?;
                 let imported = state.import(path);
                 // `file` identifies the backup, and `first` is the snapshot that begins the log.
                 let (file, first) = imported.map_err(|error| backup::within(path, &error))?;
                 let raft = recovered.found_after(config.clone(), first, seed);
                 let raft = raft.map_err(unusable)?;
                 origin.note_backup(Some(file))?;
-                origin.note_lineage(&*raft, state.roster.predecessor(first.last))?;
+                origin.note_lineage(&*raft, lineage)?;
                 if seeds.len() == 1 {
                     origin.note_restore(&*raft, file)?;
                     state.app.bind(raft.group())?;
@@ -295,7 +317,12 @@ impl Replica {
                 let survivor = recovered.records().survivor().map_err(io::Error::other)?;
                 let raft = recovered.recover(config, base, seed);
                 let raft = raft.map_err(io::Error::other)?;
-                origin.note_recovery(&*raft, *lost, &state.final_roster(&*raft), survivor.last)?;
+                let roster = state.final_roster(&*raft);
+                let lineage = decide(
+                    origin.propose_recovery(*lost, &roster, survivor.last),
+                    &roster.addresses_in(*lost),
+                )?;
+                origin.note_recovery(&*raft, *lost, lineage)?;
                 Machine::Member(raft)
             }
             _ if is_blank => {

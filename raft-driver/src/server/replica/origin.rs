@@ -24,19 +24,20 @@ use raft_core::{EntryId, GroupId, Snapshot};
 use serde::{Deserialize, Serialize};
 
 use super::backup;
-use super::open::StartMode;
+use super::open::{Decide, StartMode};
 use crate::admission::Admission;
 use crate::data::REJOIN;
 use crate::disk::low_half;
 use crate::member::MEMBERS_MAX;
 use crate::message::DriverMessage;
+use crate::network::backup_id;
 use crate::protocol::Replay;
-use crate::server::Machine;
 use crate::server::applier::{App, Format};
 use crate::server::error::{invalid_data, invalid_input};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
+use crate::server::{Machine, Reason};
 use crate::state::fnv1a;
 
 const FILE: &str = "origin";
@@ -116,14 +117,24 @@ fn describe(cluster: u64) -> String {
     format!("{cluster} ({})", ClusterId::new(cluster))
 }
 
-/// The error message for [`Began::Superseded`].
-fn superseded(cluster: u64) -> String {
-    format!(
-        "the running cluster {} knows this node, which must not create a second cluster from a \
-         backup; start it with `join`, an empty directory and an empty state, or to go back to \
-         the backup, stop all members first",
-        describe(cluster)
-    )
+/// The error for [`Began::Superseded`].
+fn superseded(cluster: u64) -> io::Error {
+    Reason::RestoredAgain(GroupId::new(cluster)).into_error(ErrorKind::InvalidInput)
+}
+
+/// Decides the lineage of a cluster that is to begin with the backup at `path`.
+pub(super) fn decide_restore(
+    path: &Path,
+    format: Format,
+    decide: Decide<'_>,
+) -> io::Result<Lineage> {
+    let header = backup::inspect(path, format).map_err(|error| backup::within(path, &error))?;
+    let predecessor = header.roster.predecessor(header.last);
+    let old = predecessor
+        .as_ref()
+        .map(|old| GroupId::new(old.cluster.value()));
+    let members = old.map(|old| header.roster.addresses_in(old));
+    decide(Lineage::propose(predecessor), &members.unwrap_or_default())
 }
 
 /// Whether this start creates a cluster, from a backup or from the directory. `records` is `None`
@@ -184,7 +195,7 @@ impl Origin {
             origin.select(survivor.group);
         }
         origin.backup = match origin.began() {
-            Some(Began::Superseded(cluster)) => return Err(invalid_input(superseded(*cluster))),
+            Some(Began::Superseded(cluster)) => return Err(superseded(*cluster)),
             Some(Began::Restoring(backup) | Began::Restored(backup)) => Some(*backup),
             Some(Began::Joined | Began::Founding(_) | Began::Formed) => {
                 let storage = origin.storage.as_mut();
@@ -277,13 +288,26 @@ impl Origin {
     }
 
     /// Checks a directory that has data and is started with `restore`. Fails unless the data came
-    /// from the backup at `path`. It only warns if the origin is unknown, or the backup is missing.
+    /// from the backup at `path`. It only warns if the origin is unknown, the backup is missing, or
+    /// a later backup of this cluster has taken its place.
     pub(super) fn check_backup(&self, path: &Path, format: Format) -> io::Result<()> {
         const GO_BACK: &str = "to go back to it, stop all members and move their directories aside";
         if let None | Some(Began::Unknown) = self.began() {
             node_io::log!(
                 warn,
                 "the backup {path:?} is not used, because the directory has data; {GO_BACK}"
+            );
+            return Ok(());
+        }
+
+        let is_own = |fact: &Fact| {
+            let header = backup::inspect(path, format);
+            header.is_ok_and(|header| header.roster.is_of(GroupId::new(fact.cluster)))
+        };
+        if self.backup.is_some() && self.facts.last().is_some_and(is_own) {
+            node_io::log!(
+                warn,
+                "{path:?} is now a backup of this cluster, and is not used; {GO_BACK}"
             );
             return Ok(());
         }
@@ -330,22 +354,21 @@ impl Origin {
         Ok(())
     }
 
-    /// Records which cluster this one succeeds. Call it before the first record of a restored or
+    /// Records where the data comes from. Call it before the first record of a restored or
     /// recovered cluster.
-    pub(super) fn note_lineage(
-        &mut self,
-        raft: &Machine,
-        predecessor: Option<Predecessor>,
-    ) -> io::Result<()> {
+    pub(super) fn note_lineage(&mut self, raft: &Machine, lineage: Lineage) -> io::Result<()> {
         let Some(storage) = &mut self.storage else {
             return Ok(());
         };
-        if let Some(Predecessor { cluster, .. }) = &predecessor {
-            node_io::log!(info, "this node begins with the data of cluster {cluster}");
-        }
         let cluster = ClusterId::new(raft.group().value());
-        let lineage = Lineage::new(cluster, self.backup.map(fingerprint), predecessor);
-        Ok(lineage.store(storage)?)
+        let stated = lineage
+            .succession()
+            .filter(|succession| !succession.is_inferred);
+        let stated = stated.map(|succession| succession.intent);
+        let backup = self
+            .backup
+            .map(|backup| backup_id(fingerprint(backup), stated));
+        Ok(lineage.assign(cluster, backup).store(storage)?)
     }
 
     /// Records a restore. Call it before the first record of a cluster that is restored with one
@@ -354,33 +377,41 @@ impl Origin {
         self.replace(raft.group(), Began::Restoring(identify(name)))
     }
 
-    /// Records a recovery. Call it before the first record of the new cluster. The survivor's log
-    /// ends at `last`.
+    /// The lineage for a recovery from this directory, whose log ends at `last`.
+    pub(super) fn propose_recovery(
+        &mut self,
+        lost: GroupId,
+        roster: &Roster,
+        last: EntryId,
+    ) -> Lineage {
+        let members = roster.addresses_in(lost);
+        let mut addresses: Vec<_> = members.values().cloned().collect();
+        // Members may have moved since they were added.
+        if let Some(Ok(Some(history))) = self.storage.as_mut().map(|storage| History::load(storage))
+        {
+            let met = members.keys().filter_map(|node| history.address_of(*node));
+            addresses.extend(met.chain(history.own_address()).map(String::from));
+        }
+        let mut proposal = Lineage::propose(Some(Predecessor {
+            cluster: ClusterId::new(lost.value()),
+            addresses,
+            last: (last.term.value().into(), last.index.value()),
+        }));
+        if let Some(storage) = &mut self.storage {
+            proposal.inherit(storage);
+        }
+        proposal
+    }
+
+    /// Records a recovery. Call it before the first record of the new cluster.
     pub(super) fn note_recovery(
         &mut self,
         raft: &Machine,
         lost: GroupId,
-        roster: &Roster,
-        last: EntryId,
+        lineage: Lineage,
     ) -> io::Result<()> {
-        let members = roster.iter().filter(|_| roster.is_of(lost));
-        let mut addresses: Vec<_> = members
-            .map(|(_, listing)| listing.address.clone())
-            .collect();
-        // The survivor may have moved since it was added.
-        let history = self
-            .storage
-            .as_mut()
-            .and_then(|storage| History::load(storage).ok()?);
-        addresses.extend(history.and_then(|history| history.own_address().map(String::from)));
-        let predecessor = Predecessor {
-            cluster: ClusterId::new(lost.value()),
-            addresses,
-            last: (last.term.value().into(), last.index.value()),
-        };
-
         self.backup = None;
-        self.note_lineage(raft, Some(predecessor))?;
+        self.note_lineage(raft, lineage)?;
         self.store_file(RECOVERED, &lost.value().to_le_bytes())?;
 
         // Keep the lost cluster's fact: after a crash, the journal or the state may still name it.

@@ -19,10 +19,9 @@ use super::store::StoredSnapshot;
 use crate::data::REJOIN;
 use crate::files::snapshots::{file_of, name_of};
 use crate::protocol::{CUT_SIZE, Hosted, Stored};
-use crate::server::Machine;
 use crate::server::applier::{App, Batch, Content, Extent, Format};
 use crate::server::envelope::{self, Body, Envelope, Note};
-use crate::server::error::invalid_data;
+use crate::server::error::{invalid_data, prefixed};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
@@ -30,6 +29,7 @@ use crate::server::storage::backup::Unapplied;
 use crate::server::storage::fetcher::Fetcher;
 use crate::server::storage::index::Index;
 use crate::server::storage::saver::Saver;
+use crate::server::{Machine, Reason};
 
 /// The state machine and the list of members while they are being rebuilt.
 pub(super) struct StateRebuilder {
@@ -62,15 +62,14 @@ impl StateRebuilder {
                     let file = file_of(&Snapshot { checksum, ..name });
                     self.restore(last, checksum, self.app.applied_index())
                         .map_err(|error| {
+                            let cause = format!("the snapshot {file} cannot be used");
                             // An `Unsupported` error already says what to do.
-                            let cure = match error.kind() {
-                                ErrorKind::Unsupported => String::new(),
-                                _ => format!("; if the program is the one that wrote it, {REJOIN}"),
-                            };
-                            io::Error::new(
-                                error.kind(),
-                                format!("the snapshot {file} cannot be used: {error}{cure}"),
-                            )
+                            if error.kind() == ErrorKind::Unsupported {
+                                return prefixed(cause, error);
+                            }
+                            let cure = "if the program is the one that wrote it";
+                            let text = format!("{cause}: {error}; {cure}, {REJOIN}");
+                            Reason::Damaged(cause).with_text(error.kind(), text)
                         })?;
                     return Ok(last.index);
                 }
@@ -78,9 +77,8 @@ impl StateRebuilder {
         }
 
         let index = index.start().index;
-        Err(invalid_data(format!(
-            "the snapshot for the log after index {index} is missing; {REJOIN}"
-        )))
+        let cause = format!("the snapshot for the log after index {index} is missing");
+        Err(Reason::Damaged(cause).into_error(ErrorKind::InvalidData))
     }
 
     /// Restores a snapshot file. `applied` is the index that a state on disk already contains.

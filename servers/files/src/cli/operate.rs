@@ -74,7 +74,11 @@ pub(super) fn show(status: &Status) -> Result<()> {
         let role = match server.profile.raft {
             _ if status.leader == Some(*id) => "leader",
             _ if status.voters.contains(id) => "voter",
-            Some(_) if !server.is_draining => "joining",
+            Some(_)
+                if !server.is_draining && server.answers() && !server.profile.peer.is_empty() =>
+            {
+                "joining"
+            }
             _ => "-",
         };
         let health = server.health.to_string();
@@ -94,12 +98,22 @@ pub(super) fn show(status: &Status) -> Result<()> {
     if let Some(health) = &status.health {
         say!("names: {health}");
     }
+    if let Some(succession) = &status.succession {
+        say!("this cluster is a {succession}");
+    }
+    if let Some(conflict) = status
+        .reports
+        .values()
+        .find_map(|report| report.conflict.as_ref())
+    {
+        say!("alarm: {conflict}");
+    }
     show_disks(status)?;
     for id in status.servers.keys() {
         let release = match status.reports.get(id).map(|report| report.release) {
             Some(Some(number)) => number.to_string(),
             Some(None) => server_kit::EARLIER_RELEASE.to_owned(),
-            None => "3, or no answer".to_owned(),
+            None => "not reported".to_owned(),
         };
         say!("release of {id}: {release}");
     }

@@ -15,20 +15,21 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::Args;
-use node_io::{Directory as _, Folder};
-use raft_driver::server::{Handle, InMemory as _, Survivor, inspect, resume};
+use node_io::{Directory as _, Folder, peer};
+use raft_driver::server::{Handle, InMemory as _, Intent, Reason, Survivor, inspect, resume};
 use tempfile::TempDir;
 
 use super::keys::leave_key;
 use super::setup::{TIMEOUT, single_member_raft};
-use super::succession::{Succession, ensure_stopped};
+use super::succession::Succession;
 use crate::chunk::{FileId, ServerId, SessionId};
 use crate::client::Client;
 use crate::metadata::{Command, Metadata, Name, Profile, Recovery, Rights, VOTERS_MAX};
-use crate::server::directory::{self, Directory, METADATA_FOLDER, SERVERS};
+use crate::server::directory::{self, Directory, METADATA_FOLDER, NEW_METADATA_FOLDER, SERVERS};
 use crate::server::disk::{Disk, FOLDERS};
 use crate::server::options::{address, contact};
 use crate::server::restore::{BACKUP, PLAN, Plan};
+use crate::server::succession::mark_copy;
 use crate::{AdminRequest, Status};
 
 const FOLLOW_OTHERS: &str =
@@ -54,7 +55,7 @@ pub(super) struct Recover {
     raft: Option<String>,
     #[command(flatten)]
     succession: Succession,
-    /// Only show how new the names are, to compare survivors.
+    /// Only show how new the names are, to compare survivors, and whether an old server runs.
     #[arg(long)]
     dry_run: bool,
 }
@@ -63,9 +64,17 @@ impl Recover {
     pub(super) async fn run(self) -> Result<()> {
         let mut directory = Directory::open(&self.dir)?;
         self.succession.apply(&mut directory, self.raft)?;
-        let (new, ..) = prepare(&directory, self.from.as_deref(), &[]).await?;
-        self.succession.replace(new.path())?;
+        if !self.dry_run {
+            // A running cluster matters more than damage to this server's names.
+            self.succession
+                .decide(&directory, &directory.contacts.to_dial(), &[])?;
+        }
+        let new = prepare(&directory, self.from.as_deref(), &[]).await?;
+        let decided = self.succession.decide(&directory, &new.old_servers, &[])?;
+        self.succession
+            .postpone(new.folder.path(), &new.old_servers)?;
         if self.dry_run {
+            eprintln!("Nothing objects to a {decided}.");
             eprintln!(
                 "Nothing was changed in cluster {:016x}. Recover where the term, and then the \
                  index, is highest.",
@@ -74,8 +83,7 @@ impl Recover {
             return Ok(());
         }
 
-        forget_addresses(&mut directory)?;
-        if let Some(note) = install(&mut directory, new)? {
+        if let Some(note) = install(&mut directory, new.folder, Some(decided))? {
             eprintln!("{note}");
         }
 
@@ -107,7 +115,7 @@ pub(super) struct Restore {
     #[command(flatten)]
     succession: Succession,
     /// Set this server's names aside, so that it gets those of the others when it starts.
-    #[arg(long, group = "source", conflicts_with_all = ["members", "peer", "replace"])]
+    #[arg(long, group = "source", conflicts_with_all = ["members", "peer", "replace", "intent"])]
     follow: bool,
 }
 
@@ -116,16 +124,15 @@ impl Restore {
         let mut directory = Directory::open(&self.dir)?;
         let raft = self.listed_address(directory.contacts.own.id)?;
         self.succession.apply(&mut directory, raft)?;
-        let new = match &self.from {
+        let (new, decided) = match &self.from {
             Some(backup) => {
-                let new = self.prepare(&directory, backup).await?;
-                forget_addresses(&mut directory)?;
-                new
+                let (new, decided) = self.prepare(&directory, backup).await?;
+                (new, Some(decided))
             }
             // With `--follow`, an empty folder makes the server fetch the others' metadata.
-            None => scratch_folder(&directory)?,
+            None => (scratch_folder(&directory)?, None),
         };
-        if let Some(note) = install(&mut directory, new)? {
+        if let Some(note) = install(&mut directory, new, decided)? {
             say!("{note}");
         }
         if !self.members.is_empty() {
@@ -153,13 +160,44 @@ impl Restore {
 
     /// Builds the new metadata folder. With `--members`, the build only validates the backup, and
     /// the returned folder has the backup and a `Plan`, from which the members bootstrap together.
-    async fn prepare(&self, directory: &Directory, backup: &Path) -> Result<TempDir> {
-        let (trial, last_session, recovery) =
-            prepare(directory, Some(backup), &self.members).await?;
-        let replaces = self.succession.replace(trial.path())?;
+    async fn prepare(
+        &self,
+        directory: &Directory,
+        backup: &Path,
+    ) -> Result<(TempDir, peer::Succession)> {
+        let Prepared {
+            folder: trial,
+            last_session,
+            recovery,
+            old_servers,
+        } = prepare(directory, Some(backup), &self.members).await?;
+        let decided = self
+            .succession
+            .decide(directory, &old_servers, &self.members)?;
+        let replaces = self.succession.postpone(trial.path(), &old_servers)?;
         if self.members.is_empty() {
-            return Ok(trial);
+            return Ok((trial, decided));
         }
+
+        if decided.intent == Intent::Successor {
+            Succession::ask_listed(directory, trial.path(), &old_servers)?;
+        }
+
+        // The Raft group does not know the addresses for chunks, which may be all that is kept.
+        // An old backup tells it no addresses at all.
+        let lineage = peer::Lineage::load(&mut Folder::unlocked(trial.path()))?;
+        let has_addresses = lineage.and_then(|lineage| lineage.predecessor()).is_some();
+        let is_old = |(_, raft): &(ServerId, String)| {
+            old_servers
+                .iter()
+                .any(|old| old.raft.as_ref() == Some(raft))
+        };
+        let needs_telling = decided.intent == Intent::Successor
+            && !(has_addresses && self.members.iter().any(is_old));
+        let intent = self
+            .succession
+            .intent
+            .or(needs_telling.then_some(decided.intent));
 
         let new = scratch_folder(directory)?;
         let mut folder = Folder::unlocked(new.path());
@@ -168,11 +206,12 @@ impl Restore {
         let plan = Plan {
             members: self.members.clone(),
             replaces,
+            intent: intent.map(|intent| intent.to_string()),
             last_session,
             recovery,
         };
         directory::store(&mut folder, PLAN, &plan)?;
-        Ok(new)
+        Ok((new, decided))
     }
 }
 
@@ -242,18 +281,45 @@ fn scratch_folder(directory: &Directory) -> Result<TempDir> {
     Ok(folder.tempdir_in(directory.folder.path())?)
 }
 
-/// Stores the file `servers` with the other servers' addresses marked as former ones, so that a
-/// copy of a cluster does not dial the original.
-fn forget_addresses(directory: &mut Directory) -> Result<()> {
+/// Says what the new cluster is, and stores the file `servers` without the other servers' addresses.
+/// Only a successor keeps those as former ones, because a copy must not dial the original.
+fn leave_old_cluster(directory: &mut Directory, decided: peer::Succession) -> Result<()> {
+    eprintln!("The new cluster is a {decided}.");
     directory.contacts.note_recovery();
+    if decided.intent == Intent::Copy {
+        directory.contacts.forget_former();
+    }
+    if decided.intent == Intent::Copy && !decided.is_inferred {
+        mark_copy(
+            &mut directory.folder,
+            &mut directory.identity,
+            directory.cluster,
+        )?;
+        eprintln!("Start each other server of the copy with `--as copy` and new addresses.");
+    }
     directory::store(&mut directory.folder, SERVERS, &directory.contacts)
 }
 
 /// Puts the new metadata in place. If there was old metadata, returns a message that says where it
 /// has been moved.
-fn install(directory: &mut Directory, new: TempDir) -> Result<Option<String>> {
+fn install(
+    directory: &mut Directory,
+    new: TempDir,
+    decided: Option<peer::Succession>,
+) -> Result<Option<String>> {
     let folder = directory.folder.path().join(METADATA_FOLDER);
     let mut note = None;
+    // While this folder lies beside the old one, the server does not start. Once it is alone,
+    // `Directory::open` completes the exchange.
+    let ready = directory.folder.path().join(NEW_METADATA_FOLDER);
+    if ready.exists() {
+        fs::remove_dir_all(&ready)?;
+    }
+    fs::rename(new.keep(), &ready)?;
+    directory.folder.sync_names()?;
+    if let Some(decided) = decided {
+        leave_old_cluster(directory, decided)?;
+    }
     if folder.exists() {
         let aside = (1..u32::MAX)
             .map(|number| folder.with_extension(format!("old-{number}")))
@@ -266,7 +332,7 @@ fn install(directory: &mut Directory, new: TempDir) -> Result<Option<String>> {
         ));
     }
 
-    fs::rename(new.keep(), folder)?;
+    fs::rename(ready, folder)?;
     directory.folder.sync_names()?;
     Ok(note)
 }
@@ -300,14 +366,25 @@ fn set_aside_advice(directory: &Directory) -> String {
     old.join("\n  ")
 }
 
+/// New metadata that is not installed yet.
+struct Prepared {
+    folder: TempDir,
+    /// The last write session before the recovery.
+    last_session: SessionId,
+    /// The recovery that was committed.
+    recovery: Recovery,
+    /// The servers that the directory or the old metadata knows. This server may have been off
+    /// while others joined or moved.
+    old_servers: Vec<Profile>,
+}
+
 /// Builds, in a temporary folder, the metadata of a Raft group whose only member is this server. It
-/// starts from `backup`, or else from a copy of the server's own metadata. Also returns the last
-/// write session before the recovery, and the recovery that was committed.
+/// starts from `backup`, or else from a copy of the server's own metadata.
 async fn prepare(
     directory: &Directory,
     backup: Option<&Path>,
     members: &[(ServerId, String)],
-) -> Result<(TempDir, SessionId, Recovery)> {
+) -> Result<Prepared> {
     let own = &directory.contacts.own;
     let old = directory.folder.path().join(METADATA_FOLDER);
     ensure!(
@@ -322,7 +399,6 @@ async fn prepare(
         "server {} has held no names so far; run `files recover` with an address in --raft",
         own.id
     );
-    ensure_stopped(directory, &directory.contacts.to_dial(), members).await?;
 
     let new = scratch_folder(directory)?;
     let builder = single_member_raft(own, new.path())?.0;
@@ -377,14 +453,19 @@ async fn prepare(
             set_aside_advice(directory)
         );
     }
-    Ok((new, before.last_session, recovery))
+    let old_servers = [directory.contacts.to_dial(), before.view.profiles()].concat();
+    Ok(Prepared {
+        folder: new,
+        last_session: before.last_session,
+        recovery,
+        old_servers,
+    })
 }
 
-/// Replaces the advice in an error of `raft-driver`, which follows a semicolon. The driver
-/// recommends an empty directory, which would lose the chunks here.
+/// Replaces the advice in an error of `raft-driver`. The driver recommends an empty directory,
+/// which would lose the chunks here.
 fn explain(error: &std::io::Error, advice: &str) -> anyhow::Error {
-    let why = error.to_string();
-    let cause = why.split(';').next().unwrap_or_default();
+    let cause = Reason::of(error).map_or_else(|| error.to_string(), |reason| reason.to_string());
     anyhow!("{cause}; nothing was changed. {advice}")
 }
 
@@ -426,10 +507,6 @@ async fn check_and_recover(
              are they of another cluster? If not, recover at another server"
         ),
     }
-
-    // This server may have been off while others joined or moved, so also check the addresses that
-    // only the metadata knows.
-    ensure_stopped(directory, &saved, members).await?;
 
     // Wait until the log has recorded the current version. From that entry on, an earlier release
     // refuses the log instead of misreading it.

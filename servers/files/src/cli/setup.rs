@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use raft_driver::server::{Builder, Settings};
+use raft_driver::server::{Builder, Intent, Settings};
 
 use crate::AdminRequest;
 use crate::client::{Client, Key};
@@ -21,6 +21,16 @@ use crate::wire::take;
 
 /// The timeout of calls to the temporary Raft node that `init` and a recovery run.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The answer to a join, which is a JSON array.
+#[derive(serde::Deserialize)]
+struct Joined {
+    cluster: u64,
+    all: Vec<Profile>,
+    /// Whether the cluster is a stated copy.
+    #[serde(default)]
+    is_copy: bool,
+}
 
 #[derive(Args)]
 pub(super) struct NewServer {
@@ -104,19 +114,19 @@ pub(super) fn single_member_raft(own: &Profile, path: &Path) -> Result<(Builder,
         .clone()
         .context("this needs a server that holds the names, with --raft")?;
     let builder = directory::raft(own.id, path, &address, Settings::new()).listen("127.0.0.1:0");
-    Ok((builder, address))
+    Ok((builder.postpone_intent(), address))
 }
 
 impl NewServer {
-    /// Builds the description that this server gives to the cluster, with a new incarnation.
-    fn profile(&self) -> Result<Profile> {
+    /// Builds the description that this server gives to the cluster.
+    fn profile(&self, incarnation: u64) -> Result<Profile> {
         ensure!(
             self.raft.as_ref() != Some(&self.peer),
             "--peer and --raft need different ports"
         );
         Ok(Profile {
             id: self.id,
-            incarnation: node_io::random()?,
+            incarnation,
             zone: self.zone.clone(),
             peer: self.peer.clone(),
             raft: self.raft.clone(),
@@ -126,8 +136,8 @@ impl NewServer {
 
     /// Bootstraps a cluster whose metadata has this server and one admin key.
     async fn init(self, key: &Key) -> Result<()> {
-        let folder = Directory::claim(&self.dir)?;
-        let own = self.profile()?;
+        let (folder, incarnation) = Directory::claim(&self.dir)?;
+        let own = self.profile(incarnation)?;
         let (builder, address) = single_member_raft(&own, &self.dir.join(METADATA_FOLDER))?;
         let raft = builder
             .bootstrap(&[(own.id, address)], Metadata::default())?
@@ -158,15 +168,29 @@ impl NewServer {
         raft.shutdown().await?;
 
         let cluster = node_io::random()?;
-        Directory::create(folder, cluster, &Contacts::new(own.clone(), vec![own]))
+        Directory::create(
+            folder,
+            cluster,
+            &Contacts::new(own.clone(), vec![own]),
+            None,
+        )
     }
 
     /// Registers this server with a running cluster, and prepares its directory.
     pub(super) async fn join(self, client: &Client) -> Result<()> {
-        let folder = Directory::claim(&self.dir)?;
-        let own = self.profile()?;
-        let (cluster, all) = client.order(&AdminRequest::Join(own.clone())).await?;
-        Directory::create(folder, cluster, &Contacts::new(own, all))?;
+        let (folder, incarnation) = Directory::claim(&self.dir)?;
+        let own = self.profile(incarnation)?;
+        let Joined {
+            cluster,
+            all,
+            is_copy,
+        } = client.order(&AdminRequest::Join(own.clone())).await?;
+        Directory::create(
+            folder,
+            cluster,
+            &Contacts::new(own, all),
+            is_copy.then_some(Intent::Copy),
+        )?;
         say!(
             "Server {} has joined cluster {cluster:016x}. Now run `files serve`.",
             self.id

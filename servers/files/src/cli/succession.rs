@@ -1,32 +1,31 @@
-//! Decides whether a restored or recovered cluster succeeds the old one, or is a copy of it. `files
-//! recover` and `files restore` share these flags and checks.
+//! The flags with which `files recover` and `files restore` make a successor or a copy.
 //!
-//! A cluster at an address of the old one is its *successor*, so no old server may be running. A
-//! cluster at new addresses is a *copy*, as for a drill or for staging, and leaves the old one
-//! alone. With `--replace`, a cluster at new addresses is a successor too, and stops the old
-//! servers that hold the metadata ("the names" in messages).
+//! The commands ask at the ports for chunks, so that a server without metadata ("the names" in
+//! messages) counts too. They store only a proposal, and the first start asks at the ports for Raft.
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
-use futures::future::try_join_all;
-use node_io::peer::tokio::handshake_failures;
-use node_io::peer::{self, Closed, Lineage};
-use node_io::{ClusterId, Folder, Identity};
+use node_io::peer::{self, Claim, Intent, Lineage, Objection};
+use node_io::{ClusterId, Folder};
 
 use crate::chunk::ServerId;
 use crate::metadata::Profile;
-use crate::server::directory::Directory;
+use crate::server::directory::{Directory, METADATA_FOLDER};
 use crate::server::options::address;
+use crate::server::succession::{claim_of, copy_id, decide_among, inquiry};
 
 #[derive(Args)]
 pub(super) struct Succession {
     /// Its address for chunks, if it has moved, or is a copy for a drill or for staging.
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     peer: Option<String>,
-    /// Stop the servers that hold this cluster's old names, although this one has new addresses.
-    /// `status` and `recover --dry-run` print the id. Never use it for a drill or for staging.
+    /// A successor replaces the old cluster, and is refused while that runs. A copy runs beside it,
+    /// at other addresses [default: a successor at an old address, and otherwise a copy].
+    #[arg(long = "as", value_name = "successor|copy")]
+    pub(super) intent: Option<Intent>,
+    /// Replace this cluster even while it runs, and so stop the servers that hold its names.
     #[arg(long, value_name = "CLUSTER-ID", value_parser = |text: &str| u64::from_str_radix(text, 16))]
     replace: Option<u64>,
 }
@@ -39,6 +38,18 @@ impl Succession {
             bail!("--replace names cluster {named:016x}, and this server is of {cluster:016x}");
         }
 
+        // The successor of a copy that has never run would keep the copy's identity.
+        let mut names = Folder::unlocked(directory.folder.path().join(METADATA_FOLDER));
+        let is_successor = self.intent == Some(Intent::Successor) || self.replace.is_some();
+        let is_marked = directory.identity.cluster == Some(copy_id(cluster));
+        let has_not_run =
+            matches!(Lineage::load(&mut names), Ok(Some(lineage)) if lineage.is_proposal());
+        ensure!(
+            !(is_successor && is_marked && has_not_run),
+            "this directory was prepared as a copy; if that was a mistake, delete its file `lineage`, \
+             and run the command again"
+        );
+
         let own = &mut directory.contacts.own;
         own.peer = self.peer.clone().unwrap_or(own.peer.clone());
         own.raft = raft.or(own.raft.take());
@@ -49,74 +60,82 @@ impl Succession {
         Ok(())
     }
 
-    /// With `--replace`, marks the new metadata in `folder` so that its Raft group stops the old
-    /// group, and returns the old group's id. Returns `None` without that flag.
-    ///
-    /// Call this after the temporary Raft node has shut down, so that the old group is not stopped
-    /// before the new server starts.
-    pub(super) fn replace(&self, folder: &Path) -> Result<Option<u64>> {
-        if self.replace.is_none() {
-            return Ok(None);
+    /// Asks the old `servers`, and says what the new cluster would be. The other `members` of a
+    /// restore may have started already, so [`Self::ask_listed`] is for those.
+    pub(super) fn decide(
+        &self,
+        directory: &Directory,
+        servers: &[Profile],
+        members: &[(ServerId, String)],
+    ) -> Result<peer::Succession> {
+        let own = &directory.contacts.own;
+        let mut claim = claim_of(own, self.intent);
+        claim.replace = self.replace.and(directory.identity.cluster);
+        claim
+            .listed
+            .extend(members.iter().map(|(_, address)| address.clone()));
+        let is_asked = |server: &Profile| {
+            server.id == own.id || members.iter().all(|(id, _)| *id != server.id)
+        };
+        let decided = decide_among(&directory.identity, servers, is_asked, &claim);
+        let mut succession = decided.map_err(|error| match error.downcast_ref() {
+            Some(objection) => refusal(objection, servers),
+            None => error,
+        })?;
+        succession.predecessor = Some(ClusterId::new(directory.cluster));
+        Ok(succession)
+    }
+
+    /// Fails if a listed server still runs with the old names, which only its port for Raft shows.
+    /// With TLS it shows nothing here, and the first start finds out. `folder` has the proposal.
+    pub(super) fn ask_listed(
+        directory: &Directory,
+        folder: &Path,
+        servers: &[Profile],
+    ) -> Result<()> {
+        let proposal = Lineage::load(&mut Folder::unlocked(folder))?
+            .context("the new names have no lineage")?;
+        let claim = Claim::new(Some(Intent::Successor), []);
+        match proposal.decide(&claim, &mut inquiry(&directory.identity)?) {
+            Err(running @ Objection::Running { .. }) => Err(refusal(&running, servers)),
+            _ => Ok(()),
         }
+    }
+
+    /// Adds the operator's choice and the old `servers` to the proposal in the new metadata `folder`.
+    /// With `--replace`, returns the id of the old Raft group.
+    pub(super) fn postpone(&self, folder: &Path, servers: &[Profile]) -> Result<Option<u64>> {
         let mut folder = Folder::unlocked(folder);
-        let lineage = Lineage::load(&mut folder)?;
-        let found = lineage.and_then(|lineage| Some((lineage.predecessor()?, lineage)));
-        let (predecessor, mut lineage) = found.context(
-            "the backup is too old to name its servers; leave out --replace, and stop them by hand",
-        )?;
-        lineage.replace_explicitly();
-        lineage.store(&mut folder)?;
-        Ok(Some(predecessor.value()))
+        let mut proposal = Lineage::load(&mut folder)?.context("the new names have no lineage")?;
+        let mut claim = Claim::new(self.intent, []);
+        if self.replace.is_some() {
+            claim.replace = Some(proposal.predecessor().context(
+                "the backup is too old to name its servers; leave out --replace, and stop them by hand",
+            )?);
+        }
+        proposal.add_aliases(servers.iter().map(|server| server.peer.clone()));
+        proposal.postpone(&claim);
+        proposal.store(&mut folder)?;
+        Ok(claim.replace.map(ClusterId::value))
     }
 }
 
-/// Fails if this server has an address of one of `servers`, and any of them is running, because the
-/// new metadata would then form a second Raft group beside the running one.
-///
-/// Servers that held no metadata are checked too, because they may have been recovered since. The
-/// other `members` of a restore may have started already, so those that keep their Raft address are
-/// skipped. Raft's own handshake makes this check for them.
-///
-/// Each server is dialled under the identity of another cluster. That changes nothing at the
-/// server, and its refusal names its cluster. A server that speaks TLS or hangs does not reveal its
-/// cluster, and counts as running.
-pub(super) async fn ensure_stopped(
-    directory: &Directory,
-    servers: &[Profile],
-    members: &[(ServerId, String)],
-) -> Result<()> {
-    let own = &directory.contacts.own;
-    let servers = || servers.iter().filter(|server| !server.peer.is_empty());
-    if !servers().any(|server| server.peer == own.peer || server.raft == own.raft) {
-        return Ok(());
-    }
-
-    let foreign_identity = Identity {
-        cluster: Some(ClusterId::new(!directory.cluster)),
-        ..directory.identity.clone()
+fn refusal(objection: &Objection, servers: &[Profile]) -> anyhow::Error {
+    let (state, address) = match objection {
+        Objection::Running { address, .. } => ("is still running", address),
+        Objection::Unidentified { address } => ("seems to be running", address),
+        _ => return anyhow!("{objection}; nothing was changed"),
     };
-    let settings = peer::Settings::new(&own.peer);
-    let cluster = ClusterId::new(directory.cluster).to_string();
-
-    let ask = async |server: &Profile| {
-        let failures = handshake_failures(&foreign_identity, &settings, None, &server.peer).await?;
-        let state = failures.iter().find_map(|failure| match failure {
-            Closed::RefusedByPeer(why) if why.contains(&cluster) => Some("is still running"),
-            _ => failure.hides_peer().then_some("seems to be running"),
-        });
-        let Some(state) = state else { return Ok(()) };
-        bail!(
-            "server {} {state} at {}, and new names beside it would split the cluster; nothing was \
-             changed. Stop all servers first. To replace only this server's names while a majority \
-             runs, use `files restore --follow`. For a copy, give new addresses for chunks and Raft",
-            server.id,
-            server.peer
-        )
-    };
-    let is_listed = |server: &Profile| {
-        let entry = server.raft.clone().map(|address| (server.id, address));
-        server.id != own.id && entry.is_some_and(|entry| members.contains(&entry))
-    };
-    let asked = servers().filter(|server| !is_listed(server)).map(ask);
-    try_join_all(asked).await.map(drop)
+    let server = servers
+        .iter()
+        .find(|server| claim_of(server, None).own.contains(address));
+    let server = server.map_or("a server".to_owned(), |server| {
+        format!("server {}", server.id)
+    });
+    anyhow!(
+        "{server} {state} at {address}, and new names beside it would split the cluster; nothing was \
+         changed. Stop all servers first. To replace only this server's names while a majority \
+         runs, use `files restore --follow`. For a copy, give `--as copy` and new addresses for \
+         chunks and Raft"
+    )
 }

@@ -99,6 +99,9 @@ pub struct Status {
     /// Whether the Raft group can commit, and how many failures it can tolerate, in words.
     #[serde(default)]
     pub health: Option<String>,
+    /// After a restore or a recovery: whether the Raft group is a successor or a copy, in words.
+    #[serde(default)]
+    pub succession: Option<String>,
 }
 
 fn json(value: &impl Serialize) -> Result<Body> {
@@ -133,7 +136,14 @@ pub(crate) async fn answer(node: &Node, request: AdminRequest) -> Result<Body> {
         }
         AdminRequest::Join(profile) => {
             agent.execute(Command::Join(profile)).await?;
-            return json(&(node.cluster, node.refresh().await?.profiles()));
+            let servers = node.refresh().await?.profiles();
+            // Only a stated copy adds a field. Earlier releases cannot read it, nor join such a copy.
+            if node.io.network.peers.identity().cluster
+                == Some(super::succession::copy_id(node.cluster))
+            {
+                return json(&(node.cluster, servers, true));
+            }
+            return json(&(node.cluster, servers));
         }
         AdminRequest::Keys => {
             let view = node.refresh().await?;
@@ -262,6 +272,11 @@ fn status(cluster: u64, metadata: &Metadata, raft: &raft_driver::server::Status)
         awaited: view.awaited().map(|server| server.profile.id).collect(),
         trash_bytes: metadata.trash_bytes(),
         reports: BTreeMap::new(),
+        succession: raft.succession.map(|mut succession| {
+            // Operators know the id of the cluster, and not those of its Raft groups.
+            succession.predecessor = Some(node_io::ClusterId::new(cluster));
+            succession.to_string()
+        }),
         health: Some(raft.health.to_string()),
     }
 }

@@ -5,6 +5,8 @@
 //! - `identity`: the ids of the server and of its cluster.
 //! - `servers`: the [`Contacts`], with which the server finds its cluster.
 //! - `peers`: the records that `node-io` keeps about the other servers.
+//! - `lineage`: present in a server of a stated copy; see [`succession`](super::succession).
+//! - `creating`: the incarnation of a server whose `init` or `join` has not finished.
 //! - `scrub`: the progress of verifying the server's chunks.
 //! - `names`: the folder of the Raft node, if the server holds the metadata.
 //! - `chunks`: the folder of the chunk files.
@@ -21,7 +23,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use node_io::peer::Security;
+use node_io::peer::{Intent, Lineage, Security};
 use node_io::tls::{Files, Tls};
 use node_io::{ClusterId, Directory as _, Folder, Identity, NodeId, file};
 use raft_driver::server::{Builder, Settings};
@@ -29,6 +31,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::io::METADATA_TIMEOUT;
+use super::succession::{become_copy, mark_copy};
 use crate::chunk::ServerId;
 use crate::metadata::Profile;
 
@@ -36,6 +39,9 @@ use crate::metadata::Profile;
 /// name, so that one certificate serves both ports.
 const PROGRAM: &str = "cluster-files";
 pub(crate) const METADATA_FOLDER: &str = "names";
+/// Complete metadata that is about to take the place of the folder `names`.
+pub(crate) const NEW_METADATA_FOLDER: &str = "names.new";
+const CREATING: &str = "creating";
 pub(crate) const SERVERS: &str = "servers";
 /// A file whose name is this prefix and an id holds an access key, which the server is to add to
 /// the metadata.
@@ -44,7 +50,7 @@ pub(crate) const KEY_PREFIX: &str = "key-";
 /// The file `servers`: the addresses with which a server finds its cluster.
 ///
 /// A cluster may be restored as a *copy*, for a drill or for staging, while the original runs. On
-/// the port for chunks, the copy's servers have the same identities as the original's, so they must
+/// the port for chunks, an inferred copy's servers have the original's identities, so they must
 /// never dial the original. A recovery therefore forgets all addresses, here and in the metadata,
 /// and each server announces its own when it starts.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -97,6 +103,16 @@ impl Contacts {
         self.former = self.to_dial();
         self.former.retain(|server| !server.peer.is_empty());
         self.all.iter_mut().for_each(|server| server.peer.clear());
+    }
+
+    /// Whether this server has an address for chunks from before the last recovery.
+    pub(crate) fn is_at_former_address(&self) -> bool {
+        self.former.iter().any(|old| old.peer == self.own.peer)
+    }
+
+    /// For a copy: forgets the original's addresses for good, wherever its servers run later.
+    pub(crate) fn forget_former(&mut self) {
+        self.former.clear();
     }
 
     /// Forgets all addresses for chunks, and the Raft address of `contact`, which may have moved too.
@@ -153,6 +169,7 @@ fn create_private_files() {
 /// An open and locked data directory.
 pub(crate) struct Directory {
     pub(crate) folder: Folder,
+    /// Its identity on the port for chunks.
     pub(crate) identity: Identity,
     pub(crate) cluster: u64,
     pub(crate) contacts: Contacts,
@@ -160,32 +177,55 @@ pub(crate) struct Directory {
 
 impl Directory {
     /// Locks an empty directory, and makes it private because the metadata contains secret keys.
-    pub(crate) fn claim(path: &Path) -> Result<Folder> {
+    /// Returns it with the server's incarnation. An interrupted attempt is discarded, except for its
+    /// incarnation, which the cluster may know already.
+    pub(crate) fn claim(path: &Path) -> Result<(Folder, u64)> {
         let shown = path.display();
         let names = Folder::unlocked(path).names().unwrap_or_default();
+        let is_unfinished = || path.join(CREATING).exists() && !path.join("identity").exists();
+        let is_harmless =
+            |name: &String| ["lock", "lost+found", "creating.tmp"].contains(&name.as_str());
         ensure!(
-            names
-                .iter()
-                .all(|name| name == "lock" || name == "lost+found"),
+            is_unfinished() || names.iter().all(is_harmless),
             "{shown} is not empty; run `files serve` if it is a server's, or choose an empty directory"
         );
 
-        let folder = Folder::open(path).with_context(|| format!("cannot use {shown}"))?;
+        let mut folder = Folder::open(path).with_context(|| format!("cannot use {shown}"))?;
         match fs::set_permissions(path, fs::Permissions::from_mode(0o700)) {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => create_private_files(),
             changed => changed.with_context(|| format!("cannot make {shown} private"))?,
         }
-        Ok(folder)
+
+        // Another process may have finished before the lock was taken.
+        ensure!(
+            !path.join("identity").exists(),
+            "{shown} holds a server already"
+        );
+        if path.join(METADATA_FOLDER).exists() {
+            fs::remove_dir_all(path.join(METADATA_FOLDER))?;
+        }
+        let incarnation = load(&mut folder, CREATING)?.unwrap_or(node_io::random()?);
+        store(&mut folder, CREATING, &incarnation)?;
+        Ok((folder, incarnation))
     }
 
     /// Initialises a claimed directory. The identity is written last, so a directory that has one
-    /// is complete.
-    pub(crate) fn create(mut folder: Folder, cluster: u64, contacts: &Contacts) -> Result<()> {
+    /// is complete. `intent` is `Copy` for a server that joins a stated copy.
+    pub(crate) fn create(
+        mut folder: Folder,
+        cluster: u64,
+        contacts: &Contacts,
+        intent: Option<Intent>,
+    ) -> Result<()> {
         store(&mut folder, SERVERS, contacts)?;
         let mut identity = Identity::new(PROGRAM, NodeId::new(contacts.own.id))?;
         identity.cluster = Some(ClusterId::new(cluster));
         identity.incarnation = contacts.own.incarnation;
-        Ok(identity.store(&mut folder)?)
+        if intent == Some(Intent::Copy) {
+            mark_copy(&mut folder, &mut identity.clone(), cluster)?;
+        }
+        identity.store(&mut folder)?;
+        Ok(folder.remove(CREATING)?)
     }
 
     /// Locks and reads a directory that `init` or `join` has prepared.
@@ -203,12 +243,23 @@ impl Directory {
             }
 
             let mut folder = Folder::open(path)?;
-            let identity = Identity::load(&mut folder)?.context("its identity is gone")?;
+            let mut identity = Identity::load(&mut folder)?.context("its identity is gone")?;
             identity.check(&Identity::new(PROGRAM, identity.node)?)?;
             let cluster = identity
                 .cluster
                 .context("its identity names no cluster")?
                 .value();
+            if Lineage::load(&mut folder)?.is_some() {
+                become_copy(&mut identity, cluster);
+            }
+            // A crash may have left this file, which must not outlive a lost identity.
+            if folder.len(CREATING)?.is_some() {
+                folder.remove(CREATING)?;
+            }
+            if path.join(NEW_METADATA_FOLDER).exists() && !path.join(METADATA_FOLDER).exists() {
+                fs::rename(path.join(NEW_METADATA_FOLDER), path.join(METADATA_FOLDER))?;
+                folder.sync_names()?;
+            }
             let contacts = load(&mut folder, SERVERS)?;
             let contacts = contacts.ok_or(node_io::Error::damaged(SERVERS, 0, "it is missing"))?;
             Ok(Self {

@@ -43,7 +43,13 @@ pub(crate) struct Io {
 /// A call to the Raft group that has failed may succeed later.
 impl From<raft_driver::server::Error> for Error {
     fn from(error: raft_driver::server::Error) -> Self {
-        Self::unavailable(error)
+        match error {
+            // Its text may advise an empty directory. The server exits with advice of its own.
+            raft_driver::server::Error::Stopped(_) => {
+                Self::unavailable("the Raft node has stopped")
+            }
+            error => Self::unavailable(error),
+        }
     }
 }
 

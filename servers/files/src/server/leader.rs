@@ -160,7 +160,12 @@ async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
             for member in raft.status().members {
                 let id = member.id.value();
                 match wanted.get(&id) {
-                    None => _ = node.ok_or_log("remove a member", raft.remove(id).await),
+                    None => {
+                        _ = node.ok_or_log(
+                            "remove a member",
+                            raft.remove(id).await.map_err(Error::from),
+                        )
+                    }
                     Some(address) if member.address.as_ref() == Some(address) => {
                         wanted.remove(&id);
                     }
@@ -173,7 +178,10 @@ async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
                 // last recovery.
                 let is_reachable = id == node.agent.id || node.io.network.reachable().contains(&id);
                 if is_reachable && !view.servers[&id].profile.peer.is_empty() {
-                    node.ok_or_log("add a member", raft.add(id, address).await);
+                    node.ok_or_log(
+                        "add a member",
+                        raft.add(id, address).await.map_err(Error::from),
+                    );
                 }
             }
         }

@@ -72,6 +72,9 @@ pub struct Report {
     pub last_session: Option<SessionId>,
     /// The number of its release. `None` for release 4, which does not report it.
     pub release: Option<u16>,
+    /// Its alarm about another cluster that may serve the same clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conflict: Option<String>,
 }
 
 impl Report {
@@ -86,6 +89,10 @@ impl Report {
             is_scrub_overdue: age > node.options.scrub_time,
             last_session: *lock(&node.last_session),
             release: Some(server_kit::RELEASE),
+            conflict: node
+                .io
+                .raft()
+                .and_then(|raft| Some(raft.status().succession?.conflict?.to_string())),
         }
     }
 

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use node_io::peer::Intent;
 use server_kit::parse::{self, Address, MIB, is_name};
 
 use super::directory::Peering;
@@ -55,6 +56,10 @@ pub(crate) struct Options {
     /// lost, or if this one is a copy. The addresses that it has known so far are not dialled.
     #[arg(long, value_name = "ID=HOST:PORT", value_parser = contact)]
     pub(crate) contact: Option<(u64, String)>,
+    /// `copy` with --contact: this server joins a copy that was made with `--as copy`. At a server
+    /// that holds the names of an inferred copy: promote that cluster to a successor, or confirm it.
+    #[arg(long = "as", value_name = "successor|copy")]
+    pub(crate) intent: Option<Intent>,
     #[command(flatten)]
     pub(crate) peering: Peering,
     /// How long deleted and replaced objects are kept. The leader's value counts.

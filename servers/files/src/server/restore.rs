@@ -6,7 +6,7 @@
 //! the group has committed `Command::Recovered`, which suspends deletion and needs all those
 //! members.
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result};
 use node_io::{Directory as _, Folder};
 use raft_driver::GroupId;
 use raft_driver::server::{Handle, InMemory as _};
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::directory::{self, METADATA_FOLDER};
-use super::{Node, TICK, raft_builder};
+use super::{Node, TICK, raft_builder, split};
 use crate::chunk::{ServerId, SessionId};
 use crate::lock;
 use crate::metadata::{Command, Metadata, Profile, Recovery};
@@ -29,6 +29,9 @@ pub(crate) struct Plan {
     pub(crate) members: Vec<(ServerId, String)>,
     /// The Raft group to stop, if the operator has asked for that.
     pub(crate) replaces: Option<u64>,
+    /// `successor` or `copy`, unless the Raft group can infer that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) intent: Option<String>,
     /// The id of the backup's last write session. Only `recovery` can raise it, so a higher id
     /// shows that the recovery is committed.
     pub(crate) last_session: SessionId,
@@ -49,17 +52,15 @@ pub(super) async fn finish(node: &Node, own: &Profile) -> Result<()> {
     if let Some(group) = plan.replaces {
         builder = builder.replacing(GroupId::new(group));
     }
+    if let Some(intent) = &plan.intent {
+        builder = builder.intent(intent.parse().map_err(anyhow::Error::msg)?);
+    }
     let backup = folder.path().join(BACKUP);
     let raft = builder.bootstrap_from(backup, &plan.members, Metadata::default())?;
 
     while node.ok_or_log("finish the restore yet", advance(&raft, &plan).await) != Some(true) {
-        if let Some(stop) = raft.status().stop {
-            // The driver would advise an empty directory, which loses the chunks.
-            let cause = stop.cause();
-            return Err(anyhow!(
-                "{cause}; stop all servers and restore again, or to join those that run, use \
-                 `files restore --follow`"
-            ));
+        if let Some(reason) = raft.stop_reason() {
+            return Err(split::advise(&node.options, &reason));
         }
         sleep(TICK).await;
     }
@@ -78,7 +79,7 @@ pub(super) async fn finish(node: &Node, own: &Profile) -> Result<()> {
 /// Returns whether the recovery is committed. If it is not, and this server is the leader, it
 /// proposes the recovery. A second commit is harmless: the servers only compare their files with
 /// the metadata again.
-async fn advance(raft: &Handle<Metadata>, plan: &Plan) -> Result<bool> {
+async fn advance(raft: &Handle<Metadata>, plan: &Plan) -> crate::Result<bool> {
     let last_session = raft.read(|metadata| metadata.last_session).await?;
     let is_done = last_session > plan.last_session;
     let status = raft.status();

@@ -5,8 +5,8 @@
 //! Normally the handshake of the Raft port stops such a server permanently, by the rules of
 //! [`node_io::peer`]. The comparison here covers the remaining cases: a server or a recovery of an
 //! earlier release, and a recovery that keeps the old address for chunks but has a new one for
-//! Raft. A cluster that was restored as a copy is never compared with its original, because they do
-//! not dial each other: see [`Contacts`](super::directory::Contacts).
+//! Raft. A stated copy reports no last session. An inferred one dials no address of the original.
+//! If the two meet all the same, they share their chunk servers, so one has to stop.
 //!
 //! Write sessions (see [`crate::metadata`]) have increasing ids, and a recovery raises the newest
 //! id, the *last session*, far above the old group's. In its reply to a ping, each member reports
@@ -19,8 +19,10 @@
 
 use anyhow::anyhow;
 use futures::future::join_all;
+use raft_driver::server::{Intent, Objection, PeerStop, Reason};
 use tokio::time::sleep;
 
+use super::directory::METADATA_FOLDER;
 use super::leader::PING_TIMEOUT;
 use super::metrics::Report;
 use super::{Node, Options, TICK};
@@ -57,13 +59,37 @@ pub(super) async fn run(node: &Node) -> anyhow::Error {
     }
 }
 
-/// Adapts the error of a Raft node that has stopped, or does not start. For a replaced cluster the
-/// driver advises an empty directory, which here would lose the chunks.
+/// Adapts the error of a Raft node that does not start.
 pub(super) fn explain(options: &Options, error: anyhow::Error) -> anyhow::Error {
-    if error.to_string().contains("cluster was replaced") {
-        return superseded(options, "another server");
+    match error.downcast_ref().and_then(Reason::of) {
+        Some(reason @ (Reason::Peer(_) | Reason::Refused(_))) => advise(options, &reason),
+        _ => error,
     }
-    error
+}
+
+/// The error for a Raft node that has stopped. After a restore or a recovery the driver advises an
+/// empty directory, which here would lose the chunks.
+pub(super) fn advise(options: &Options, reason: &Reason) -> anyhow::Error {
+    match (reason, reason.advice()) {
+        (Reason::Peer(PeerStop::Replaced { .. }) | Reason::Refused(Objection::Rival { .. }), _) => {
+            superseded(options, "another server")
+        }
+        (
+            Reason::Peer(PeerStop::StillRunning { .. })
+            | Reason::Refused(Objection::Running { .. } | Objection::Unidentified { .. })
+            | Reason::RestoredAgain(_)
+            | Reason::Wiped { .. },
+            _,
+        ) => anyhow!(
+            "{reason}; stop all servers of that cluster and start again, or to join those that run, \
+             use `files restore --follow`"
+        ),
+        (_, Some(advice)) => {
+            let names = options.dir.join(METADATA_FOLDER);
+            anyhow!("{}: {reason}; {advice}", names.display())
+        }
+        (_, None) => anyhow!("{reason}"),
+    }
 }
 
 /// The error with which a superseded server exits. Messages call the metadata "the names".
@@ -90,7 +116,10 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
     let (own, cluster, servers) = raft.read(extract).await?;
     // Publish our last session for pings, but only if the metadata is this cluster's. A folder that
     // was copied here from another cluster by mistake must not stop the other servers.
-    *lock(&node.last_session) = (cluster == Some(node.cluster)).then_some(own);
+    let succession = raft.status().succession;
+    let is_copy = succession
+        .is_some_and(|succession| succession.intent == Intent::Copy && !succession.is_inferred);
+    *lock(&node.last_session) = (cluster == Some(node.cluster) && !is_copy).then_some(own);
 
     let others = servers.into_keys().filter(|id| *id != node.agent.id);
     let ask =

@@ -112,6 +112,16 @@ fn draw(first: &Status, answers: &Answers) -> String {
     let mut rows = Vec::new();
 
     let mut notes = Vec::from_iter(reference.field("health").map(str::to_owned));
+    notes.extend(
+        reference
+            .field("succession")
+            .map(|text| format!("this group is a {text}")),
+    );
+    let conflict = answers
+        .values()
+        .flatten()
+        .find_map(|status| status.field("conflict"));
+    notes.extend(conflict.map(|text| format!("alarm: {text}")));
     if let Some(Ok(Founding::Restoring { members, .. })) =
         reference.field("founding").map(str::parse)
     {

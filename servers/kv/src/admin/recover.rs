@@ -6,6 +6,9 @@
 //! the write-ahead log. A crash leaves either the old node or the new one. With Paxos it may also
 //! leave a node that asks for the command to be run again.
 //!
+//! A copy needs other addresses, which only `kv serve` gets. So for a copy the command sets a flag,
+//! and that start makes the recovery. Until then the node is unchanged, and `kv resume` cancels it.
+//!
 //! [`losses`] and [`salvage`] only read the node. In all functions, `window_len` is the size of the
 //! in-memory log in bytes, as for `kv serve --window`.
 
@@ -14,15 +17,17 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
 use clocks::Instant;
-use node_io::{file, peer};
+use node_io::peer::{self, Intent, Lineage, Objection, Security};
+use node_io::{ClusterId, file};
 use raft_core::{EntryId, EntryKind, GroupId, LogIndex, Raft, Snapshot, Term};
 
-use super::restore::{forget_members, is_replaced_explicitly, predecessor};
+use super::restore::forget_members;
 use crate::io::settings::{Changes, Kind, Timing, seed};
-use crate::io::storage::history::{self, Succession};
+use crate::io::storage::history::{self, COPYING};
 use crate::io::storage::{self, AMNESIA, Failure, Index};
 use crate::replicate::engine::machine::Machine;
 use crate::replicate::paxos;
+use crate::replicate::setup::succession::{self, Choice, NO_SHARD_COPY};
 use crate::replicate::setup::{self, JournalSummary, Located, first_record};
 use crate::state::archive;
 use crate::state::operation::Operation;
@@ -97,6 +102,15 @@ impl StoppedNode {
         })
     }
 
+    /// The lineage of a recovery from this node, whose whole map is `store`.
+    fn propose(&self, store: &Store) -> Lineage {
+        let JournalSummary { group, last, .. } = self.survivor;
+        let mut proposal =
+            succession::propose(group.value(), store, last, Some(&self.node.settings));
+        proposal.inherit(&mut self.node.directory.snapshots().folder());
+        proposal
+    }
+
     /// The map with all entries of the log applied, as a recovery would leave it.
     fn whole_map(&self) -> anyhow::Result<Store> {
         let (_, mut store) = self.node.directory.read_map(&self.index, self.base)?;
@@ -149,9 +163,7 @@ pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
         store.len()
     );
     let Some(shard) = store.shard() else {
-        return Ok(text
-            + "this node is in no cluster of shards; if its group joined or created one later, it \
-               serves all slots beside that cluster, and its writes never reach it\n");
+        return Ok(text);
     };
 
     // A recovered shard waits only for the shards that it knows, and the survivor may be out of
@@ -190,9 +202,6 @@ pub fn salvage(directory: &Path, window_len: usize, path: &Path) -> anyhow::Resu
 /// Returns a report on the state of the node in this directory. With consent, also makes the node
 /// the only member of a new group.
 ///
-/// `replace` is the value of `--replace`: the id of the old group, whose members are then stopped
-/// even if this node gets another address.
-///
 /// # Errors
 /// The reason, in one line. Nothing was changed, unless the error says that the outcome is not
 /// known: then the disk failed while the new group was written, and the directory holds the old
@@ -201,8 +210,123 @@ pub fn recover(
     directory: &Path,
     window_len: usize,
     consent: Consent,
-    replace: Option<u64>,
+    choice: Choice,
 ) -> anyhow::Result<String> {
+    let shown = directory.display();
+    let stopped = StoppedNode::read(directory, window_len)?;
+    let store = stopped.whole_map()?;
+    let choice = choice.for_group(stopped.survivor.group.value(), &store);
+    let mut proposal = stopped.propose(&store);
+    let is_shard = store.shard().is_some();
+    drop(store);
+
+    let is_copy = choice.intent == Some(Intent::Copy);
+    ensure!(
+        !(is_copy && is_shard),
+        "{shown} holds a shard. {NO_SHARD_COPY}"
+    );
+    let settings = &stopped.node.settings;
+    let mut claim = choice.claim(settings);
+    if is_copy {
+        claim.own.clear();
+    }
+    // This command has no certificate, so any listener with TLS counts as an old member.
+    let decided = proposal.decide(
+        &claim,
+        &mut succession::inquiry(settings, &Security::Insecure)?,
+    );
+    let mut report = describe(&stopped.survivor);
+    match (&decided, consent) {
+        (Err(wrong @ (Objection::OtherCluster { .. } | Objection::Contradicts(_))), _) => {
+            return Err(succession::refusal(wrong));
+        }
+        (Ok(_), Consent::Withheld) if is_copy => {}
+        (Ok(_), Consent::Withheld) => writeln!(report, "no old member objects to a successor")?,
+        (Ok(decided), Consent::Given) => writeln!(report, "{}", succession::describe(decided))?,
+        (Err(objection), Consent::Given) if choice.is_stated() || is_shard => {
+            return Err(succession::refusal(objection));
+        }
+        (Err(objection), _) => writeln!(report, "a successor is refused: {}", objection.cause())?,
+    }
+    if consent == Consent::Withheld {
+        return Ok(report + "nothing was changed; --accept-data-loss recovers from this state\n");
+    }
+
+    let mut folder = stopped.node.directory.snapshots().folder();
+    let unwritable = || format!("cannot write to {shown}");
+    if is_copy || decided.is_err() {
+        history::defer_copy(&mut folder, choice.intent).with_context(unwritable)?;
+        writeln!(
+            report,
+            "this node becomes a copy when `kv serve --dir {shown}` gives it other addresses; its data \
+             is unchanged until then, and `kv resume --dir {shown}` makes it a member again"
+        )?;
+        return Ok(report);
+    }
+
+    // The other shards would mistake a copy for the original. So unless it is a stated successor, a
+    // recovered shard must first start at its old address.
+    let address = if choice.is_stated() {
+        String::new()
+    } else {
+        settings.peer()
+    };
+    history::pin(&mut folder, is_shard.then_some(&address)).with_context(unwritable)?;
+    proposal.postpone(&claim);
+    let group = begin_group(directory, stopped, proposal)?;
+    writeln!(
+        report,
+        "this node is now the only one of group {group}: run it with `kv serve --dir {shown}`, and let the \
+         others join it with empty directories"
+    )?;
+    Ok(report)
+}
+
+/// Makes the recovery that [`recover`] has left to the start of a copy, if there is one. `changes`
+/// and `intent` are the options of that start.
+///
+/// # Errors
+/// The node would announce an address of the original, and is unchanged. Otherwise as [`recover`].
+pub fn finish_copy(
+    directory: &Path,
+    window_len: usize,
+    changes: &Changes,
+    intent: Option<Intent>,
+) -> anyhow::Result<()> {
+    if !directory.join(COPYING).exists() {
+        return Ok(());
+    }
+    let shown = directory.display();
+    let other_ways = format!(
+        "`kv recover` has prepared {shown} as a copy. To run it as a member again, use `kv resume --dir \
+         {shown}`. To replace the group, stop all members first, and recover with `--as successor`"
+    );
+    ensure!(intent != Some(Intent::Successor), other_ways);
+
+    let stopped = StoppedNode::read(directory, window_len)?;
+    let mut proposal = stopped.propose(&stopped.whole_map()?);
+    let settings = stopped.node.settings.with(changes);
+    let mut claim = Choice {
+        intent: Some(Intent::Copy),
+        replace: None,
+    }
+    .claim(&settings);
+    let decided = proposal.decide(
+        &claim,
+        &mut succession::inquiry(&settings, &Security::Insecure)?,
+    );
+    decided.map_err(|objection| anyhow!("{}. {other_ways}", succession::refusal(&objection)))?;
+    claim.intent = history::deferred_intent(&mut stopped.node.directory.snapshots().folder())?;
+    proposal.postpone(&claim);
+    begin_group(directory, stopped, proposal).map(drop)
+}
+
+/// Makes the node the only member of a new group, and returns that group's id.
+fn begin_group(
+    directory: &Path,
+    stopped: StoppedNode,
+    proposal: Lineage,
+) -> anyhow::Result<GroupId> {
     let shown = directory.display();
     let StoppedNode {
         node,
@@ -210,16 +334,7 @@ pub fn recover(
         index,
         base,
         log,
-    } = StoppedNode::read(directory, window_len)?;
-    let is_explicit = is_replaced_explicitly(replace, survivor.group.value())?;
-    let mut report = describe(&survivor);
-    if consent == Consent::Withheld {
-        writeln!(
-            report,
-            "nothing was changed; --accept-data-loss recovers from this state"
-        )?;
-        return Ok(report);
-    }
+    } = stopped;
 
     // Rebuild the map as of `base`, and open the journal for writing.
     let former = storage::identity(survivor.group, survivor.own);
@@ -237,16 +352,6 @@ pub fn recover(
         save(&mut store, base.last)?;
     }
     log.replay(base, &mut store)?;
-
-    let mut predecessor = predecessor(survivor.group.value(), &store, survivor.last);
-    // The map of a group that has not run yet has no addresses, so add at least this node's.
-    predecessor.addresses.push(node.settings.peer().to_string());
-
-    // At another address, a recovered shard may be a copy that the other shards would mistake for
-    // the original. So it must first start at its old address, unless `--replace` was given.
-    let pin = (store.shard().is_some() && !is_explicit).then(|| node.settings.peer());
-    let pinned = history::pin(&mut opened.snapshots.folder(), pin.as_deref());
-    pinned.with_context(|| format!("cannot write to {shown}"))?;
 
     // Make the new group's id, the node's identity in it, and the first record of the new journal.
     let (group, own, kind, record) = match log {
@@ -273,12 +378,8 @@ pub fn recover(
         }
     };
 
-    // Record which group the new one replaces, so that the old members stop when they reach it.
-    let succession = Succession {
-        predecessor,
-        is_explicit,
-    };
-    let stored = succession.store(&mut opened.snapshots.folder(), group.value());
+    let proposal = proposal.assign(ClusterId::new(group.value()), None);
+    let stored = proposal.store(&mut opened.snapshots.folder());
     stored.with_context(|| format!("cannot write to {shown}"))?;
 
     // With Paxos, the settings name the new group before the journal has its members. The file
@@ -292,21 +393,20 @@ pub fn recover(
     let settings = node.settings.encode(kind);
     let stored = opened.journal.begin_group(identity, &settings, &record);
     stored.map_err(|failure| unknown_outcome(failure, &shown.to_string()))?;
-    writeln!(
-        report,
-        "this node is now the only one of group {group}: run it with `kv serve --dir {shown}`, and let the \
-         others join it with empty directories"
-    )?;
-    Ok(report)
+    Ok(group)
 }
 
-/// Allows a node to run again after it has stopped because its group was replaced. Returns a
-/// summary line.
+/// Allows a node to run again after it has stopped because its group was replaced, or was to become a
+/// copy. Returns a summary line.
 ///
 /// # Errors
 /// The directory holds no node, is in use, or cannot be written.
 pub fn resume(directory: &Path) -> anyhow::Result<&'static str> {
     let node = setup::locate(directory, &Changes::default())?;
+    if directory.join(COPYING).exists() {
+        history::cancel_copy(&mut node.directory.snapshots().folder())?;
+        return Ok("the node will not become a copy, and can be started as the member that it was");
+    }
     if peer::resume(&mut node.directory.snapshots().folder())? {
         return Ok(
             "the node can be started; it stops again if it reaches the group that replaced its own",

@@ -1,35 +1,31 @@
 //! `kv restore`: bootstraps a new group with the map of a backup.
 //!
-//! The new group has a new id, and replaces the group that was backed up: see [`node_io::peer`].
+//! The new group has a new id, and is a [successor or a copy](succession) of the one backed up.
 //! Further members are added with `kv join`. Members that `--members` lists
 //! [join by themselves](Joining) when they start.
 //!
 //! Two groups must never serve the same clients. So, as after `kv init`, the restored node stops if
 //! another group knows it at its address: the node may have lost its disk, and a script may have
-//! restored the same backup again. The group that was backed up cannot stop it in this way, so
-//! `ensure_stopped` first checks that this group no longer runs.
+//! restored the same backup again.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use clocks::Instant;
 use hashring::Key;
-use node_io::peer::tokio::handshake_failures;
-use node_io::peer::{self, Closed, Predecessor, Security};
-use node_io::{ClusterId, Identity};
-use quorum::NodeId;
+use node_io::ClusterId;
+use node_io::peer::{Intent, Lineage, Objection, Security};
 use raft_core::{EntryId, LogIndex, Raft, Term};
 
-use crate::base::PROGRAM;
 use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
 use crate::io::settings::{Settings, Timing, seed};
 use crate::io::storage::NewDirectory;
-use crate::io::storage::history::Succession;
 use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
 use crate::replicate::founding::Founding;
 use crate::replicate::paxos;
+use crate::replicate::setup::succession::{self, Choice};
 use crate::replicate::setup::{self, Joining};
 use crate::state::archive::{self, Origin};
 use crate::state::operation::{Change, Operation};
@@ -42,10 +38,9 @@ pub struct Plan {
     /// with the same file and list. The group takes no write until all of them have joined.
     #[arg(long, value_name = "ID=HOST:PORT,...", value_delimiter = ',', value_parser = parse_member)]
     pub members: Vec<(u64, Endpoint)>,
-    /// Stop the members of this group, whose backup it is, although the new group has other
-    /// addresses. Never use it for a drill or for staging.
-    #[arg(long, value_name = "GROUP", value_parser = parse_group)]
-    pub replace: Option<u64>,
+    /// What the new group is to the old one.
+    #[command(flatten)]
+    pub choice: Choice,
 }
 
 /// Parses `ID=HOST:PORT`.
@@ -55,19 +50,34 @@ pub struct Plan {
 pub fn parse_member(text: &str) -> Result<(u64, Endpoint), String> {
     let parts = text.split_once('=');
     let member = parts.and_then(|(id, address)| Some((id.parse().ok()?, address)));
-    let (id, address) = member.ok_or("it has to be ID=HOST:PORT, as 2=10.0.0.2:8001")?;
+    let (id, address) = member.ok_or("it has to be ID=HOST:PORT, as 2=10.0.0.2:7001")?;
     Ok((id, address.parse()?))
 }
 
-/// Parses the hexadecimal id of a group.
-///
-/// # Errors
-/// The text has another form. The message names the expected one.
-pub fn parse_group(text: &str) -> Result<u64, &'static str> {
-    u64::from_str_radix(text, 16).map_err(|_| "it has to be a group's 16 hexadecimal digits")
-}
-
 impl Plan {
+    /// The listed member that bootstraps the group, unless that is the node `own`.
+    fn other_founder(&self, own: u64) -> Option<&(u64, Endpoint)> {
+        self.members
+            .iter()
+            .min_by_key(|(id, _)| *id)
+            .filter(|(id, _)| *id != own)
+    }
+
+    /// What the node `own` does to the new group, for messages.
+    pub(super) fn verb(&self, own: u64) -> &'static str {
+        self.other_founder(own)
+            .map_or("bootstraps", |_| "will join")
+    }
+
+    /// Extends a name from which the nodes derive an id, so that those which were told to be a
+    /// copy do not fit together with others.
+    pub(super) fn qualify(&self, name: &str) -> String {
+        match self.choice.intent {
+            Some(Intent::Copy) => format!("{name} as copy"),
+            Some(Intent::Successor) | None => name.to_owned(),
+        }
+    }
+
     /// Checks the member list, and returns the bootstrap phase in which the group begins. `own` is
     /// this node's id, and `backup` is a fingerprint of the backup.
     fn phase(&self, own: u64, backup: u64) -> anyhow::Result<Founding> {
@@ -92,28 +102,6 @@ impl Plan {
     }
 }
 
-/// Whether the operator has asked to replace `group` from new addresses. Fails if `--replace` names
-/// another group.
-pub(super) fn is_replaced_explicitly(replace: Option<u64>, group: u64) -> anyhow::Result<bool> {
-    if let Some(named) = replace.filter(|named| *named != group) {
-        bail!("--replace names group {named:016x}, but the data is of group {group:016x}");
-    }
-    Ok(replace.is_some())
-}
-
-/// Describes the group that is being replaced. `store` is its map, and `last` the term and the
-/// index of the map's last entry.
-pub(super) fn predecessor(group: u64, store: &Store, last: (u64, u64)) -> Predecessor {
-    let addresses = store
-        .addresses()
-        .map(|(_, address)| address.peer.to_string());
-    Predecessor {
-        cluster: ClusterId::new(group),
-        addresses: addresses.collect(),
-        last,
-    }
-}
-
 /// A node that is to be restored.
 pub struct Target<'a> {
     /// Its data directory.
@@ -133,14 +121,16 @@ pub struct Target<'a> {
 ///
 /// # Errors
 /// The reason, in one line. Nothing was changed.
-pub async fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String> {
+pub fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String> {
     let (origin, mut store) = archive::read(from)?;
     let warning = store.shard().map_or(String::new(), |shard| {
         format!("\nThis backup has only shard {} of a cluster; `kv cluster restore` restores all shards.", shard.id())
     });
+    let choice = target.plan.choice.for_group(origin.group, &store);
     store.unshard();
     let keys = store.len();
-    bootstrap(target, &origin, "", &mut store).await?;
+    let outcome = bootstrap(target, choice, &[], &origin, "", &mut store)?;
+    let verb = target.plan.verb(target.settings.id);
 
     let shown = target.directory.display();
     let group = origin.group;
@@ -150,68 +140,25 @@ pub async fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String>
         _ => "do the same at the other listed members",
     };
     Ok(format!(
-        "node {} bootstraps a new group with {keys} keys, those of group {group:016x} as of entry {last}: run it with \
-         `kv serve --dir {shown}`, and {others}{warning}",
+        "node {} {verb} a new group with {keys} keys, those of group {group:016x} as of entry {last}: run it with \
+         `kv serve --dir {shown}`, and {others}\n{outcome}{warning}",
         target.settings.id
     ))
 }
 
-/// Fails if the restored node takes an address of `group`, whose map is `store`, while a member of
-/// that group runs. Clients would reach both groups, and each would acknowledge their writes.
-///
-/// It dials each member while posing as a node of another group. The member changes nothing, and
-/// refuses with a message that names its own group. A node that hangs, or that wants another
-/// certificate, does not name its group, and counts as running.
-async fn ensure_stopped(
-    settings: &Settings,
-    security: Security,
-    group: u64,
-    store: &Store,
-) -> anyhow::Result<()> {
-    let client = settings.client();
-    let peer = settings.peer();
-    let mut members = store.addresses();
-    let Some((replaced, _)) =
-        members.find(|(_, address)| *address.client == *client || *address.peer == *peer)
-    else {
-        // With addresses of its own, the new group is a copy that may run beside the old one.
-        return Ok(());
-    };
-
-    // The complement of the group's id is sure to differ from it, so every member refuses.
-    let mut outsider = Identity::new(PROGRAM, NodeId::new(settings.id))?;
-    outsider.cluster = Some(ClusterId::new(!group));
-    let mut options = peer::Settings::new(&peer);
-    options.security = security;
-
-    let group = ClusterId::new(group).to_string();
-    for (node, address) in store.addresses() {
-        let failures = handshake_failures(&outsider, &options, None, &*address.peer).await?;
-        let state = failures.iter().find_map(|failure| match failure {
-            Closed::RefusedByPeer(why) if why.contains(&group) => Some("is still running"),
-            _ => failure.hides_peer().then_some("seems to be running"),
-        });
-        let Some(state) = state else { continue };
-        bail!(
-            "node {node} of group {group} {state} at {}, and this node has an address of its node \
-             {replaced}, so clients would write to two groups. To go back to the backup, stop all \
-             nodes of that group first. To replace one member, use `kv join`. For a copy, choose \
-             other addresses",
-            address.peer
-        );
-    }
-    Ok(())
-}
-
 /// Creates the data directory of a node of a new group that holds this map. `name` is the `--name`
 /// of a restored cluster of shards, which must be the same at all members, and is otherwise empty.
-pub(super) async fn bootstrap(
+/// Returns a line that says whether the group is a successor or a copy.
+pub(super) fn bootstrap(
     target: &Target<'_>,
+    choice: Choice,
+    other_shards: &[Lineage],
     origin: &Origin,
     name: &str,
     store: &mut Store,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<String> {
     let Target { settings, plan, .. } = target;
+    let name = plan.qualify(name);
     // This fingerprint is equal at members that were given the same backup, name and protocol.
     let backup = Key::of(format!("{origin} {name} {}", target.protocol.name()).as_bytes()).hash();
     let phase = plan.phase(settings.id, backup)?;
@@ -220,44 +167,59 @@ pub(super) async fn bootstrap(
         !plan.members.iter().any(is_peer_address),
         "--members has this node's address for peers; it needs the members' addresses for clients"
     );
-    let is_explicit = is_replaced_explicitly(plan.replace, origin.group)?;
-    ensure_stopped(settings, target.security.clone(), origin.group, store).await?;
+
+    let last = origin.snapshot.last;
+    let last = (last.term.value().into(), last.index.value());
+    let mut proposal = succession::propose(origin.group, store, last, None);
+    let mut claim = choice.claim(settings);
+    let others = plan.members.iter().filter(|(id, _)| *id != settings.id);
+    claim
+        .listed
+        .extend(others.map(|(_, address)| address.to_string()));
+
+    let founder = plan.other_founder(settings.id);
+    let mut inquiry = succession::inquiry(settings, &target.security)?;
+    let decided = proposal.decide(&claim, &mut inquiry);
+    let made = decided.as_ref().ok().and_then(Lineage::succession);
+    if choice.replace.is_none() && made.is_some_and(|made| made.intent == Intent::Successor) {
+        succession::ask_shards(other_shards, &mut inquiry)?;
+    }
+    let outcome = match (decided, founder) {
+        (Ok(decided), _) if founder.is_none() || choice.is_stated() => {
+            succession::describe(&decided)
+        }
+        // The successor that answers may be the founder's. If not, the founder is refused.
+        (Ok(_), _) | (Err(Objection::Rival { .. }), Some(_)) => {
+            "the first listed member says whether the new group is a successor or a copy".to_owned()
+        }
+        (Err(objection), _) => return Err(succession::refusal(&objection)),
+    };
 
     // The listed member with the lowest id bootstraps the group. The others only record that they
     // have to join it, and get the map from it.
-    let founder = plan.members.iter().min_by_key(|(id, _)| *id);
-    if let Some((_, founder)) = founder.filter(|(id, _)| *id != settings.id) {
+    if let Some((_, founder)) = founder {
         let joining = Joining {
             phase,
             founder: founder.clone(),
             settings: settings.clone(),
         };
-        return joining.store(target.directory);
+        return joining.store(target.directory).map(|()| outcome);
     }
 
-    // This node bootstraps the group, and records which group the new one replaces.
-    let last = origin.snapshot.last;
-    let succession = Succession {
-        predecessor: predecessor(
-            origin.group,
-            store,
-            (last.term.value().into(), last.index.value()),
-        ),
-        is_explicit,
-    };
+    proposal.postpone(&claim);
     forget_members(store);
 
     let directory = NewDirectory::open(target.directory)?;
-    let mut create = || {
+    let create = || {
         directory.begin_bootstrap()?;
         directory.store(|folder| phase.store(folder))?;
         match target.protocol {
-            Protocol::Raft => bootstrap_raft(&directory, settings, &succession, store),
-            Protocol::Paxos => bootstrap_paxos(&directory, settings, &succession, store),
+            Protocol::Raft => bootstrap_raft(&directory, settings, proposal, store),
+            Protocol::Paxos => bootstrap_paxos(&directory, settings, proposal, store),
         }
     };
     // After a failure, remove the files that were created.
-    create().inspect_err(|_| directory.undo())
+    create().inspect_err(|_| directory.undo()).map(|()| outcome)
 }
 
 /// Removes the old group's member addresses from the map, since they mean nothing to the new group.
@@ -274,7 +236,7 @@ pub(super) fn forget_members(store: &mut Store) {
 fn bootstrap_raft(
     directory: &NewDirectory,
     settings: &Settings,
-    succession: &Succession,
+    proposal: Lineage,
     store: &mut Store,
 ) -> anyhow::Result<()> {
     let window = vec![0; setup::SMALL_WINDOW_BYTES];
@@ -303,7 +265,11 @@ fn bootstrap_raft(
         .id;
     let saved = directory.snapshots().save(&store.freeze(), last)?;
     raft.compact(last.index, saved.size, saved.checksum)?;
-    directory.store(|folder| succession.store(folder, raft.group().value()))?;
+    directory.store(|folder| {
+        proposal
+            .assign(ClusterId::new(raft.group().value()), None)
+            .store(folder)
+    })?;
     setup::create(directory, settings, raft)
 }
 
@@ -311,13 +277,13 @@ fn bootstrap_raft(
 fn bootstrap_paxos(
     directory: &NewDirectory,
     settings: &Settings,
-    succession: &Succession,
+    proposal: Lineage,
     store: &mut Store,
 ) -> anyhow::Result<()> {
     // The snapshot gets index 1, as if the first slot of the Paxos log had been decided.
     let last = EntryId::new(LogIndex::new(1), Term::new(0));
     let saved = directory.snapshots().save(&store.freeze(), last)?;
     let group = seed();
-    directory.store(|folder| succession.store(folder, group))?;
+    directory.store(|folder| proposal.assign(ClusterId::new(group), None).store(folder))?;
     paxos::setup::bootstrap(directory, settings, group, saved)
 }

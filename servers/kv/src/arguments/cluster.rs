@@ -183,7 +183,7 @@ impl Command {
                 new_node,
                 protocol_option,
                 plan,
-            } => backup::restore(&new_node.target(&protocol_option, &plan)?, &source).await,
+            } => backup::restore(&new_node.target(&protocol_option, &plan)?, &source),
             Self::Adopt {
                 member,
                 to,

@@ -68,12 +68,20 @@ impl Connection {
             None => None,
         };
         let connecting = timeout(CONNECT_TIME_MAX, Stream::connect(remote, secure));
-        let connected = connecting
-            .await
-            .map_err(|_| io::Error::other(format!("{address} does not answer")))?;
+        let connected = connecting.await.map_err(|_| {
+            io::Error::new(
+                io::ErrorKind::TimedOut,
+                format!("{address} does not answer"),
+            )
+        })?;
         let stream = connected.map_err(|error| {
             let text = format!("{address}: {}", explain(&error));
-            io::Error::new(error.kind(), text)
+            // Callers tell a port without TLS by this kind.
+            let kind = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+                Some(tokio_rustls::rustls::Error::InvalidMessage(_)) => io::ErrorKind::Unsupported,
+                _ => error.kind(),
+            };
+            io::Error::new(kind, text)
         })?;
         Ok(Self(client::Connection::new(stream)))
     }

@@ -101,6 +101,8 @@ pub struct Common {
     pub(crate) directory: OnceCell<DirectoryWatch>,
     /// The phase of the group's bootstrap.
     pub(super) founding: Founding,
+    /// The state of the peer protocol, which knows whether the group is a successor or a copy.
+    pub(crate) handshakes: Option<node_io::peer::Peers>,
     /// The terms of the committed entries, which are compared with the peers'.
     pub(super) decided: Decided,
     pub(super) metrics: Rc<Metrics>,
@@ -160,6 +162,7 @@ impl Common {
             health: Monitor::default(),
             directory: OnceCell::new(),
             founding,
+            handshakes: None,
             decided,
             metrics,
         };

@@ -246,6 +246,18 @@ fn usage_metrics(usage: &Usage, out: &mut Vec<MetricFamily>) -> prometheus::Resu
         expiry.map(|at| ([], at.as_secs())),
     )?;
 
+    // It has the drivers' name, so that one alert covers all programs.
+    let has_conflict = usage
+        .succession
+        .map(|succession| succession.conflict.is_some());
+    gauge(
+        out,
+        "raft_alarm",
+        "Whether a condition needs an operator.",
+        &["alarm"],
+        has_conflict.map(|is_raised| (["succession_conflict"], u64::from(is_raised))),
+    )?;
+
     let refusals = IntCounter::new("kv_oom_refusals_total", "Writes refused with OOM.")?;
     refusals.inc_by(usage.refusals);
     out.extend(refusals.collect());

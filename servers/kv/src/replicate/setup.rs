@@ -11,24 +11,22 @@
 
 mod admission;
 mod joining;
+pub mod succession;
 
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail};
 use clocks::Instant;
+use node_io::peer::{Intent, Security};
 use node_io::{Folder, Identity};
 use raft_core::error::RestoreError;
 use raft_core::{GroupId, RECORD_HEADER_BYTES_MAX, Raft, Recovered, Snapshot};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::info;
 
-use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
-use crate::io::access::Access;
 use crate::io::settings::{Changes, Kind, Settings, Timing, seed};
-use crate::io::storage::{
-    self, DataDirectory, Done, Format as _, Index, NewDirectory, Opened, history,
-};
+use crate::io::storage::{self, DataDirectory, Done, Format as _, Index, NewDirectory, Opened};
 use crate::replicate::common::Common;
 use crate::replicate::engine::Engine;
 use crate::replicate::engine::format::Records;
@@ -37,8 +35,8 @@ use crate::replicate::founding::Founding;
 use crate::replicate::paxos;
 use crate::replicate::replica::Replica;
 use crate::state::store::Store;
-use admission::{Denied, Group, ask_admission, ask_group};
-pub use joining::Joining;
+use admission::Group;
+pub use joining::{Joining, join};
 
 /// A window that is just large enough to write the first record.
 pub(crate) const SMALL_WINDOW_BYTES: usize = 64 * 1024;
@@ -72,38 +70,6 @@ fn bootstrap_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Resu
         Instant::ZERO,
     )?;
     create(directory, settings, raft)
-}
-
-/// Creates a new node's data directory, and asks a group to add the node. `member` is the client
-/// address of any member of that group.
-///
-/// # Errors
-/// A one-line message with the reason. If the group refused, nothing was changed.
-pub async fn join(
-    directory: &Path,
-    settings: &Settings,
-    member: &Endpoint,
-    access: &Access,
-) -> anyhow::Result<()> {
-    let new_directory = NewDirectory::open(directory)?;
-    let undo = |_: &anyhow::Error| new_directory.undo();
-    let group = ask_group(member, access).await.inspect_err(undo)?;
-    let incarnation = create_newcomer(&new_directory, settings, &group).inspect_err(undo)?;
-
-    match ask_admission(member, settings, incarnation, access).await {
-        Ok(()) => Ok(()),
-        Err(Denied::Refused(text)) => {
-            new_directory.undo();
-            bail!("the group refuses to add this node: {text}")
-        }
-        // The group may have added this incarnation, so its directory must stay.
-        Err(Denied::Unknown(text)) => bail!(
-            "no clear answer from the group ({text}); if `RAFT.STATUS` names node {} with \
-             incarnation {incarnation:08x} there, `kv serve` will do, else remove {} and join again",
-            settings.id,
-            directory.display()
-        ),
-    }
 }
 
 /// Creates the directory of a node that will join `group`. Returns its incarnation, which is
@@ -276,7 +242,6 @@ impl Located {
     pub fn open(mut self, window_len: usize, timing: Timing) -> anyhow::Result<RestoredNode> {
         timing.check()?;
         self.directory.check_not_retired()?;
-        self.check_pin()?;
         if self.has_changed {
             let settings = self.settings.encode(self.kind);
             self.directory.set_settings(settings)?;
@@ -313,27 +278,19 @@ impl Located {
         })
     }
 
-    /// Refuses the first start of a recovered shard at any peer address but the one that
-    /// `kv recover` has *pinned* it to. At another address the directory may be a copy, which the
-    /// other shards would mistake for the shard itself. A start at the right address removes the
-    /// pin.
-    fn check_pin(&self) -> anyhow::Result<()> {
-        let mut folder = self.directory.snapshots().folder();
-        let shown = self.directory.shown();
-        let Some(address) = history::pinned(&mut folder)? else {
-            return Ok(());
-        };
-        if address != *self.settings.peer() {
-            let group = Identity::load(&mut folder)?.and_then(|identity| identity.cluster);
-            bail!(
-                "{shown} holds a recovered shard, whose address for peers is {address}. At another \
-                 address it would take the shard's slots away from any nodes that serve them. To \
-                 read its keys, run `kv recover --dir {shown} --to FILE`. To move the shard here, \
-                 run `kv recover --dir {shown} --accept-data-loss --replace {}` first",
-                group.map_or("GROUP".to_owned(), |group| group.to_string())
-            );
-        }
-        Ok(history::pin(&mut folder, None)?)
+    /// Decides whether a restored or recovered group is a successor or a copy. Call it before
+    /// [`open`](Self::open), so that a refusal stores no address.
+    ///
+    /// # Errors
+    /// The node must not start, or its directory has failed.
+    pub fn review(&mut self, intent: Option<Intent>, security: &Security) -> anyhow::Result<()> {
+        self.directory.check_not_retired()?;
+        succession::review(
+            self.directory.snapshots().folder(),
+            &self.settings,
+            intent,
+            security,
+        )
     }
 
     /// Reads the journal of a Raft node. Returns the recovered log, and the journal's index.

@@ -178,6 +178,7 @@ impl Node {
             scripts: self.scripts.borrow().count(),
             refusals: self.quota.refusals(),
             certificate_expiry: self.tls().map(Tls::expiry),
+            succession: self.network.peers.succession(),
             shard: status::figures(self, engine),
         }
     }

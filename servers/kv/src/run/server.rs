@@ -15,8 +15,8 @@ use std::rc::Rc;
 
 use anyhow::{Context, bail};
 use node_io::health::DirectoryWatch;
-use node_io::peer::Stop;
 use node_io::peer::tokio::Listener;
+use node_io::peer::{Intent, Stop};
 use node_io::tls::Tls;
 use quorum::NodeId;
 use server_kit::process::{Signals, on_hangup};
@@ -63,6 +63,8 @@ pub struct Options {
     pub window_len: usize,
     /// Changes to the node's addresses.
     pub changes: Changes,
+    /// The value of `--as`.
+    pub intent: Option<Intent>,
     /// The new addresses of other nodes that have moved.
     pub peers: Vec<(u64, Endpoint)>,
     /// The client password, if any.
@@ -124,12 +126,12 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let mut end_of_stdin = pin!(end_of_stdin(options.exits_with_stdin));
     tokio::select! {
         biased;
-        joined = options.join_restored_group() => joined?,
+        joined = options.finish_join() => joined?,
         () = &mut end_of_stdin => bail!("the standard input is closed"),
     }
 
     // Lock the data directory, and load the certificates, which `SIGHUP` reloads.
-    let located = setup::locate(&options.directory, &options.changes)?;
+    let mut located = setup::locate(&options.directory, &options.changes)?;
     let settings = located.settings.clone();
     // Refuse unsafe options before the directory is changed or migrated.
     options.check(&settings)?;
@@ -142,6 +144,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
 
     // Replay the log, and open the ports. A node whose group was replaced by a restore or a
     // recovery must not start.
+    located.review(options.intent, &security)?;
     let restored = located.open(options.window_len, options.timing)?;
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
     let identity = restored.identity().clone();
@@ -158,6 +161,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     for (peer, at) in &options.peers {
         engine.links().expect(NodeId::new(*peer), at.as_str());
     }
+    engine.common_mut().handshakes = Some(network.peers.detached());
     let node = Node::new(engine, options.password.clone(), network);
     node.quota.configure(options.max_memory);
     let clients = ports.serve(&node, options.access())?;
@@ -246,14 +250,14 @@ async fn run_engine(
 }
 
 impl Options {
-    /// If the directory records a pending join of a restored group, completes that join.
-    async fn join_restored_group(&self) -> anyhow::Result<()> {
+    /// If the directory records a pending join, completes it.
+    async fn finish_join(&self) -> anyhow::Result<()> {
         let Some(joining) = Joining::load(&self.directory)? else {
             return Ok(());
         };
         self.check(&joining.settings)?;
         let access = Access::of_node(&self.protection, self.password.clone())?;
-        joining.join(&self.directory, &access).await
+        joining.join_at_start(&self.directory, &access).await
     }
 
     /// How the node reaches other members as a client.
@@ -371,6 +375,7 @@ mod tests {
             directory: "n1".into(),
             window_len: 0,
             changes: Changes::default(),
+            intent: None,
             peers: Vec::new(),
             password: Some(Password::new("open sesame")),
             protection: Protection::default(),

@@ -106,6 +106,10 @@ fn entries_before_the_raise_keep_their_old_results() {
         Outcome::TooCostly,
     ];
     assert_eq!(results(&mut store), refused);
+    assert_eq!(
+        apply(&mut store, "SETRANGE s 500000000 x"),
+        Outcome::TooLong(16 << 20)
+    );
     apply_change(&mut store, Change::RaiseBounds);
     assert_eq!(
         results(&mut store),

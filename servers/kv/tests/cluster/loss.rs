@@ -182,3 +182,32 @@ fn a_recovered_shard_yields_what_it_gave_and_adopts_what_it_forgot() {
     assert_eq!(field(&b, "slots"), "0-499,8192-15999");
     fill(&a);
 }
+
+#[slow]
+#[test]
+fn a_shard_is_restored_beside_running_shards_only_if_their_cluster_is_named() {
+    let root = tempfile::tempdir().unwrap();
+    let [a, mut b] = ["a", "b"].map(|name| group(root.path(), name, "raft"));
+    cluster(&a, "create");
+    cluster(&a, &add(&b));
+    let said = cluster(&a, "backup --to saved");
+    let (_, id) = said.split_once("of cluster ").unwrap();
+    b.kill();
+    fs::remove_dir_all(&b.directory).unwrap();
+    let from = root.path().join("saved").display().to_string();
+    let refused = restore(&b, &from, "2").stderr;
+    assert_says(String::from_utf8_lossy(&refused), "stop all shards first");
+    let mut words = b.words(
+        "restore",
+        &[
+            "--from",
+            &from,
+            "--shard=2",
+            "--name=x",
+            "--replace",
+            &id[..16],
+        ],
+    );
+    words.insert(0, "cluster".into());
+    assert_says(succeed(&words), "is a successor");
+}

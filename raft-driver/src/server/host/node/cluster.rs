@@ -453,6 +453,8 @@ impl Node {
         let counts = &self.table.counts;
         let replica = self.table.of_group(CATALOG);
         *lock(&self.board.status) = Status {
+            // The handle adds this.
+            succession: None,
             id: me.value(),
             cluster: self.view.cluster().map(GroupId::new),
             has_joined: self.view.is_listed(me.value()),

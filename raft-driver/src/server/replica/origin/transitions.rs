@@ -136,7 +136,11 @@ impl Replica {
         };
         let stored = self.origin.replace(own, Began::Superseded(cluster.value()));
         stored.map_err(Stop::storage)?;
-        Err(Stop::Network(superseded(cluster.value())))
+        Err(self
+            .env
+            .shared
+            .findings
+            .stop_for(superseded(cluster.value())))
     }
 
     /// Starts the restored cluster, because no member of a running one has been heard from. A

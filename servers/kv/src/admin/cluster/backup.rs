@@ -24,6 +24,7 @@ use super::status::Number;
 use super::{Cluster, Survey, list};
 use crate::admin::backup;
 use crate::admin::restore::{self, Target};
+use crate::replicate::setup::succession;
 use crate::state::archive::{self, Origin};
 
 const MANIFEST: &str = "manifest";
@@ -211,7 +212,7 @@ pub struct Source {
 /// # Errors
 /// The backup is incomplete or corrupt, the node has an address of a shard that still runs, or the
 /// directory cannot be created. Nothing was changed.
-pub async fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<String> {
+pub fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<String> {
     let path = source.from.join(MANIFEST);
     let number = source.shard;
     let manifest = fs::read_to_string(&path)
@@ -237,12 +238,22 @@ pub async fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<Str
         path.display()
     );
 
-    let cluster = cluster_id(&manifest, &source.name);
+    let cluster = cluster_id(&manifest, &target.plan.qualify(&source.name));
+    let choice = target.plan.choice.for_group(origin.group, &store);
+    let other_shards = succession::other_shards(&store);
     store.reshard(cluster);
-    restore::bootstrap(target, &origin, &source.name, &mut store).await?;
+    let outcome = restore::bootstrap(
+        target,
+        choice,
+        &other_shards,
+        &origin,
+        &source.name,
+        &mut store,
+    )?;
+    let verb = target.plan.verb(target.settings.id);
     Ok(format!(
-        "node {} bootstraps shard {number} of cluster {cluster:016x} with {} keys: run it with `kv serve --dir {}`. \
-         It serves once `kv cluster add` has connected all of the shards {numbers}",
+        "node {} {verb} shard {number} of cluster {cluster:016x} with {} keys: run it with `kv serve --dir {}`. \
+         It serves once `kv cluster add` has connected all of the shards {numbers}\n{outcome}",
         target.settings.id,
         store.len(),
         target.directory.display()

@@ -120,7 +120,10 @@ impl Side {
             return Lost(format!("the {name} at {node}: {reason}")).into();
         }
         // A port without TLS may take the handshake for an unfinished command, and wait.
-        let may_be_plain = reason.ends_with("does not answer") || reason.ends_with("speak TLS");
+        let may_be_plain = matches!(
+            kind,
+            Some(io::ErrorKind::TimedOut | io::ErrorKind::Unsupported)
+        );
         let advice = match (self.end, self.server.access.tls.is_some()) {
             _ if kind == Some(io::ErrorKind::ConnectionRefused) => "; check the address",
             (End::Source, false) => {

@@ -13,9 +13,11 @@
 //!   639d299d) stored only that group's id, in hexadecimal, in `restored`.
 //! - `decided`: the terms of the entries in the snapshot, which members compare to detect
 //!   divergence.
-//! - `pinned`: the peer address at which a recovered shard has to start first.
+//! - `pinned`: the peer address at which a recovered shard has to start first. It is empty for a
+//!   stated successor, which may start anywhere.
+//! - `copying`: the stated intent, or nothing. `kv serve` has to recover the node as a copy first.
 
-use node_io::peer::{History, Lineage, Predecessor};
+use node_io::peer::{History, Intent};
 use node_io::{ClusterId, Directory, Error, file};
 
 use super::layout::{create_flag, remove_all};
@@ -26,6 +28,7 @@ const BOOTSTRAP: &str = "bootstrap";
 const RESTORED: &str = "restored";
 pub(super) const LINEAGE: &str = "lineage";
 const PINNED: &str = "pinned";
+pub(crate) const COPYING: &str = "copying";
 pub(crate) const DECIDED: &str = "decided";
 /// The file that records which phase of its bootstrap a new group is in.
 pub(crate) const FOUNDING: &str = "founding";
@@ -85,29 +88,31 @@ pub fn end_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
     remove_all(directory, |name| name == BOOTSTRAP)
 }
 
-/// The group that a restore or a recovery replaces.
-#[derive(Clone, Debug)]
-pub struct Succession {
-    /// The replaced group, and its members' peer addresses.
-    pub predecessor: Predecessor,
-    /// Whether the new group makes the old group's members stop even if it runs at other addresses.
-    /// Otherwise a group at new addresses counts as an independent copy, and leaves them running.
-    pub is_explicit: bool,
+/// Leaves a recovery to the first start at other addresses, which makes the node a copy.
+/// `stated` is the value of `--as`.
+///
+/// # Errors
+/// The disk is full or failed.
+pub fn defer_copy(directory: &mut dyn Directory, stated: Option<Intent>) -> Result<(), Error> {
+    let text = stated.map_or(String::new(), |intent| intent.to_string());
+    file::store(directory, COPYING, text.as_bytes())
 }
 
-impl Succession {
-    /// Stores the lineage of the new `group`. This must precede the group's first record.
-    ///
-    /// # Errors
-    /// The disk is full or failed.
-    pub fn store(&self, directory: &mut dyn Directory, group: u64) -> Result<(), Error> {
-        let predecessor = Some(self.predecessor.clone());
-        let mut lineage = Lineage::new(ClusterId::new(group), None, predecessor);
-        if self.is_explicit {
-            lineage.replace_explicitly();
-        }
-        lineage.store(directory)
-    }
+/// The intent that [`defer_copy`] has stored.
+///
+/// # Errors
+/// The file is damaged, or the disk has failed.
+pub fn deferred_intent(directory: &mut dyn Directory) -> Result<Option<Intent>, Error> {
+    let text = file::load(directory, COPYING)?.unwrap_or_default();
+    Ok(String::from_utf8_lossy(&text).parse().ok())
+}
+
+/// Undoes [`defer_copy`].
+///
+/// # Errors
+/// The disk has failed.
+pub fn cancel_copy(directory: &mut dyn Directory) -> Result<(), Error> {
+    remove_all(directory, |name| name == COPYING)
 }
 
 /// Requires a recovered shard to start first at this peer address, or lifts that requirement. At
@@ -149,7 +154,10 @@ pub fn predecessor(directory: &mut dyn Directory) -> Result<Option<ClusterId>, E
 /// Whether a file belongs to the node's current group, so that a node of a new group must not
 /// inherit it.
 pub(super) fn is_own(name: &str) -> bool {
-    [PEERS, LIVES, BOOTSTRAP, RESTORED, FOUNDING, DECIDED].contains(&stem(name))
+    [
+        PEERS, LIVES, BOOTSTRAP, RESTORED, FOUNDING, DECIDED, COPYING,
+    ]
+    .contains(&stem(name))
 }
 
 /// A file's name without the suffix of a temporary file.

@@ -28,7 +28,7 @@ pub(super) const ADDRESSES: &str = "addresses";
 pub(super) const CREATING: &str = "creating";
 /// The file that says why the node must not run as this member again.
 pub(crate) const AMNESIA: &str = "amnesia";
-/// The file with the details that a node needs to join its restored group at its first start.
+/// The file with the details that a node needs to join its group, until it has.
 pub(crate) const JOINING: &str = "joining";
 /// The flag file of a migration that is not complete.
 const MIGRATING: &str = "migrating";
@@ -153,6 +153,7 @@ pub(super) fn undo_creation(directory: &mut dyn Directory) -> Result<(), Error> 
     let _ = create_flag(directory, CREATING);
     remove_all(directory, |name| name == released::FILE)?;
     remove_node(directory)?;
+    remove_all(directory, |name| history::stem(name) == JOINING)?;
     remove_all(directory, |name| name == CREATING)
 }
 

@@ -77,6 +77,19 @@ pub(crate) fn encode_status(engine: &(impl Replica + ?Sized), encoder: &mut Enco
         ("health", &common.health.group()),
     ];
 
+    // Only a restored or recovered group has these.
+    let succession = common
+        .handshakes
+        .as_ref()
+        .and_then(|peers| peers.succession());
+    let mut fields = fields.to_vec();
+    if let Some(succession) = &succession {
+        fields.push(("succession", succession));
+        if let Some(conflict) = &succession.conflict {
+            fields.push(("conflict", conflict));
+        }
+    }
+
     // The additional field is the list of members.
     encoder.map(fields.len() + 1);
     for (name, value) in fields {

@@ -28,6 +28,8 @@ pub struct Usage {
     pub refusals: u64,
     /// The earliest expiry among the TLS certificates in use.
     pub certificate_expiry: Option<SystemTime>,
+    /// For a restored or recovered group: whether it is a successor or a copy.
+    pub succession: Option<node_io::peer::Succession>,
     /// The name, the help text and the value of each of a shard's metrics.
     pub shard: Vec<(&'static str, &'static str, u64)>,
 }

@@ -1,4 +1,7 @@
-//! A node of a restored group that joins at its first start.
+//! A node that its group has not added yet.
+//!
+//! `kv join` stores the file `joining` before it creates the node, and removes it once the group
+//! has added the node. So after an interruption, both `kv join` and `kv serve` finish the join.
 //!
 //! With a list of members, `kv restore` runs on every machine before any node serves. The member
 //! with the lowest id, the *founder*, bootstraps the group. Each other member stores only the file
@@ -16,10 +19,10 @@
 use core::time::Duration;
 use std::path::Path;
 
-use anyhow::{Context, bail};
-use node_io::{Directory, Folder, file};
+use anyhow::{Context, bail, ensure};
+use node_io::{ClusterId, Directory, Folder, Identity, file};
 use tokio::time::sleep;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::admission::{Denied, ask_admission, ask_group};
 use super::{create_newcomer, locate};
@@ -31,12 +34,83 @@ use crate::replicate::founding::Founding;
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// Creates a new node's data directory, and asks a group to add the node. `member` is the client
+/// address of any member of that group.
+///
+/// # Errors
+/// A one-line message with the reason. If the group refused a first attempt, nothing was changed.
+pub async fn join(
+    directory: &Path,
+    settings: &Settings,
+    member: &Endpoint,
+    access: &Access,
+) -> anyhow::Result<()> {
+    let joining = Joining {
+        phase: Founding::Over,
+        founder: member.clone(),
+        settings: settings.clone(),
+    };
+    let is_same_node =
+        |earlier: Joining| earlier.settings.encode(Kind::Raft) == settings.encode(Kind::Raft);
+    if Joining::load(directory)
+        .ok()
+        .flatten()
+        .is_some_and(is_same_node)
+        && incarnation_in(directory).is_some()
+    {
+        let identity = Identity::load(&mut Folder::unlocked(directory))?;
+        let own = identity.and_then(|identity| identity.cluster);
+        let asked = ask_group(member, access).await?.id;
+        ensure!(
+            own == Some(ClusterId::new(asked.value())),
+            "{} has begun to join another group than that of {member}; move it aside",
+            directory.display()
+        );
+        return joining.join(directory, access).await;
+    }
+
+    let new_directory = NewDirectory::open(directory)?;
+    let undo = |_: &anyhow::Error| new_directory.undo();
+    let group = ask_group(member, access).await.inspect_err(undo)?;
+    new_directory
+        .store(|folder| file::store(folder, JOINING, &joining.encode()))
+        .inspect_err(undo)?;
+    let incarnation = create_newcomer(&new_directory, settings, &group).inspect_err(undo)?;
+
+    match ask_admission(member, settings, incarnation, access).await {
+        Ok(()) => finish(Folder::unlocked(directory)),
+        Err(Denied::Refused(text)) => {
+            new_directory.undo();
+            bail!("the group refuses to add this node: {text}")
+        }
+        // The group may have added this incarnation, so its directory must stay.
+        Err(Denied::Unknown(text)) => {
+            bail!("no clear answer from the group ({text}); run the same command again")
+        }
+    }
+}
+
+/// The incarnation of the node that an earlier attempt has created, which the group may know.
+fn incarnation_in(directory: &Path) -> Option<u32> {
+    locate(directory, &Changes::default())
+        .ok()?
+        .directory
+        .incarnation()
+}
+
+/// The node is a member now, so later starts must not join again.
+fn finish(mut folder: Folder) -> anyhow::Result<()> {
+    folder.remove(JOINING)?;
+    Ok(folder.sync_names()?)
+}
+
 /// The contents of the file `joining`, which stays until the group has added the node.
 #[derive(Debug, PartialEq)]
 pub struct Joining {
     /// The bootstrap phase that the founder must report. It names the backup and lists the members.
+    /// After `kv join` it is `Over`, and any phase will do.
     pub phase: Founding,
-    /// Where the founder serves clients.
+    /// Where the founder, or the member that `kv join` has named, serves clients.
     pub founder: Endpoint,
     /// The node's id and addresses.
     pub settings: Settings,
@@ -64,8 +138,11 @@ impl Joining {
         let bytes = file::load(&mut Folder::unlocked(directory), JOINING);
         let joining = bytes.ok().flatten().and_then(|bytes| Self::decode(&bytes));
         let shown = directory.display();
-        let damaged =
-            || format!("the file `{JOINING}` in {shown} is damaged: run `kv restore` again");
+        let damaged = || {
+            format!(
+                "the file `{JOINING}` in {shown} is damaged: move it aside, and join or restore again"
+            )
+        };
         joining.map(Some).with_context(damaged)
     }
 
@@ -91,10 +168,7 @@ impl Joining {
     /// The founder has another backup or list, or refuses the node.
     pub async fn join(&self, directory: &Path, access: &Access) -> anyhow::Result<()> {
         let founder = &self.founder;
-        // An earlier attempt may have created the node, and the group may already know that
-        // incarnation.
-        let located = locate(directory, &Changes::default());
-        let incarnation = match located.ok().and_then(|node| node.directory.incarnation()) {
+        let incarnation = match incarnation_in(directory) {
             Some(incarnation) => incarnation,
             None => self.create(directory, access).await?,
         };
@@ -106,10 +180,24 @@ impl Joining {
             }
         }
 
-        // The node is a member now, so later starts must not join again.
-        let mut folder = Folder::open(directory)?;
-        folder.remove(JOINING)?;
-        Ok(folder.sync_names()?)
+        finish(Folder::open(directory)?)
+    }
+
+    /// Like [`join`](Self::join), for `kv serve`. The group may have added the node before `kv join`
+    /// was interrupted, and may need its vote. So that node starts even if the member is gone.
+    ///
+    /// # Errors
+    /// As `join`, unless `kv join` has created the node.
+    pub async fn join_at_start(&self, directory: &Path, access: &Access) -> anyhow::Result<()> {
+        match self.join(directory, access).await {
+            Err(error) if self.phase == Founding::Over && incarnation_in(directory).is_some() => {
+                warn!(
+                    "{error:#}, or repeat `kv join` with another member; starting in case it was added before"
+                );
+                Ok(())
+            }
+            joined => joined,
+        }
     }
 
     /// Waits for the founder, checks that it restores the same backup, and creates the node.
@@ -126,11 +214,11 @@ impl Joining {
         };
 
         match &group.phase {
-            phase if *phase == self.phase => {
+            phase if *phase == self.phase || self.phase == Founding::Over => {
                 create_newcomer(&new_directory, &self.settings, &group)
             }
             Founding::Restoring { .. } => bail!(
-                "the node at {founder} has another backup, protocol or list of members: it is `{}`, and \
+                "the node at {founder} has another backup, protocol, --as or list of members: it is `{}`, and \
                  this node `{}`; at the node that is wrong, move the directory aside and run \
                  `kv restore` again",
                 group.phase,

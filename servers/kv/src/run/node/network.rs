@@ -67,7 +67,10 @@ impl Network {
         match start {
             // The directory may replace a wiped member's. If so, that member's group must be able
             // to stop this node, even with the old handshake.
-            Start::Bootstrap => legacy_handshake.presume_met_at(Some(announce)),
+            Start::Bootstrap => {
+                legacy_handshake.presume_met_at(Some(announce));
+                peers.begin_bootstrap();
+            }
             // The operator has just given this node its address, whichever group had it before.
             Start::First => peers.settle(),
             Start::Later => {}
@@ -103,6 +106,7 @@ impl Network {
 
         // No earlier group has appeared, so later starts need not wait.
         self.legacy_handshake.presume_met_at(None);
+        self.peers.end_bootstrap();
         let mut folder = self.folder.clone();
         if let Ok(Err(error)) = spawn_blocking(move || history::end_bootstrap(&mut folder)).await {
             warn!("the next start will wait again: {error}");

@@ -18,8 +18,42 @@ use crate::run::node::Node;
 use crate::state::operation::Layout;
 use crate::state::store::{Peer, Shard, View};
 
-/// The start of the error when no leader was found. A `Publish` has then certainly not arrived.
-pub(super) const UNREACHABLE: &str = "TRYAGAIN cannot reach";
+/// Why a call has failed. The text is that of a RESP error.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// No leader was found. A `Publish` has then certainly not arrived.
+    Unreachable(String),
+    /// One of the two nodes cannot read the other's message, as with an earlier release.
+    Unreadable(String),
+    /// The leader has refused the request, and a retry will not help.
+    Refused(String),
+    /// The request may succeed later, or may have arrived.
+    Other(String),
+}
+
+impl Failure {
+    /// Classifies the error in another shard's reply, whose text is a released format.
+    fn parse(text: String) -> Self {
+        if text.starts_with(UNREADABLE) {
+            Self::Unreadable(text)
+        } else if text.starts_with("ERR") {
+            Self::Refused(text)
+        } else {
+            Self::Other(text)
+        }
+    }
+}
+
+impl From<Failure> for String {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Unreachable(text)
+            | Failure::Unreadable(text)
+            | Failure::Refused(text)
+            | Failure::Other(text) => text,
+        }
+    }
+}
 
 /// A node's id and peer address.
 type Contact = (u64, String);
@@ -90,7 +124,7 @@ impl<'a> Caller<'a> {
 
     /// Sends a request to the shard's leader, and returns the body of the reply. It tries each
     /// member at most about once, and is safe to cancel.
-    pub(super) async fn call(&mut self, request: Request<'_>) -> Answer<Vec<u8>> {
+    pub(super) async fn call(&mut self, request: Request<'_>) -> Result<Vec<u8>, Failure> {
         self.node
             .look(|engine| self.refresh(engine.store().shard()?));
         let cluster = self.cluster;
@@ -127,14 +161,18 @@ impl<'a> Caller<'a> {
                     why = error;
                     match request {
                         // The request may have arrived, and only `Publish` is unsafe to repeat.
-                        Request::Publish { .. } => return Err(format!("UNCERTAIN {why}")),
+                        Request::Publish { .. } => {
+                            return Err(Failure::Other(format!("UNCERTAIN {why}")));
+                        }
                         _ => continue,
                     }
                 }
             };
 
             let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-            let response = Response::take(&mut &reply[..]).map_err(unreadable)?;
+            let response = Response::take(&mut &reply[..])
+                .map_err(unreadable)
+                .map_err(Failure::Unreadable)?;
             self.verify_address(&response);
             match response {
                 Response::Done { body } => {
@@ -147,18 +185,19 @@ impl<'a> Caller<'a> {
                     why = "it has no leader".into();
                 }
                 Response::Failed { error } => {
+                    let failure = Failure::parse(text(error).replace(char::is_control, " "));
                     // Keep the link only if the node merely does not know this request.
-                    self.link = error.starts_with(UNREADABLE.as_bytes()).then_some(link);
-                    return Err(text(error).replace(char::is_control, " "));
+                    self.link = matches!(failure, Failure::Unreadable(_)).then_some(link);
+                    return Err(failure);
                 }
             }
         }
 
         let name = shard.map_or("the other shard".into(), |id| format!("shard {id}"));
-        Err(format!(
-            "{UNREACHABLE} {name}: {}",
-            why.replace(char::is_control, " ")
-        ))
+        let why = why.replace(char::is_control, " ");
+        Err(Failure::Unreachable(format!(
+            "TRYAGAIN cannot reach {name}: {why}"
+        )))
     }
 
     /// Updates the contacts from this shard's state, and drops the link if they have changed.

@@ -18,8 +18,8 @@ use std::time::Instant;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
-use super::caller::Caller;
-use super::request::{Request, UNREADABLE};
+use super::caller::{Caller, Failure};
+use super::request::Request;
 use super::{Answer, TICK, is_in_charge, mover, propose, relay, view, with_shard};
 use crate::io::clients::Client;
 use crate::io::slots::Health;
@@ -145,7 +145,7 @@ async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered_at: 
 
     let members = match caller.call(Request::Health).await {
         // No answer: keep the last known health for a while, and then count all members as failed.
-        Err(why) if !why.starts_with(UNREADABLE) => {
+        Err(Failure::Unreachable(_) | Failure::Refused(_) | Failure::Other(_)) => {
             let failed = node.look(|engine| {
                 let members = engine.store().shard()?.peer(id)?.members.iter();
                 Some(

@@ -22,8 +22,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::arrivals::{is_refusal, outdated};
-use super::caller::Caller;
-use super::request::{Need, Request, UNREADABLE};
+use super::caller::{Caller, Failure};
+use super::request::{Need, Request};
 use super::troubles::{Stage, Troubles};
 use super::{Answer, TICK, gossip, is_in_charge, propose, raise_version, view, with_shard};
 use crate::base::version::Version;
@@ -261,13 +261,13 @@ impl<'a> Mover<'a> {
                 .call(Request::Offer { need, piece })
                 .await
             {
-                Err(why) if why.starts_with(UNREADABLE) => self.is_target_old = true,
-                answer => return answer,
+                Err(Failure::Unreadable(_)) => self.is_target_old = true,
+                answer => return Ok(answer?),
             }
         }
         match piece {
             _ if Version::new(need.version) > Version::SIXTH => Err(outdated(target)),
-            Some(change) => self.caller(target).call(Request::Commit { change }).await,
+            Some(change) => Ok(self.caller(target).call(Request::Commit { change }).await?),
             None => Ok(Vec::new()),
         }
     }

@@ -20,7 +20,7 @@ use std::time::Instant;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
-use super::caller::{Caller, UNREACHABLE};
+use super::caller::{Caller, Failure};
 use super::request::{Request, UNREADABLE, encode, unreadable};
 use super::{Answer, TICK, outcome, propose, raise_version, submit, with_shard};
 use crate::base::outbox::Outbox;
@@ -197,7 +197,7 @@ impl Sender<'_> {
         };
         let group = self.node.group.value();
         let expected: Option<u64> = match self.caller.call(Request::Expected { group }).await {
-            Err(why) if why.starts_with(UNREADABLE) => None,
+            Err(Failure::Unreadable(_)) => None,
             body => Layout::take(&mut &body?[..]).map_err(unreadable)?,
         };
 
@@ -279,13 +279,13 @@ impl Sender<'_> {
             let is_sent = match self.caller.call(Request::Commit { change }).await {
                 Ok(_) => batch.first.is_some(),
                 // The target cannot take numbered messages yet.
-                Err(why) if why.starts_with(UNREADABLE) => false,
+                Err(Failure::Unreadable(_)) => false,
                 // A single message is too large for the target's log, so a retry is futile.
-                Err(why) if why.starts_with("ERR") && is_long => {
+                Err(Failure::Refused(why)) if is_long => {
                     self.lose(1, &why);
                     return Ok(());
                 }
-                Err(why) => return Err(why),
+                Err(failure) => return Err(failure.into()),
             };
             self.has_gap = false;
             if is_sent {
@@ -299,8 +299,8 @@ impl Sender<'_> {
             let messages = &batch.own_messages;
             match self.caller.call(Request::Publish { group, messages }).await {
                 Ok(_) => {}
-                Err(why) if why.starts_with(UNREACHABLE) => return Err(why),
-                Err(why) => self.lose(batch.own_count, &why),
+                Err(Failure::Unreachable(why)) => return Err(why),
+                Err(failure) => self.lose(batch.own_count, &String::from(failure)),
             }
         }
         Ok(())

@@ -152,7 +152,15 @@ impl Store {
     /// checked the key's type.
     fn write_at(&mut self, key: &[u8], offset: u64, part: &[u8]) -> Outcome {
         let Some(end) = end_of(offset, part, self.version) else {
-            return Outcome::TooLong(string_bytes_max(self.version));
+            // A write that fits the latest limit raises the log's version, if it can. So the current
+            // limit is worth naming only to such a write.
+            let fits_latest = end_of(offset, part, Version::LATEST).is_some();
+            let version = if fits_latest {
+                self.version
+            } else {
+                Version::LATEST
+            };
+            return Outcome::TooLong(string_bytes_max(version));
         };
 
         let mut len = 0;

@@ -82,8 +82,12 @@ impl Mover<'_> {
 
         // Poll the target until it has decoded all pieces. It then names its leader's client
         // address.
-        let arrival =
-            async |mover: &mut Self| mover.caller(of.target).call(Request::Arrival { of }).await;
+        let arrival = async |mover: &mut Self| {
+            Ok(mover
+                .caller(of.target)
+                .call(Request::Arrival { of })
+                .await?)
+        };
         let leader = &loop {
             match self.request_with_retries(of, retry_time, arrival).await? {
                 leader if leader.is_empty() => sleep(DECODING_INTERVAL).await,

@@ -1,0 +1,294 @@
+//! Decides whether a new cluster is a successor or a copy, and whether it may be created.
+//!
+//! A program [proposes](Lineage::propose) a lineage, and has it [decided](Lineage::decide) before it
+//! changes any data. If a separate command prepares the directory, that command stores the
+//! [postponed](Lineage::postpone) proposal, because addresses may change and old members may return
+//! before the first start. Every start calls [`Lineage::review`].
+
+use std::io;
+use std::net::SocketAddr;
+
+use super::{Lineage, Predecessor};
+use crate::peer::{Answer, Inquiry, Intent, Objection, Succession};
+use crate::{ClusterId, Directory};
+
+/// What the operator has said about a new cluster.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Claim {
+    /// The stated intent. Without one, a cluster at an address of its predecessor is a successor,
+    /// and any other is a copy.
+    pub intent: Option<Intent>,
+    /// Makes the cluster a successor of this one, even while that runs.
+    pub replace: Option<ClusterId>,
+    /// The addresses that this node announces, to peers and to clients.
+    pub own: Vec<String>,
+    /// The addresses of the other initial members.
+    pub listed: Vec<String>,
+    /// Old members reach this node in place of one of theirs, although no address shows that. It
+    /// is for a transport that routes by node id.
+    pub is_in_place: bool,
+}
+
+impl Claim {
+    /// The claim of a node that announces the addresses `own`.
+    pub fn new(intent: Option<Intent>, own: impl IntoIterator<Item = String>) -> Self {
+        Self {
+            intent,
+            own: own.into_iter().collect(),
+            ..Self::default()
+        }
+    }
+}
+
+/// The facts that only the decision needs.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Proposal {
+    /// All addresses of the predecessor, without those of the clusters that it had replaced.
+    pub(super) places: Vec<String>,
+    /// [`Claim::listed`] of a postponed decision.
+    pub(super) listed: Vec<String>,
+}
+
+impl Lineage {
+    /// The lineage of a cluster that is about to be created from `predecessor`. It has no effect
+    /// until it is [decided](Self::decide) and [assigned](Self::assign).
+    pub fn propose(predecessor: Option<Predecessor>) -> Self {
+        let places = predecessor
+            .iter()
+            .flat_map(|old| old.addresses.clone())
+            .collect();
+        Self {
+            proposal: Some(Proposal {
+                places,
+                listed: Vec::new(),
+            }),
+            ..Self::new(ClusterId::new(0), None, predecessor)
+        }
+    }
+
+    /// Tells a proposal of further addresses of the predecessor, such as those for clients. They
+    /// are compared with the new cluster's, and never dialled.
+    pub fn add_aliases(&mut self, addresses: impl IntoIterator<Item = String>) {
+        if let Some(proposal) = &mut self.proposal {
+            proposal.places.extend(addresses);
+        }
+    }
+
+    /// Names the new cluster, and the [backup](crate::peer::Settings::backup) that it begins with.
+    #[must_use]
+    pub fn assign(self, cluster: ClusterId, backup: Option<u64>) -> Self {
+        Self {
+            cluster,
+            backup,
+            ..self
+        }
+    }
+
+    /// Keeps the claim in a proposal, so that the first start can decide with its own addresses.
+    pub fn postpone(&mut self, claim: &Claim) {
+        if let Some(proposal) = &mut self.proposal {
+            proposal.listed.clone_from(&claim.listed);
+            self.is_explicit = claim.replace.is_some();
+            self.intent = claim
+                .replace
+                .map(|_| Intent::Successor)
+                .or(claim.intent)
+                .or(self.intent);
+        }
+    }
+
+    /// Returns the lineage as a successor's or a copy's. Before a cluster becomes a successor, this
+    /// asks at all addresses of the old members. It stores nothing, so a dry run can call it.
+    ///
+    /// A decided lineage stays as it is, and nobody is asked. Only an inferred copy can still be
+    /// confirmed, or promoted to a successor.
+    ///
+    /// # Errors
+    ///
+    /// The cluster must not be created or promoted.
+    pub fn decide(&self, claim: &Claim, inquiry: &mut dyn Inquiry) -> Result<Self, Objection> {
+        let stated = self.stated_intent(claim)?;
+        if let Some(stored) = self.succession() {
+            let is_open = stored.intent == Intent::Copy && stored.is_inferred;
+            match stated {
+                Some(_) if is_open => {}
+                Some(stated) if stated != stored.intent => {
+                    return Err(Objection::Contradicts(stored.intent));
+                }
+                Some(_) | None => return Ok(self.clone()),
+            }
+        }
+
+        let listed = self.proposal.iter().flat_map(|proposal| &proposal.listed);
+        let new: Vec<&String> = claim
+            .own
+            .iter()
+            .chain(&claim.listed)
+            .chain(listed)
+            .collect();
+        let old = self
+            .proposal
+            .as_ref()
+            .map_or(&self.addresses, |proposal| &proposal.places);
+        let mut intent = match stated {
+            Some(Intent::Copy) if self.is_proposal() => match shared_address(&new, old, inquiry) {
+                Some(address) => return Err(Objection::OriginalAddress { address }),
+                None => Intent::Copy,
+            },
+            Some(intent) => intent,
+            None if claim.is_in_place || shared_address(&new, old, inquiry).is_some() => {
+                Intent::Successor
+            }
+            None => Intent::Copy,
+        };
+
+        if intent == Intent::Successor {
+            let is_of_release_5 = self.intent.is_none() && !self.is_proposal();
+            match self.ask_old_members(claim, &new, inquiry) {
+                Ok(()) => {}
+                // Such a cluster exists already. The handshake settles it with its rival, and an
+                // unknown listener is no reason to take its role away.
+                Err(Objection::Rival { .. } | Objection::Unidentified { .. })
+                    if is_of_release_5 => {}
+                // It has been running beside the original, and an upgrade must not end either.
+                Err(_) if is_of_release_5 && self.has_grown && stated.is_none() => {
+                    intent = Intent::Copy
+                }
+                Err(objection) => return Err(objection),
+            }
+        }
+        Ok(Self {
+            intent: Some(intent),
+            is_inferred: stated.is_none(),
+            is_explicit: false,
+            proposal: None,
+            ..self.clone()
+        })
+    }
+
+    /// The intent that the operator has stated, now or for a postponed decision.
+    fn stated_intent(&self, claim: &Claim) -> Result<Option<Intent>, Objection> {
+        match (claim.replace, claim.intent) {
+            (Some(named), _) if !self.replaces(named) => {
+                let found = self.predecessor();
+                Err(Objection::OtherCluster { named, found })
+            }
+            (Some(_), Some(Intent::Copy)) => Err(Objection::Contradicts(Intent::Copy)),
+            (Some(_), _) => Ok(Some(Intent::Successor)),
+            (None, Some(intent)) => Ok(Some(intent)),
+            (None, None) if self.is_explicit => Ok(Some(Intent::Successor)),
+            (None, None) => Ok(self.intent.filter(|_| self.is_proposal())),
+        }
+    }
+
+    /// Fails if a voter of a cluster that this one would stop answers, or another successor. `new`
+    /// has the addresses of the new cluster.
+    fn ask_old_members(
+        &self,
+        claim: &Claim,
+        new: &[&String],
+        inquiry: &mut dyn Inquiry,
+    ) -> Result<(), Objection> {
+        let is_forced = claim.replace.is_some() || self.is_explicit;
+        let mut own_clusters = vec![self.cluster];
+        let mut rivals = Vec::new();
+        let mut unidentified = None;
+
+        for (address, answer) in inquiry.ask(&self.addresses) {
+            let is_new = shared_address(new, std::slice::from_ref(&address), inquiry).is_some();
+            let (cluster, node) = match answer {
+                // A proxy in front of a new member may be waiting for that member.
+                Answer::Silent if is_new => continue,
+                Answer::Silent | Answer::Locked => {
+                    unidentified.get_or_insert(Objection::Unidentified { address });
+                    continue;
+                }
+                Answer::Earlier(cluster) => (cluster, None),
+                Answer::Node(peer) => {
+                    if let Some(theirs) = peer.own_lineage()
+                        && theirs.is_successor_at(&peer.address)
+                        && theirs.replaced.iter().any(|old| self.replaces(*old))
+                        && !self.replaces(theirs.cluster)
+                    {
+                        // A member that has lost its disk repeats its restore, and rejoins.
+                        if claim.listed.contains(&peer.address) {
+                            own_clusters.push(theirs.cluster);
+                        }
+                        rivals.push((theirs.cluster, address.clone()));
+                    }
+                    match peer.identity.cluster.filter(|_| !peer.is_learner) {
+                        Some(cluster) => (cluster, Some(peer.node())),
+                        None => continue,
+                    }
+                }
+            };
+            if self.replaces(cluster) && !is_forced {
+                return Err(Objection::Running {
+                    cluster,
+                    node,
+                    address,
+                });
+            }
+        }
+
+        let rival = rivals
+            .into_iter()
+            .find(|(cluster, _)| !own_clusters.contains(cluster));
+        let rival = rival.map(|(cluster, address)| Objection::Rival { cluster, address });
+        rival
+            .or(unidentified.filter(|_| !is_forced))
+            .map_or(Ok(()), Err)
+    }
+
+    /// [Decides](Self::decide) and stores the lineage in the directory of a member of `cluster`.
+    /// Call it at each start, before the node listens. Returns `None` for an ordinary cluster.
+    ///
+    /// # Errors
+    ///
+    /// The directory has failed, or there is an [objection](Objection::of).
+    pub fn review(
+        directory: &mut dyn Directory,
+        cluster: ClusterId,
+        claim: &Claim,
+        inquiry: &mut dyn Inquiry,
+    ) -> io::Result<Option<Succession>> {
+        let Some(stored) = Self::load(directory)?.filter(|stored| stored.cluster == cluster) else {
+            return Ok(None);
+        };
+        let is_stated_copy = stored.is_copy() && !stored.is_inferred;
+        if is_stated_copy && stored.stated_intent(claim)? == Some(Intent::Successor) {
+            return Err(Objection::Contradicts(Intent::Copy).into());
+        }
+        let decided = stored.decide(claim, inquiry)?;
+        if decided != stored {
+            decided.overwrite(directory)?;
+        }
+        Ok(decided.succession())
+    }
+}
+
+/// One of the `new` addresses that is also among the `old` ones. Equal names match without a
+/// lookup. Wildcards and failed lookups match nothing.
+fn shared_address(new: &[&String], old: &[String], inquiry: &mut dyn Inquiry) -> Option<String> {
+    let is_specific = |socket: &SocketAddr| !socket.ip().is_unspecified() && socket.port() != 0;
+    let is_name =
+        |name: &&String| !name.is_empty() && name.parse().ok().as_ref().is_none_or(is_specific);
+    let mut new = new.iter().copied().filter(is_name);
+    if let Some(equal) = new.clone().find(|name| old.contains(name)) {
+        return Some(equal.clone());
+    }
+
+    let old = old
+        .iter()
+        .filter(is_name)
+        .flat_map(|name| inquiry.look_up(name));
+    let old: Vec<SocketAddr> = old.filter(is_specific).collect();
+    let is_old = |name: &&String| {
+        inquiry
+            .look_up(name)
+            .iter()
+            .any(|socket| old.contains(socket))
+    };
+    new.find(is_old).cloned()
+}

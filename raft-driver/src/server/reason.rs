@@ -1,0 +1,174 @@
+//! Why a node has stopped or does not start, as a type, and with the advice apart.
+//!
+//! [`Stop::Network`] and the errors of a start have only a text. A program whose directory also
+//! holds other data has to tell their causes apart, and to give advice of its own.
+
+use std::sync::{Mutex, OnceLock};
+use std::{error, fmt, io};
+
+use node_io::ClusterId;
+use node_io::peer::{self, Objection, Peers, Succession};
+use quorum::NodeId;
+use raft_core::GroupId;
+
+use super::Stop;
+use super::prelude::*;
+use crate::data::REJOIN;
+
+/// Why a node has [stopped](super::Handle::stop_reason), or [does not start](Self::of). Its text has
+/// the cause, and [`advice`](Self::advice) says what to do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Reason {
+    /// A handshake has shown that the node must not run: its cluster was replaced, its id is in
+    /// use, or its directory is an older copy or another cluster's.
+    Peer(peer::Stop),
+    /// A restore, a recovery or the promotion of a copy is refused. The data is unchanged.
+    Refused(Objection),
+    /// The node would bootstrap a second cluster beside the one that knows it.
+    Wiped {
+        /// A member of that cluster.
+        peer: NodeId,
+        /// That cluster.
+        cluster: GroupId,
+    },
+    /// The node would restore a second cluster beside this one, which knows it.
+    RestoredAgain(GroupId),
+    /// Stored data is damaged or missing, as the text says.
+    Damaged(String),
+    /// The transport has failed, as the text says.
+    Transport(String),
+    /// Any other stop. Its variant is its cause, and its text includes its advice.
+    Other(Stop),
+}
+
+impl Reason {
+    /// The reason in an error with which a start has failed. Wrong arguments and errors of the
+    /// operating system have none.
+    #[must_use]
+    pub fn of(error: &io::Error) -> Option<Self> {
+        let inner = error.get_ref()?;
+        if let Some(Explained { reason, .. }) = inner.downcast_ref() {
+            return Some(reason.clone());
+        }
+        if let Some(node_io::Error::Damaged {
+            file,
+            offset,
+            cause,
+        }) = inner.downcast_ref()
+        {
+            return Some(Reason::Damaged(format!(
+                "{file} is damaged at byte {offset}: {cause}"
+            )));
+        }
+        Objection::of(error).cloned().map(Reason::Refused)
+    }
+
+    /// What the operator should do, if the directory holds nothing but this node's data.
+    #[must_use]
+    pub const fn advice(&self) -> Option<&'static str> {
+        match self {
+            Reason::Peer(stop) => Some(stop.advice()),
+            Reason::Refused(objection) => Some(objection.advice()),
+            Reason::Wiped { .. } => Some(
+                "put the right directory back, or keep the empty directory and start the node \
+                 with `join` and the addresses of the running members",
+            ),
+            Reason::RestoredAgain(_) => Some(
+                "start it with `join`, an empty directory and an empty state, or to go back to \
+                 the backup, stop all members first",
+            ),
+            Reason::Damaged(_) => Some(REJOIN),
+            Reason::Transport(_) | Reason::Other(_) => None,
+        }
+    }
+
+    /// An error with this reason, whose text has the cause and the advice.
+    pub(crate) fn into_error(self, kind: io::ErrorKind) -> io::Error {
+        let text = match self.advice() {
+            Some(advice) => format!("{self}; {advice}"),
+            None => self.to_string(),
+        };
+        self.with_text(kind, text)
+    }
+
+    pub(crate) fn with_text(self, kind: io::ErrorKind, text: String) -> io::Error {
+        io::Error::new(kind, Explained { reason: self, text })
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Reason::Peer(stop) => f.write_str(&stop.cause()),
+            Reason::Refused(objection) => f.write_str(&objection.cause()),
+            Reason::Wiped { peer, cluster } => write!(
+                f,
+                "the data directory was wiped: node {peer} of the running cluster {cluster} knows \
+                 this id at this address, and this node must not create a second cluster"
+            ),
+            Reason::RestoredAgain(cluster) => write!(
+                f,
+                "the running cluster {} knows this node, which must not create a second cluster \
+                 from a backup",
+                ClusterId::new(cluster.value())
+            ),
+            Reason::Damaged(cause) | Reason::Transport(cause) => f.write_str(cause),
+            Reason::Other(stop) => stop.fmt(f),
+        }
+    }
+}
+
+/// Carries a reason inside an [`io::Error`].
+struct Explained {
+    reason: Reason,
+    text: String,
+}
+
+impl fmt::Display for Explained {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+// A `main` that returns the error prints this.
+impl fmt::Debug for Explained {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.text, f)
+    }
+}
+
+impl error::Error for Explained {}
+
+/// What the network has found out about a node, for the node's handles.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// The state of the handshakes. A simulated node has none.
+    pub(super) peers: OnceLock<Peers>,
+    /// The reason behind a [`Stop::Network`].
+    reason: OnceLock<Reason>,
+    /// The objection to a host's latest restore.
+    pub(super) objection: Mutex<Option<Objection>>,
+}
+
+impl Findings {
+    pub(super) fn succession(&self) -> Option<Succession> {
+        self.peers.get()?.succession()
+    }
+
+    /// Turns an error of the network into a stop, and keeps its reason.
+    pub(super) fn stop_for(&self, error: io::Error) -> Stop {
+        if let Some(reason) = Reason::of(&error) {
+            self.reason.get_or_init(|| reason);
+        }
+        Stop::network(error)
+    }
+
+    pub(super) fn reason_for(&self, stop: Stop) -> Reason {
+        match (stop, self.reason.get()) {
+            (Stop::Network(_), Some(reason)) => reason.clone(),
+            (Stop::Network(why), None) => Reason::Transport(why),
+            (stop, _) => Reason::Other(stop),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Opens the replica of a node. If the start restores or recovers a cluster, the old members are
+//! asked first, and only then is the directory prepared for the new cluster.
+
+use std::io;
+
+use node_io::peer::{Intent, Lineage, Objection};
+
+use crate::data::Data;
+use crate::network::{Setup, claim_address};
+use crate::server::replica::Replica;
+use crate::server::replica::open::{Parts, ReplayedJournal, StartMode};
+use crate::server::storage::Storage;
+
+pub(super) fn open_replica(
+    data: &mut Data,
+    replayed: ReplayedJournal,
+    parts: Parts,
+    setup: &mut Setup,
+) -> io::Result<Replica> {
+    // A drill that has left out the recovery would run as a second process of this member.
+    if setup.succession.intent == Some(Intent::Copy)
+        && matches!(parts.mode, StartMode::Seeds)
+        && data.identity.cluster.is_some()
+        && Lineage::load(&mut data.folder)?.is_none()
+    {
+        return Err(data.within(Objection::NotRestored.into()));
+    }
+
+    let storage = Storage::new(data.folder.clone());
+    let is_recovery = matches!(parts.mode, StartMode::Recover(_));
+    let seed = node_io::random()?;
+    let opened = Replica::open_deciding(parts, &storage, replayed, seed, &mut |proposal, old| {
+        let lineage = setup.decide(data, proposal, old)?;
+        if let Some(succession) = lineage.succession() {
+            node_io::log!(warn, "this node begins a new cluster, as a {succession}");
+        }
+
+        // Each of these steps can be repeated after a crash.
+        if is_recovery {
+            data.forget_group()?;
+        } else {
+            data.note_group(None)?;
+            // Members of the old cluster may still know this address, and must not stop the node.
+            claim_address(&mut data.folder, &setup.announce)?;
+        }
+        // The node of a new cluster must not wait for one that has claimed its id and address.
+        if data.was_displaced()? {
+            data.forget_displaced()?;
+        }
+        Ok(lineage)
+    });
+    opened.map_err(|error| data.within(error))
+}

@@ -1,0 +1,209 @@
+//! The options with which `kv restore` and `kv recover` make a successor or a copy, and the check at
+//! each start. [`node_io::peer`] has the rules.
+//!
+//! The commands store only a proposal. `kv serve` decides it, because it may be given other
+//! addresses, and because old members may have returned in between.
+
+use anyhow::{Context as _, anyhow, bail};
+use node_io::peer::{
+    Claim, History, Intent, Lineage, Objection, Predecessor, Security, Succession, TcpInquiry,
+};
+use node_io::{ClusterId, Folder, Identity};
+use quorum::NodeId;
+use tracing::info;
+
+use crate::base::PROGRAM;
+use crate::io::settings::Settings;
+use crate::io::storage::history;
+use crate::state::store::Store;
+
+/// What the new group is to the old one.
+#[derive(Clone, Copy, Default, Debug, clap::Args)]
+pub struct Choice {
+    /// A successor replaces the old group, and is refused while that runs. A copy runs beside it,
+    /// at other addresses [default: a successor at an old address, and otherwise a copy].
+    #[arg(long = "as", value_name = "successor|copy")]
+    pub intent: Option<Intent>,
+    /// Replace this group or cluster of shards even while it runs, and so stop it.
+    #[arg(long, value_name = "GROUP", value_parser = parse_group)]
+    pub replace: Option<u64>,
+}
+
+fn parse_group(text: &str) -> Result<u64, &'static str> {
+    u64::from_str_radix(text, 16).map_err(|_| "it has to be a group's 16 hexadecimal digits")
+}
+
+impl Choice {
+    /// Lets the id of a cluster of shards stand for that of its shard `group`, whose map is `store`.
+    pub(crate) fn for_group(mut self, group: u64, store: &Store) -> Self {
+        if store
+            .shard()
+            .is_some_and(|shard| Some(shard.cluster()) == self.replace)
+        {
+            self.replace = Some(group);
+        }
+        self
+    }
+
+    pub(crate) fn is_stated(self) -> bool {
+        self.intent.is_some() || self.replace.is_some()
+    }
+
+    pub(crate) fn claim(self, settings: &Settings) -> Claim {
+        let mut claim = Claim::new(self.intent, [settings.client(), settings.peer()]);
+        claim.replace = self.replace.map(ClusterId::new);
+        claim
+    }
+}
+
+/// Proposes the lineage of a group that begins with `store`, the map of `group` up to the term and
+/// the index `last`. A `survivor` adds its addresses, which a group that has not run lacks.
+pub(crate) fn propose(
+    group: u64,
+    store: &Store,
+    last: (u64, u64),
+    survivor: Option<&Settings>,
+) -> Lineage {
+    let peers = store
+        .addresses()
+        .map(|(_, address)| address.peer.to_string());
+    let clients = store
+        .addresses()
+        .map(|(_, address)| address.client.to_string());
+    let mut proposal = Lineage::propose(Some(Predecessor {
+        cluster: ClusterId::new(group),
+        addresses: peers.chain(survivor.map(Settings::peer)).collect(),
+        last,
+    }));
+    proposal.add_aliases(clients.chain(survivor.map(Settings::client)));
+    proposal
+}
+
+/// Proposals with which to ask the other shards that `store` knows.
+pub(crate) fn other_shards(store: &Store) -> Vec<Lineage> {
+    let peers = store.shard().into_iter().flat_map(|shard| shard.peers());
+    let predecessors = peers.map(|peer| Predecessor {
+        cluster: ClusterId::new(peer.group),
+        addresses: peer
+            .members
+            .iter()
+            .map(|(_, address)| address.peer.to_string())
+            .collect(),
+        last: (0, 0),
+    });
+    predecessors.map(Some).map(Lineage::propose).collect()
+}
+
+/// Fails if one of these old shards answers. A restored shard could not serve beside them, and would
+/// still stop its predecessor. Any other listener may be a shard that is restored already.
+pub(crate) fn ask_shards(shards: &[Lineage], inquiry: &mut TcpInquiry) -> anyhow::Result<()> {
+    let claim = Claim::new(Some(Intent::Successor), []);
+    for shard in shards {
+        if let Err(Objection::Running { address, .. }) = shard.decide(&claim, inquiry) {
+            bail!(
+                "another shard of the old cluster is still running at {address}; nothing was changed. \
+                 A restore replaces the whole cluster, so stop all shards first. For one lost shard, \
+                 use `kv recover` or `kv cluster adopt`"
+            );
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn inquiry(settings: &Settings, security: &Security) -> anyhow::Result<TcpInquiry> {
+    Ok(TcpInquiry::new(
+        PROGRAM,
+        NodeId::new(settings.id),
+        security.clone(),
+    )?)
+}
+
+/// A line that says what the new group is.
+pub(crate) fn describe(decided: &Lineage) -> String {
+    let describe = |succession: Succession| format!("the new group is a {succession}");
+    decided.succession().map(describe).unwrap_or_default()
+}
+
+/// The error for an objection, with kv's options in its advice.
+pub(crate) fn refusal(objection: &Objection) -> anyhow::Error {
+    let cause = objection.cause();
+    match objection {
+        Objection::Running { .. } | Objection::Unidentified { .. } => anyhow!(
+            "{cause}, so clients would write to two groups; nothing was changed. While a majority \
+             runs, repair a member with `kv serve`, or with `kv join` and an empty directory. To \
+             replace the group, stop all members first. For a drill, use `--as copy` and other \
+             addresses"
+        ),
+        Objection::OriginalAddress { .. } => anyhow!(
+            "{cause}; give the copy its own --listen and --peer-listen, and its own --announce and \
+             --peer-announce if the original has those"
+        ),
+        _ => anyhow!("{objection}"),
+    }
+}
+
+/// Before a node listens: decides a proposal, or promotes a copy if `intent` says so.
+pub(crate) fn review(
+    mut folder: Folder,
+    settings: &Settings,
+    intent: Option<Intent>,
+    security: &Security,
+) -> anyhow::Result<()> {
+    let shown = folder.path().display().to_string();
+    let unusable = || format!("cannot use {shown}");
+    let identity = Identity::load(&mut folder).with_context(unusable)?;
+    let group = identity.and_then(|identity| identity.cluster);
+    let lineage = Lineage::load(&mut folder).with_context(unusable)?;
+    if group.is_none() && lineage.is_some_and(|lineage| lineage.is_proposal()) {
+        bail!("`kv recover` was interrupted in {shown}: run it again");
+    }
+    let pinned = history::pinned(&mut folder)?;
+    if let Some(address) = &pinned
+        && match intent {
+            Some(intent) => intent == Intent::Copy,
+            None => !address.is_empty() && *address != settings.peer(),
+        }
+    {
+        bail!(
+            "{shown} holds a recovered shard. {NO_SHARD_COPY}. To move the shard to \
+             another address, add `--as successor`"
+        );
+    }
+
+    let claim = Choice {
+        intent,
+        replace: None,
+    }
+    .claim(settings);
+    let mut inquiry = inquiry(settings, security)?;
+    let review = |group| Lineage::review(&mut folder, group, &claim, &mut inquiry);
+    match group.map_or(Ok(None), review) {
+        Ok(Some(succession)) => info!("this group is a {succession}"),
+        // A node that has just joined learns the lineage only from its first handshake.
+        Ok(None) if intent == Some(Intent::Copy) && History::load(&mut folder)?.is_some() => {
+            return Err(refusal(&Objection::NotRestored));
+        }
+        Ok(None) => {}
+        Err(error) => {
+            return Err(match Objection::of(&error) {
+                Some(old @ (Objection::Running { .. } | Objection::Unidentified { .. })) => {
+                    anyhow!(
+                        "{}, so this node does not start as a successor. To replace that group, stop all \
+                     members first. If it is to go on, move {shown} aside and run `kv join`",
+                        old.cause()
+                    )
+                }
+                Some(objection) => refusal(objection),
+                None => anyhow!("cannot use {shown}: {error}"),
+            });
+        }
+    }
+    if pinned.is_some() {
+        history::pin(&mut folder, None)?;
+    }
+    Ok(())
+}
+
+/// Why one shard cannot be recovered as a copy.
+pub(crate) const NO_SHARD_COPY: &str = "A copy of one shard would take its slots away from the \
+    original, so drill with `kv cluster restore --as copy`, or read its keys with `kv recover --to FILE`";
