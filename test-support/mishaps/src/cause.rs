@@ -40,6 +40,15 @@ impl Cause {
         cause: &["was replaced", "from a recovery"],
         cure: &["keep this directory", "keeps these names"],
     };
+    pub(crate) const STILL_RUNNING: Self = Self {
+        name: "an old cluster that runs",
+        cause: &[
+            "is still running",
+            "seems to be running",
+            "of the running cluster",
+        ],
+        cure: &["stop all"],
+    };
     pub(crate) const CONTRADICTED: Self = Self {
         name: "writes that the others have lost",
         cause: &["the others have lost"],

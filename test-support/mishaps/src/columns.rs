@@ -254,8 +254,8 @@ pub(crate) struct Restore<'a> {
     pub(crate) backup: &'a Path,
     /// Empty if the node is restored alone.
     pub(crate) members: &'a [Contact],
-    /// The id of the cluster that is to stop, although the addresses are new.
-    pub(crate) replaces: Option<&'a str>,
+    /// `--as` or `--replace` with its value, which all programs spell alike.
+    pub(crate) choice: Option<&'a str>,
 }
 
 /// How a node of a replaced cluster enters the new one.
@@ -291,6 +291,12 @@ pub(crate) trait Recovery {
 
     /// Prepares a survivor to start a new cluster.
     fn recover(&self, node: &mut Node) -> Result<()>;
+
+    /// Prepares `copy`, which has other addresses and a copy of a stopped member's directory, to
+    /// serve all that this member holds.
+    fn salvage(&self, copy: &mut Node) -> Result<()> {
+        self.recover(copy)
+    }
 
     /// Prepares a node of a replaced cluster for its return.
     fn prepare_return(&self, _: &Node) -> Result<Return> {

@@ -148,7 +148,7 @@ impl Recovery for Counters {
             &Restore {
                 backup: &backup,
                 members: &[],
-                replaces: None,
+                choice: None,
             },
         )
     }

@@ -260,8 +260,7 @@ pub(super) fn restore(node: &mut Node, from: &Restore<'_>) -> Result<()> {
     node.origin = from.members.iter().map(member).collect();
     node.origin
         .push(format!("--restore={}", from.backup.display()));
-    node.origin
-        .extend(from.replaces.map(|cluster| format!("--replace={cluster}")));
+    node.origin.extend(from.choice.map(String::from));
     files::wipe(&node.directory)
 }
 

@@ -316,12 +316,16 @@ impl Recovery for Store {
         for member in restore.members {
             command.arg(format!("--members={}={}", member.id, member.peer));
         }
-        command.args(restore.replaces.map(|id| format!("--replace={id}")));
+        command.args(restore.choice);
         output_of(&mut command).map(drop)
     }
 
     fn recover(&self, node: &mut Node) -> Result<()> {
         output_of(&mut self.offline(&["recover"], node)).map(drop)
+    }
+
+    fn salvage(&self, copy: &mut Node) -> Result<()> {
+        output_of(self.command("recover", copy)?.arg("--as=copy")).map(drop)
     }
 
     fn prepare_return(&self, node: &Node) -> Result<Return> {

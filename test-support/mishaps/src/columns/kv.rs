@@ -241,18 +241,27 @@ impl Recovery for Kv {
     }
 
     fn restore(&self, node: &mut Node, restore: &Restore<'_>) -> Result<()> {
+        if let Some(second) = self.second_shard.as_ref().and_then(OnceLock::get)
+            && node.contact.id == 1
+        {
+            second.kill();
+        }
         let mut command = self.restore_command(node, restore.backup, 1)?;
         let member = |it: &Contact| format!("--members={}={}", it.id, it.client);
         command.args(restore.members.iter().map(member));
-        command.args(restore.replaces.map(|group| format!("--replace={group}")));
+        command.args(restore.choice);
         output_of(&mut command)?;
         let Some(second) = self.second_shard.as_ref().filter(|_| node.contact.id == 1) else {
             return Ok(());
         };
         let planned = shard::plan_second(node)?;
         let second = second.get_or_init(|| planned);
-        second.kill();
-        output_of(&mut self.restore_command(second, restore.backup, 2)?)?;
+        // `--replace` names the first shard.
+        let intent = restore.choice.filter(|flag| flag.starts_with("--as"));
+        output_of(
+            self.restore_command(second, restore.backup, 2)?
+                .args(intent),
+        )?;
         self.start(second)
     }
 
@@ -270,8 +279,25 @@ impl Recovery for Kv {
 
     fn recover(&self, node: &mut Node) -> Result<()> {
         let mut command = Command::new(&self.path);
-        command.args(["recover", "--accept-data-loss", "--dir"]);
+        command.args(["recover", "--accept-data-loss", "--as=successor", "--dir"]);
         output_of(command.arg(&node.directory)).map(drop)
+    }
+
+    fn salvage(&self, copy: &mut Node) -> Result<()> {
+        let backup = copy.directory.with_extension("salvaged");
+        let mut command = Command::new(&self.path);
+        command.args(["recover", "--dir"]).arg(&copy.directory);
+        output_of(command.arg("--to").arg(&backup))?;
+        files::wipe(&copy.directory)?;
+
+        // A shard's keys come out as a plain group.
+        let mut command = Command::new(&self.path);
+        command
+            .args(["restore", "--as=copy", "--id=1", "--dir"])
+            .arg(&copy.directory);
+        command.arg(format!("--listen={}", copy.contact.client));
+        command.arg(format!("--peer-listen={}", copy.contact.peer));
+        output_of(command.arg("--from").arg(&backup)).map(drop)
     }
 
     fn resume(&self, node: &Node) -> Result<()> {

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use super::directories::image;
 use crate::cause::Cause;
 use crate::cell::{Cell, Outcome, Poll};
-use crate::cluster::{Cluster, STAGING, ensure_running};
+use crate::cluster::{Cluster, PRODUCTION, STAGING, ensure_running};
 use crate::columns::{Recovery, Restore, Return};
 use crate::files::Files;
 use crate::node::{Contact, Node};
@@ -45,18 +45,14 @@ fn restore_all(cluster: &mut Cluster<'_>, restore: &Restore<'_>) -> Result<()> {
 }
 
 /// Restores and starts all nodes with the list of members, and checks the cluster.
-fn restore_with_list(
-    cluster: &mut Cluster<'_>,
-    backup: &Path,
-    replaces: Option<&str>,
-) -> Result<()> {
+fn restore_with_list(cluster: &mut Cluster<'_>, backup: &Path, choice: Option<&str>) -> Result<()> {
     let members: Vec<Contact> = cluster.nodes.iter().map(|node| node.contact).collect();
     restore_all(
         cluster,
         &Restore {
             backup,
             members: &members,
-            replaces,
+            choice,
         },
     )?;
     let (last, majority) = cluster.nodes.split_last().context("no nodes")?;
@@ -80,7 +76,7 @@ pub(super) fn restore_listed(cell: &Cell) -> Result<Outcome> {
         return Ok(Outcome::Impossible);
     };
     let backup = recovery(&cluster)?.back_up(&cluster.nodes[0])?;
-    restore_with_list(&mut cluster, &backup, None)?;
+    restore_with_list(&mut cluster, &backup, Some("--as=successor"))?;
     // Each node keeps its command line.
     cluster.start_all(&cluster.nodes)?;
     cluster.verify_whole().context("after a restart")?;
@@ -97,7 +93,7 @@ pub(super) fn restore_everywhere(cell: &Cell) -> Result<Outcome> {
         &Restore {
             backup: &backup,
             members: &[],
-            replaces: None,
+            choice: None,
         },
     )?;
     cluster.start_all(&cluster.nodes)?;
@@ -114,15 +110,8 @@ pub(super) fn restore_elsewhere(cell: &Cell) -> Result<Outcome> {
     let recovery = recovery(&production)?;
     let id = recovery.cluster_id(&production.nodes[0])?;
     let backup = recovery.back_up(&production.nodes[0])?;
-    let mut staging = production.plan_copy(STAGING)?;
-    let mut replacement = production.plan_copy("replacement")?;
-    if !recovery.is_backup_complete() {
-        for (index, node) in production.nodes.iter().enumerate() {
-            let copy = image(cell, node)?;
-            copy.write(&staging.nodes[index].directory)?;
-            copy.write(&replacement.nodes[index].directory)?;
-        }
-    }
+    let mut staging = plan_copy(&production, STAGING)?;
+    let mut replacement = plan_copy(&production, "replacement")?;
 
     restore_with_list(&mut staging, &backup, None)?;
     std::thread::sleep(DRILL_TIME);
@@ -134,7 +123,7 @@ pub(super) fn restore_elsewhere(cell: &Cell) -> Result<Outcome> {
         .context("beside production")?;
     drop(staging);
 
-    restore_with_list(&mut replacement, &backup, Some(&id))?;
+    restore_with_list(&mut replacement, &backup, Some(&format!("--replace={id}")))?;
     let replaced = Instant::now();
     cell.until("production has stopped", || {
         let is_late = replaced.elapsed() > OVERLAP_MAX;
@@ -166,6 +155,85 @@ pub(super) fn restore_elsewhere(cell: &Cell) -> Result<Outcome> {
         .verify_whole()
         .context("after the stop was undone")?;
     Ok(Outcome::Stops)
+}
+
+/// Plans a cluster at other addresses, with copies of the directories if a backup is not enough.
+fn plan_copy<'a>(original: &Cluster<'a>, place: &'static str) -> Result<Cluster<'a>> {
+    let copy = original.plan_copy(place)?;
+    if !recovery(original)?.is_backup_complete() {
+        for (from, to) in original.nodes.iter().zip(&copy.nodes) {
+            image(original.cell, from)?.write(&to.directory)?;
+        }
+    }
+    Ok(copy)
+}
+
+/// The operator takes a recovery for the way to repair a member that was down.
+pub(super) fn needless_recovery(cell: &Cell) -> Result<Outcome> {
+    let Some(mut cluster) = start(cell)? else {
+        return Ok(Outcome::Impossible);
+    };
+    let last = cluster.nodes.len() - 1;
+    cluster.shut_down(cluster.last_node())?;
+    cluster.write_many(&cluster.nodes[0], 5)?;
+    let before = Files::read(&cluster.last_node().directory)?;
+
+    // Some programs have a command for it, and the others recover when they start.
+    let recovery = cluster.program.recovery().context("no recovery")?;
+    let recovered = recovery.recover(&mut cluster.nodes[last]);
+    let node = cluster.last_node();
+    if let Err(error) = recovered {
+        let said = format!("{error:#}");
+        cell.note(Cause::STILL_RUNNING.explanation(&said).ok_or(error)?);
+    } else {
+        cluster.program.start(node)?;
+        let causes = [Cause::STILL_RUNNING, Cause::LOST_STATE];
+        cell.note(&judge_exit(node, cluster.await_exit(node)?, &causes)?);
+    }
+    cluster.verify_without(last)?;
+
+    // A host is recovered into an empty directory, and needs the old one unless it has rejoined.
+    let was_emptied = node.origin.iter().any(|flag| flag.starts_with("--restore"));
+    if was_emptied && !node.log().contains("has rejoined it") {
+        before.write(&node.directory)?;
+    }
+    cluster.nodes[last].origin.clear();
+    cluster.program.start(cluster.last_node())?;
+    cluster.verify_whole().context("after the refusal")?;
+    Ok(Outcome::Stops)
+}
+
+/// A member of production is down, and the copy's node with the same id restarts at its address.
+pub(super) fn reused_address(cell: &Cell) -> Result<Outcome> {
+    let Some(production) = start(cell)? else {
+        return Ok(Outcome::Impossible);
+    };
+    let backup = recovery(&production)?.back_up(&production.nodes[0])?;
+    let mut staging = plan_copy(&production, STAGING)?;
+    restore_with_list(&mut staging, &backup, Some("--as=copy"))?;
+    production.shut_down(production.last_node())?;
+
+    let last = staging.nodes.len() - 1;
+    let moved = &mut staging.nodes[last];
+    moved.kill();
+    let from = moved.contact.peer.to_string();
+    moved.contact.peer = production.last_node().contact.peer;
+    for flag in &mut moved.origin {
+        *flag = flag.replace(&from, &moved.contact.peer.to_string());
+    }
+    // Production's program also knows the further ports that go with this address.
+    production.program.start(moved)?;
+    cell.until_true("production has dialled the copy", || {
+        ensure_running(moved)?;
+        Ok(Cause::OTHER_CLUSTER.mention(&moved.log()).is_some())
+    })?;
+    std::thread::sleep(DRILL_TIME);
+    production.verify_without(last).context("beside the copy")?;
+
+    moved.kill();
+    production.program.start(production.last_node())?;
+    production.verify_whole()?;
+    Ok(Outcome::Works)
 }
 
 pub(super) fn old_majority(cell: &Cell) -> Result<Outcome> {
@@ -222,7 +290,7 @@ pub(super) fn rolled_back_disk(cell: &Cell) -> Result<Outcome> {
     );
     cluster.write_many(sound, 60)?;
     cluster.verify([sound, rolled_back])?;
-    cluster.history().acknowledged = kept;
+    let written = std::mem::replace(&mut cluster.history().acknowledged, kept);
 
     sound.signal(Signal::STOP)?;
     rolled_back.kill();
@@ -240,14 +308,44 @@ pub(super) fn rolled_back_disk(cell: &Cell) -> Result<Outcome> {
         members: &members,
     };
     let outcome = watch.outcome(&cluster)?;
-    ensure!(
-        Files::read(&sound.directory)?.blocks() > 0,
-        "the sound node has lost its data"
-    );
+    if cluster.program.recovery().is_some() {
+        get_writes_out(&cluster, sound, &Vec::from_iter(written.into_keys()))?;
+    }
     cluster.verify_without(0)?;
     cluster.replace(0).context("during the cure")?;
     cluster.verify_whole().context("after the cure")?;
     Ok(outcome)
+}
+
+/// Serves a copy of the node's directory at other addresses, and finds these writes there.
+fn get_writes_out(cluster: &Cluster<'_>, node: &Node, written: &[u32]) -> Result<()> {
+    // A host runs on without its contradicted members.
+    let files = match node.exit_status() {
+        Some(_) => Files::read(&node.directory)?,
+        None => image(cluster.cell, node)?,
+    };
+    let directory = cluster.cell.scratch.join("salvage");
+    files.write(&directory)?;
+    let mut copy = cluster.second_process(node.contact.id, &directory)?;
+    recovery(cluster)?.salvage(&mut copy)?;
+    cluster.program.start(&copy)?;
+
+    let last = written.last().copied().context("nothing was written")?;
+    cluster
+        .cell
+        .until("the copy has the writes that the others have lost", || {
+            ensure_running(&copy)?;
+            let found = cluster
+                .program
+                .read(&copy, PRODUCTION, 1..=last)
+                .and_then(|contents| {
+                    let missing = written
+                        .iter()
+                        .find(|number| !contents.writes.contains_key(number));
+                    missing.map_or(Ok(()), |number| Err(anyhow!("it lacks write {number}")))
+                });
+            Ok(found.into())
+        })
 }
 
 /// Recovers the last node, starts it, and returns its index.
@@ -289,12 +387,18 @@ fn await_one_cluster(cluster: &Cluster<'_>) -> Result<usize> {
         }
         Ok(Poll::Pending(anyhow!("the nodes at {running:?} run")))
     })?;
-    let mut others = cluster
+    let others = cluster
         .nodes
         .iter()
         .enumerate()
         .filter(|it| it.0 != survivor);
-    others.try_for_each(|(_, node)| expect_replaced(cluster, node))?;
+    // A node that starts after another is refused, also if that one is too slow to answer.
+    let causes = [Cause::REPLACED, Cause::STILL_RUNNING];
+    for (_, node) in others {
+        cluster
+            .cell
+            .note(&judge_exit(node, cluster.await_exit(node)?, &causes)?);
+    }
     Ok(survivor)
 }
 
