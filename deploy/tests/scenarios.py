@@ -169,7 +169,7 @@ def kubernetes(server: str) -> None:
         engine.stop(*pods)
         lose(*(f"data-{pod}" for pod in pods))
         engine.start(*pods)
-        restore = "kubectl exec -i kv-0 -- quorate-node restore < FILE"
+        restore = "kubectl exec -i kv-0 -- quorate-node restore --as successor < FILE"
         engine.until("the restore", lambda: not engine.kubectl(restore, backup).returncode)
         settle(client)
         print("a fourth pod comes and goes")
@@ -183,15 +183,16 @@ def kubernetes(server: str) -> None:
         print("the only survivor is not among the first three pods")
         engine.start("kv-3")
         settle(client)
-        recover(client, "kubectl exec kv-2 -- kv recover --dir /data --accept-data-loss", "kv-3")
+        line = "kubectl exec kv-2 -- kv recover --dir /data --as successor --accept-data-loss"
+        recover(client, line, "kv-3")
     else:
         check = "kubectl exec files-1 -- files check"
         engine.until("three copies", lambda: engine.kubectl(check).returncode == 0)
         print("a restore")
-        script = "cat >/tmp/b; files recover --dir /data --from /tmp/b"
+        script = "cat >/tmp/b; files recover --dir /data --as successor --from /tmp/b"
         recover(client, f"kubectl exec -i files-2 -- sh -c '{script}' < FILE", third, backup)
         print("a majority is lost")
-        recover(client, "kubectl exec files-2 -- files recover --dir /data", third)
+        recover(client, "kubectl exec files-2 -- files recover --dir /data --as successor", third)
 
 
 def recover(client: Client, line: str, survivor: str, given: bytes = b"") -> None:

@@ -12,13 +12,21 @@ prints hello redis-cli -p 6379 get greeting
 
 eventually prints '^3 +voter' kv status --member 127.0.0.1:7001
 prints hello eventually redis-cli -p 7003 get greeting
+@page docs/runbook-kv.md
+@run --to nightly.kv
+@run --as copy
+@run -p 7051
+prints 'is a copy of' kv status --member 127.0.0.1:7051
 stop
-rm -r n1 n2
-@page docs/disasters.md
-@run --accept-data-loss
-eventually redis-cli -p 7003 set recovered 1
+@run changes nothing
+@run --as successor --accept-data-loss
+@run before-recovery
+@run ok-to-stop --member 127.0.0.1:7003
+prints 'is a successor of' kv status --member 127.0.0.1:7001
+prints hello eventually redis-cli -c -p 7002 get greeting
 stop
-@run --members
+@run before-restore
+@run ok-to-stop --member 127.0.0.1:7001
 eventually redis-cli -c -p 7003 set restored 1
 prints hello eventually redis-cli -c -p 7002 get greeting
 stop

@@ -2,3 +2,10 @@
 @run three groups
 @run cluster backup
 prints hello eventually redis-cli -c -p 7151 get greeting
+stop
+
+PATH=$PROGRAMS:$PATH
+@page docs/runbook-kv.md
+@run kv cluster restore
+@run kv cluster add
+prints hello eventually redis-cli -c -p 7101 get greeting
