@@ -15,6 +15,7 @@ use links::udp::embassy::{Buffers, Udp};
 use links::{ADDRESS_BYTES, NodeId};
 use static_cell::{ConstStaticCell, StaticCell};
 
+use crate::backlog::{self, Interrupt};
 use crate::board::{ID, NODE};
 
 /// The nodes have the ids from 1 to this. Raise it on all boards before another one joins.
@@ -31,8 +32,8 @@ const fn address(id: u8) -> Ipv4Addr {
 }
 
 type Link = Udp<'static, PEERS, DATAGRAM_BYTES>;
-type Bus = ExclusiveDevice<Spi<'static, SPI0, Async>, Output<'static>, Delay>;
-type Driver = embassy_net_wiznet::Runner<'static, W5500, Bus, Input<'static>, Output<'static>>;
+type Bus = backlog::Bus<ExclusiveDevice<Spi<'static, SPI0, Async>, Output<'static>, Delay>>;
+type Driver = embassy_net_wiznet::Runner<'static, W5500, Bus, Interrupt, Output<'static>>;
 
 /// How the W5500 is connected.
 pub struct Wiring {
@@ -53,8 +54,9 @@ pub async fn start(spawner: Spawner, wiring: Wiring, seed: u64) -> &'static mut 
     // Locally administered, and as unique as the IP address. A replacement board gets the same.
     let mut mac = [0x02, 0, 0, 0, 0, 0];
     mac[2..].copy_from_slice(&address(ID).octets());
-    let Ok(bus) = ExclusiveDevice::new(wiring.spi, wiring.select, Delay);
-    let w5500 = embassy_net_wiznet::new(mac, FRAMES.take(), bus, wiring.interrupt, wiring.reset);
+    let Ok(bus) = ExclusiveDevice::new(wiring.spi, wiring.select, Delay).map(backlog::Bus);
+    let interrupt = Interrupt(wiring.interrupt);
+    let w5500 = embassy_net_wiznet::new(mac, FRAMES.take(), bus, interrupt, wiring.reset);
     let (device, driver) = w5500.await.expect("no W5500 answers; check the wiring");
     spawner.spawn(run_driver(driver).expect("it is spawned once"));
 

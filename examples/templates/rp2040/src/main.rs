@@ -2,6 +2,7 @@
 #![no_std]
 #![no_main]
 
+mod backlog;
 mod board;
 mod ethernet;
 mod lamp;
