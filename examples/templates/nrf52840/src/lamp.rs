@@ -1,6 +1,7 @@
 //! The application: a lamp that each board's button switches on all boards. Replace it with yours.
 
 use core::convert::Infallible;
+use core::pin::pin;
 
 use defmt::{Display2Format, info, warn};
 use embassy_futures::select::{Either3, select3};
@@ -52,8 +53,10 @@ pub async fn run(
     let settings = Settings::new(NODE, &SEEDS, KEY, entropy).preset(preset);
     let (lamp, mut runner) = runner::new(settings, storage, link, EmbassyTimer, RESOURCES.take());
     let timeout = Duration::from_micros(preset.call_timeout().as_micros());
+    // Pinned in place: each move of this large future would take its size in stack.
+    let running = pin!(runner.run());
     let switching = switch(lamp, button, timeout);
-    let Either3::First(error) = select3(runner.run(), switching, show(lamp, set_led)).await;
+    let Either3::First(error) = select3(running, switching, show(lamp, set_led)).await;
     defmt::panic!("the node has stopped: {}", Display2Format(&error));
 }
 

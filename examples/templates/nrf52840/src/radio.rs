@@ -44,7 +44,9 @@ bind_interrupts!(struct Irqs {
 /// Four slots for messages of 256 bytes and their checksums.
 pub type Link = Fragmented<Addressed<Queues, FRAME_BYTES>, { FRAME_BYTES - ADDRESS_BYTES }, 260, 4>;
 
-/// Spawns the radio's task, and returns the link.
+/// Spawns the radio's task, and returns the link. Not inlined, so that it takes stack only
+/// during this call.
+#[inline(never)]
 pub fn start(
     spawner: Spawner,
     radio: Peri<'static, RADIO>,

@@ -12,31 +12,33 @@ use embassy_stm32::can::frame::FdFrame;
 use embassy_stm32::can::{
     BufferedFdCanReceiver, BufferedFdCanSender, CanConfigurator, RxFdBuf, TxFdBuf,
 };
-use links::EmbassyTimer;
 use links::can::{Can, Controller, Settings};
+use links::{EmbassyTimer, NodeId};
 use raft_driver::runner::Preset;
 use static_cell::{ConstStaticCell, StaticCell};
 
-use crate::board::{ID, NODE, SEEDS};
-
 const BIT_RATE: u32 = 500_000;
-/// The timers that fit this bus.
-pub const PRESET: Preset = Preset::can(BIT_RATE, SEEDS.len()).unwrap();
+
+/// The timers that fit this bus, for a group of this size.
+pub const fn preset(members: usize) -> Preset {
+    Preset::can(BIT_RATE, members).expect("the bit rate is one of CAN")
+}
 
 /// Frames of 64 bytes, and eight slots for messages of 256 bytes and their checksums.
 type Link = Can<Queues, EmbassyTimer, 64, 260, 8>;
 
-/// Joins the bus, and returns the link.
-pub fn start(mut controller: CanConfigurator<'static>) -> &'static mut Link {
+/// Joins the bus, and returns the link. Not inlined, so that it takes stack only during this call.
+#[inline(never)]
+pub fn start(mut controller: CanConfigurator<'static>, id: u8) -> &'static mut Link {
     static TO_SEND: ConstStaticCell<TxFdBuf<8>> = ConstStaticCell::new(TxFdBuf::new());
     static RECEIVED: ConstStaticCell<RxFdBuf<32>> = ConstStaticCell::new(RxFdBuf::new());
     static LINK: StaticCell<Link> = StaticCell::new();
 
-    let settings = Settings::new(NODE);
+    let settings = Settings::new(NodeId::new(id.into()));
     // An identifier is the prefix, the receiver and the sender.
     let for_this_node = ExtendedFilter {
         filter: FilterType::BitMask {
-            filter: u32::from(settings.prefix) << 16 | u32::from(ID) << 8,
+            filter: u32::from(settings.prefix) << 16 | u32::from(id) << 8,
             mask: 0x1fff_ff00,
         },
         action: Action::StoreInFifo0,

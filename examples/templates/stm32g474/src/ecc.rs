@@ -78,10 +78,13 @@ impl CheckedFlash {
         if self.unreadable == word {
             return Err(Error::Uncorrectable);
         }
+        // A copy of a fixed length takes two loads instead of eight.
+        let mut whole = [0; WRITE_SIZE];
+        let skipped = offset % WORD_BYTES;
         // While the flag of a corrected error is set, no other error is reported.
         clear_ecc_flags();
         IS_READING.store(true, SeqCst);
-        let result = self.flash.blocking_read(offset, bytes);
+        let result = self.flash.blocking_read(offset - skipped, &mut whole);
         // The NMI is taken before the flags are looked at.
         asm::dsb();
         asm::isb();
@@ -91,6 +94,7 @@ impl CheckedFlash {
             return Err(Error::Uncorrectable);
         }
         clear_ecc_flags();
+        bytes.copy_from_slice(&whole[skipped as usize..][..bytes.len()]);
         result.map_err(Error::Driver)
     }
 }

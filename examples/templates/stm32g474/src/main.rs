@@ -4,6 +4,7 @@
 
 mod board;
 mod can;
+mod clocks;
 mod ecc;
 mod lamp;
 
@@ -14,10 +15,11 @@ use embassy_stm32::exti::{self, ExtiInput};
 use embassy_stm32::gpio::{Level, Output, Pull, Speed};
 use embassy_stm32::peripherals::{FDCAN1, RNG};
 use embassy_stm32::rng::{self, Rng};
-use embassy_stm32::time::Hertz;
-use embassy_stm32::{Config, bind_interrupts, interrupt, rcc};
+use embassy_stm32::{bind_interrupts, interrupt};
 use panic_probe as _;
-use raft_driver::runner::BlockingFlash;
+use raft_driver::runner::{BlockingFlash, Preset};
+
+const PRESET: Preset = can::preset(board::SEEDS.len());
 
 bind_interrupts!(struct Irqs {
     EXTI15_10 => exti::InterruptHandler<interrupt::typelevel::EXTI15_10>;
@@ -28,40 +30,18 @@ bind_interrupts!(struct Irqs {
 
 #[embassy_executor::main]
 async fn main(_spawner: Spawner) {
-    let chip = embassy_stm32::init(clocks());
+    let chip = embassy_stm32::init(clocks::config());
 
     // This waits for a number that passed the generator's health checks.
     let entropy = Rng::new(chip.RNG, Irqs).next_u64();
     // PA11 and PA12 go to RXD and TXD of a CAN FD transceiver, which the board does not have.
     let controller = CanConfigurator::new(chip.FDCAN1, chip.PA11, chip.PA12, Irqs);
-    let link = can::start(controller);
+    let link = can::start(controller, board::ID);
     let storage = BlockingFlash(ecc::CheckedFlash::new(chip.FLASH), board::journal());
 
     // B1 and LD2.
     let button = ExtiInput::new(chip.PC13, chip.EXTI13, Pull::None, Irqs);
     let mut led = Output::new(chip.PA5, Level::Low, Speed::Low);
     let set_led = |is_on: bool| led.set_level(is_on.into());
-    lamp::run(storage, (link, can::PRESET), entropy, button, set_led).await
-}
-
-/// The board's crystal of 24 MHz clocks CAN, for which the internal oscillator is too inexact, and
-/// gives the CPU 144 MHz.
-fn clocks() -> Config {
-    let mut config = Config::default();
-    config.rcc.hse = Some(rcc::Hse {
-        freq: Hertz::mhz(24),
-        mode: rcc::HseMode::Oscillator,
-    });
-    config.rcc.pll = Some(rcc::Pll {
-        source: rcc::PllSource::HSE,
-        prediv: rcc::PllPreDiv::DIV6,
-        mul: rcc::PllMul::MUL72,
-        divp: None,
-        divq: None,
-        divr: Some(rcc::PllRDiv::DIV2),
-    });
-    config.rcc.sys = rcc::Sysclk::PLL1_R;
-    config.rcc.mux.fdcansel = rcc::mux::Fdcansel::HSE;
-    config.rcc.mux.clk48sel = rcc::mux::Clk48sel::HSI48;
-    config
+    lamp::run(storage, (link, PRESET), entropy, button, set_led).await
 }
