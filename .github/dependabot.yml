@@ -7,6 +7,7 @@ updates:
       - /examples/grpc
       - /examples/nrf52840
       - /examples/templates
+      - /examples/templates/product
       - /fuzz
     schedule:
       interval: monthly

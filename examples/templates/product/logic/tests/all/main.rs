@@ -1,0 +1,7 @@
+//! All tests of the logic, in one program.
+
+mod flash;
+mod group;
+mod identity;
+mod swap;
+mod turns;

@@ -1,0 +1,168 @@
+//! embassy-boot behind `boot.rs`, with power cuts in every operation of an update.
+
+use std::cell::RefCell;
+
+use embedded_storage::nor_flash::ReadNorFlash;
+use lamp_logic::CRC;
+use lamp_logic::boot::{Boot, FlashFailed, Images};
+use lamp_logic::image::MAGIC;
+use lamp_logic::layout::{HEADER, Slots};
+
+use crate::flash::Look::{Finished, Half, Unreadable, Untouched};
+use crate::flash::{Flash, PAGE, Tear};
+
+const SLOTS: Slots = Slots {
+    active: 0..1024,
+    state: 1024..2048,
+    update: 2048..3584,
+};
+const UPDATE: usize = SLOTS.update.start as usize;
+const TEARS: [Tear; 7] = [
+    [Untouched, Untouched],
+    [Half, Untouched],
+    [Unreadable, Unreadable],
+    [Unreadable, Untouched],
+    [Unreadable, Finished],
+    [Finished, Unreadable],
+    [Finished, Untouched],
+];
+
+fn image(release: u8, state_version: u32) -> Vec<u8> {
+    let mut image = vec![release; 600];
+    let header = [MAGIC, release.into(), state_version, 600].map(u32::to_le_bytes);
+    image[HEADER.start as usize..HEADER.end as usize].copy_from_slice(header.as_flattened());
+    image.extend(CRC.checksum(&image).to_le_bytes());
+    image
+}
+
+fn images(flash: &RefCell<Flash>) -> Images<'_, Flash> {
+    Images::new(flash, SLOTS, || {})
+}
+
+/// Release 1 runs, and this image waits.
+fn staged(update: &[u8]) -> RefCell<Flash> {
+    let mut flash = Flash::new(7);
+    flash.bytes[..update.len()].copy_from_slice(&image(1, 5));
+    flash.bytes[UPDATE..][..update.len()].copy_from_slice(update);
+    RefCell::new(flash)
+}
+
+/// Runs the bootloader, checks that the image is whole, and returns its release.
+fn reset(flash: &RefCell<Flash>) -> Result<u8, FlashFailed> {
+    flash.borrow_mut().restart();
+    images(flash).prepare()?;
+    let mut active = [0; 604];
+    flash
+        .borrow_mut()
+        .read(0, &mut active)
+        .expect("the image is readable");
+    assert!(active[..] == image(active[0], 5), "a mixed image runs");
+    Ok(active[0])
+}
+
+/// Resets until no trial is left. Only a good image confirms itself.
+fn settle(flash: &RefCell<Flash>, is_good: bool) -> Result<u8, FlashFailed> {
+    let release = reset(flash)?;
+    if images(flash).boot() != Boot::OnTrial {
+        return Ok(release);
+    }
+    assert_eq!(release, 2);
+    assert_eq!(images(flash).previous().unwrap().release, 1);
+    if is_good {
+        images(flash).confirm()?;
+    }
+    reset(flash)
+}
+
+/// The flash after a power cut in each operation of `work`.
+fn each_cut(
+    flash: &RefCell<Flash>,
+    tear: Tear,
+    work: impl Fn(&RefCell<Flash>) -> Result<u8, FlashFailed>,
+) -> impl Iterator<Item = RefCell<Flash>> {
+    (0..).map_while(move |calls| {
+        let flash = flash.clone();
+        flash.borrow_mut().cut = Some((calls, tear));
+        let has_failed = work(&flash).is_err();
+        assert_eq!(has_failed, flash.borrow().is_off);
+        has_failed.then_some(flash)
+    })
+}
+
+#[test]
+fn two_power_cuts_leave_a_whole_image_that_stays() {
+    for (is_good, tear) in TEARS
+        .into_iter()
+        .flat_map(|tear| [(true, tear), (false, tear)])
+    {
+        let resume = |flash: &RefCell<Flash>| settle(flash, is_good);
+        let update = |flash: &RefCell<Flash>| {
+            images(flash).request_swap()?;
+            resume(flash)
+        };
+        let mut cases = 0;
+        for once in each_cut(&staged(&image(2, 5)), tear, update) {
+            for flash in each_cut(&once, [Unreadable; 2], resume).chain([once.clone()]) {
+                let release = resume(&flash).unwrap();
+                assert!(is_good || release == 1, "an unconfirmed image stays");
+                assert_eq!(reset(&flash).unwrap(), release, "a swap that is not due");
+                assert_eq!(images(&flash).update().is_ok(), release == 1);
+                cases += 1;
+            }
+        }
+        assert!(cases > 100, "{cases}");
+    }
+}
+
+#[test]
+fn torn_word_that_changes_within_a_start_leaves_a_whole_image() {
+    let update = |flash: &RefCell<Flash>| {
+        images(flash).request_swap()?;
+        settle(flash, true)
+    };
+    for tear in [[Untouched, Unreadable], [Unreadable, Untouched]] {
+        for once in each_cut(&staged(&image(2, 5)), tear, update) {
+            for steady_reads in 1..8 {
+                let flash = once.clone();
+                flash.borrow_mut().steady_reads = steady_reads;
+                let release = settle(&flash, false).unwrap();
+                assert_eq!(reset(&flash).unwrap(), release);
+            }
+        }
+    }
+}
+
+#[test]
+fn unconfirmed_image_is_reverted_and_can_be_tried_again() {
+    let flash = staged(&image(2, 5));
+    for (is_good, release, boot) in [(false, 1, Boot::Reverted), (true, 2, Boot::Confirmed)] {
+        images(&flash).request_swap().unwrap();
+        assert_eq!(settle(&flash, is_good).unwrap(), release);
+        assert_eq!(images(&flash).boot(), boot);
+    }
+}
+
+#[test]
+fn torn_word_behind_the_image_does_not_stop_the_swap() {
+    let flash = staged(&image(2, 5));
+    let torn = (vec![Unreadable], Vec::new());
+    flash.borrow_mut().torn.insert(UPDATE + 2 * PAGE - 8, torn);
+    images(&flash).request_swap().unwrap();
+    assert_eq!(settle(&flash, true).unwrap(), 2);
+}
+
+#[test]
+fn damaged_or_older_image_is_not_swapped_in() {
+    let damaged = (0..604).map(|at| {
+        let mut image = image(2, 5);
+        image[at] ^= 0x80;
+        image
+    });
+    for update in damaged.chain([image(0, 5), image(1, 5), image(2, 4)]) {
+        let flash = staged(&update);
+        assert!(images(&flash).update().is_err());
+        images(&flash).request_swap().unwrap();
+        assert_eq!(reset(&flash).unwrap(), 1);
+        assert_eq!(images(&flash).boot(), Boot::Confirmed);
+    }
+}

@@ -1,0 +1,139 @@
+//! Carries out the steps of `lamp_logic::updater`, and ends a trial that takes too long.
+
+use cortex_m::peripheral::SCB;
+use defmt::{info, warn};
+use embassy_time::{Instant, Timer, with_timeout};
+use heapless::Vec;
+use lamp::ecc::CheckedFlash;
+use lamp::watchdog;
+use lamp_logic::MEMBERS_MAX;
+use lamp_logic::boot::{self, Boot};
+use lamp_logic::turns::{self, Action};
+use lamp_logic::updater::{Reason, Start, Step, Updater};
+use raft_driver::runner::StateMachine;
+
+use crate::state::{Command, State};
+use crate::{CALL_TIMEOUT, Node, RELEASE};
+
+/// A new image runs this long before it may be confirmed, so that an early hang still reverts it.
+const TRIAL_MIN: Instant = Instant::from_secs(12);
+const TRIAL_MAX: Instant = Instant::from_secs(30);
+// An image that never feeds the watchdog must not pass, even if the watchdog's clock is slow.
+const _: () = assert!(TRIAL_MIN.as_millis() > watchdog::PERIOD_MILLIS * 5 / 4);
+
+pub type Images = boot::Images<'static, CheckedFlash>;
+
+/// During a trial, returns the state's version in the previous image. An image that cannot write
+/// that version reverts at once: the runner would notice only at a snapshot, perhaps too late.
+pub fn begin_trial(images: &Images) -> Option<u8> {
+    if images.boot() != Boot::OnTrial {
+        return None;
+    }
+    let previous = images
+        .previous()
+        .expect("the slot holds the previous image");
+    info!(
+        "it is on trial, and can revert to release {}",
+        previous.release
+    );
+    let written = State::default()
+        .downgrade()
+        .map_or(State::VERSION, |(version, _)| version);
+    if written > previous.state_version {
+        warn!("`downgrade` must give version {}", previous.state_version);
+        SCB::sys_reset();
+    }
+    Some(previous.state_version)
+}
+
+/// Spawn it before anything can wait, so that the deadline holds whatever the image waits for.
+#[embassy_executor::task]
+pub async fn limit_trial(images: &'static Images) {
+    Timer::at(TRIAL_MAX).await;
+    if images.boot() == Boot::OnTrial {
+        warn!("release {} has not rejoined the group in time", RELEASE);
+        SCB::sys_reset();
+    }
+}
+
+#[embassy_executor::task]
+pub async fn take_turns(node: Node, images: &'static Images, board: u8, nonce: u64) {
+    let boot = images.boot();
+    let waiting = images.update().map(|update| update.release);
+    match waiting {
+        _ if boot == Boot::OnTrial => Timer::at(TRIAL_MIN).await,
+        Ok(release) => info!("release {} waits in the slot", release),
+        Err(reason) => info!("no update waits: {}", reason),
+    }
+    let mut updater = Updater::new(Start {
+        board,
+        nonce,
+        boot,
+        running: RELEASE,
+        waiting: waiting.ok(),
+    });
+
+    let mut logged = Reason::NothingToDo;
+    loop {
+        let next = |state: &State| {
+            let voters: Vec<u8, MEMBERS_MAX> = node.voters()?.map(|id| id.value() as u8).collect();
+            let step = updater.next(&state.turns, &voters, Instant::now().as_millis());
+            (step != Step::Wait(logged)).then_some(step)
+        };
+        match node.wait_for_current(next).await {
+            Step::Wait(reason) => {
+                log(reason);
+                logged = reason;
+            }
+            Step::Execute(command) => {
+                if command.action == Action::Begin {
+                    // This spares the others an election timeout.
+                    let _ = with_timeout(CALL_TIMEOUT, node.transfer_leadership()).await;
+                }
+                if !execute(node, command).await {
+                    Timer::after_millis(500).await;
+                }
+            }
+            Step::Swap => {
+                info!("this board swaps its images");
+                images.request_swap().expect("the flash works");
+                SCB::sys_reset();
+            }
+            // Your own checks of a new image belong before these calls.
+            Step::Confirm => {
+                images.confirm().expect("the flash works");
+                node.confirm_update();
+                updater.handle_confirmed();
+                info!("release {} is confirmed", RELEASE);
+            }
+        }
+    }
+}
+
+/// Lets the group try a failed image again.
+pub async fn clear_failure(node: Node) {
+    match node.peek(|state| state.turns.clear_command()).flatten() {
+        Some(command) if execute(node, command).await => info!("the failure is cleared"),
+        Some(_) => warn!("the group does not answer; try again"),
+        None => info!("this board knows of no failed update"),
+    }
+}
+
+/// Returns whether the command is known to be applied.
+async fn execute(node: Node, command: turns::Command) -> bool {
+    let outcome = with_timeout(CALL_TIMEOUT, node.execute(&Command::Turns(command))).await;
+    matches!(outcome, Ok(Ok(_)))
+}
+
+fn log(reason: Reason) {
+    match reason {
+        Reason::NothingToDo => {}
+        Reason::TurnOf(board) => info!("it is the turn of board {}", board),
+        Reason::AnswerOf(board) => info!("the update waits for board {} to run and have it", board),
+        Reason::TooFewVoters => warn!("the update waits for a third voter"),
+        Reason::Failed(failure) => warn!(
+            "release {} has failed on board {}; stage a higher one, or hold a button to try again",
+            failure.release, failure.board
+        ),
+    }
+}
