@@ -80,6 +80,11 @@ const COMMANDS: &[Command] = &[
         run: counts::main,
     },
     Command {
+        word: "emulate",
+        what: "a firmware template on three emulated chips: [nrf52840 | rp2040 | stm32g474 | product] [--check]",
+        run: templates::main,
+    },
+    Command {
         word: "fuzz",
         what: "one fuzz target, on the stable compiler: TARGET [--seconds N | --replay FILE] | --list",
         run: fuzz::cli::main,

@@ -194,7 +194,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "templates",
-        what: "the firmware templates build and link against their HALs, outside the repository",
+        what: "the firmware templates build outside the repository, and run on emulated chips",
         run: templates::step,
     },
     Step {
@@ -335,7 +335,10 @@ fn fmt(context: &Context) -> Result<()> {
         let mut cargo = context.cargo(&["fmt", "--check"]);
         context.run(cargo.current_dir(context.root.join(workspace)))?;
     }
-    Ok(())
+    // Its root is a package, so the others have to be named.
+    let mut cargo = context.cargo(&["fmt", "--check"]);
+    cargo.args(["-plamp", "-plamp-layout", "-plamp-logic", "-plamp-tool"]);
+    context.run(cargo.current_dir(context.root.join(templates::PRODUCT)))
 }
 
 /// `kv storm` runs for hours if told to. The step `course` runs it with shards.

@@ -111,13 +111,18 @@ impl Sysroot {
         tools::alone(&context.build_folder("bare-metal")?)
     }
 
+    /// The line of cargo's configuration that selects this sysroot.
+    pub(crate) fn config(&self) -> String {
+        format!(
+            "target.'cfg(not(unix))'.rustflags=['--sysroot', '{}']",
+            self.directory.display()
+        )
+    }
+
     /// `cargo` that builds for bare metal: the caller adds `--target`, without which the sysroot has no effect.
     pub(crate) fn cargo(&self, context: &Context, arguments: &[&str]) -> Command {
         // As configuration it is added to the flags that a workspace has; as a variable it would replace them.
-        let flags = format!(
-            "target.'cfg(not(unix))'.rustflags=['--sysroot', '{}']",
-            self.directory.display()
-        );
+        let flags = self.config();
         let mut command = context.cargo(arguments);
         command.args(["--config", &flags]).env("RUSTC", &self.rustc);
         for replacement in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"] {

@@ -1,21 +1,31 @@
-//! Builds and links the firmware templates, each copied out of the repository as their README says.
+//! Builds the firmware templates outside the repository, as their READMEs say, and runs them on
+//! emulated chips.
+
+mod copy;
+mod product;
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use object::read::elf::{ElfFile32, ProgramHeader};
 use object::{Endianness, Object, ObjectSymbol};
 
+use crate::install;
 use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
-use crate::tools::{self, Context, Scratch};
+use crate::tools::{self, Context};
+use copy::TemplateCopy;
 
 pub(crate) const FOLDER: &str = "examples/templates";
+pub(crate) const PRODUCT: &str = "examples/templates/product";
+const EMULATOR: &str = "test-support/emulator";
 /// The board template of the `device` crate. It is only compiled.
 pub(crate) const SUPERSEDED: &str = "examples/nrf52840";
 /// Each template has its own copy of these, so that it stands alone.
 const SHARED_FILES: [&str; 4] = [".gitignore", "build.rs", "src/board.rs", "src/lamp.rs"];
+/// The product shares these with the plain template for its chip.
+const CHIP_FILES: [&str; 3] = ["src/can.rs", "src/clocks.rs", "src/ecc.rs"];
 
 struct Template {
     chip: &'static str,
@@ -48,57 +58,101 @@ const TEMPLATES: [Template; 3] = [
 ];
 
 pub(crate) fn step(context: &Context) -> Result<()> {
-    let sysroot = Sysroot::prepare(context)?;
-    let (folder, output) = (context.root.join(FOLDER), context.target.join("templates"));
-    let commands = copy_commands(&fs::read_to_string(folder.join("README.md"))?);
-    shared_files_are_equal(&folder)?;
-    for (index, template) in TEMPLATES.iter().enumerate() {
-        let scratch = Scratch::new(&format!("template-{}", template.chip))?;
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", &commands]).current_dir(scratch.path());
-        shell.env("QUORATE", &context.root);
-        context.run(shell.env("CHIP", template.chip))?;
-
-        let copy = scratch.path().join("lamp");
-        let build = || {
-            let mut cargo = sysroot.cargo(context, &["build", "--release", "--color=never"]);
-            cargo.current_dir(&copy).env("CARGO_TARGET_DIR", &output);
-            cargo.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
-            cargo.env("NODE_ID", "1").env_remove("GROUP_KEY_FILE");
-            cargo
-        };
-        let (success, log) = tools::capture(&mut build())?;
-        // This is how cargo sums up a crate's warnings.
-        let is_clean = success && !log.contains(") generated ");
-        ensure!(is_clean, "{} has errors or warnings:\n{log}", template.chip);
-        for (program, partitions) in template.programs {
-            let elf = fs::read(output.join(template.target).join("release").join(program))?;
-            let bytes = flash_bytes(&elf, template.flash_start, partitions).context(*program)?;
-            println!("   {program}: {bytes} bytes of flash, none in its partitions");
-        }
-        // All have the same build script.
-        if index == 0 {
-            bad_identities_are_refused(&copy, build)?;
-        }
+    let _alone = tools::alone(&context.build_folder("templates")?)?;
+    shared_files_are_equal(&context.root.join(FOLDER))?;
+    for template in &TEMPLATES {
+        template.run(context, "check")?;
     }
+    // All have the same build script.
+    bad_identities_are_refused(&TEMPLATES[0].copy(context)?)?;
+    product::check(context)?;
+
+    let sysroot = Sysroot::prepare(context)?;
     let mut check = sysroot.cargo(context, &["check", "--release", "--target", CORTEX_M4]);
     context.run(check.current_dir(context.root.join(SUPERSEDED)))
 }
 
-/// The README's first block of commands, without those that need the network or a board.
-fn copy_commands(readme: &str) -> String {
-    let block = readme.lines().skip_while(|line| *line != "```sh").skip(1);
-    let lines = block.take_while(|line| *line != "```");
-    let lines = lines.filter(|line| !line.contains("cargo run") && !line.starts_with("rustup "));
-    lines.collect::<Vec<_>>().join("\n")
+/// `cargo xtask emulate`: shows or checks one template.
+pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
+    const USAGE: &str = "usage: cargo xtask emulate [nrf52840 | rp2040 | stm32g474] [--check]\n\
+        or: cargo xtask emulate product --check\n\
+        To watch an update, follow examples/templates/product/README.md.";
+    let _alone = tools::alone(&context.build_folder("templates")?)?;
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let (chip, mode) = match arguments[..] {
+        [] => ("stm32g474", "show"),
+        ["--check"] => ("stm32g474", "check"),
+        ["product", "--check"] => return product::check(context),
+        [chip] => (chip, "show"),
+        [chip, "--check"] => (chip, "check"),
+        _ => bail!(USAGE),
+    };
+    let template = TEMPLATES.iter().find(|template| template.chip == chip);
+    template.context(USAGE)?.run(context, mode)
+}
+
+impl Template {
+    fn copy<'a>(&self, context: &'a Context) -> Result<TemplateCopy<'a>> {
+        let readme = context.read(&format!("{FOLDER}/README.md"))?;
+        TemplateCopy::new(context, self.chip, &copy::commands(&readme, "cp -R")?)
+    }
+
+    /// Runs `lamps.py` in one of its modes.
+    fn run(&self, context: &Context, mode: &str) -> Result<()> {
+        let mut lamps = emulator(context, "lamps.py")?;
+        if self.chip == "rp2040" {
+            let home = context.build_folder("emulator")?;
+            let modules = install::node(&home, &["rp2040js@1.4.3"], "require('rp2040js')")?;
+            lamps.env("NODE_PATH", modules);
+        }
+        let copy = self.copy(context)?;
+        let images = copy::images(&copy, self.chip, self.programs, |to| self.build(&copy, to))?;
+        context.stream(lamps.args([mode, self.chip]).arg(images))
+    }
+
+    /// Builds all programs for the first board, and the lamp for the other two.
+    fn build(&self, copy: &TemplateCopy<'_>, images: &Path) -> Result<()> {
+        let built = copy.path(&format!("target/{}/release", self.target));
+        copy.run("NODE_ID=1 cargo build --release")?;
+        for (program, partitions) in self.programs {
+            let elf = fs::read(built.join(program))?;
+            let bytes = flash_bytes(&elf, self.flash_start, partitions).context(*program)?;
+            println!("   {program}: {bytes} bytes of flash, none in its partitions");
+        }
+        let lamp = format!("lamp-{}", self.chip);
+        for id in 1..=3 {
+            copy.run(&format!("NODE_ID={id} cargo build --release --bin {lamp}"))?;
+            fs::copy(built.join(&lamp), images.join(format!("lamp-{id}.elf")))?;
+        }
+        Ok(())
+    }
+}
+
+/// The command that runs a script of the emulator, whose packages are installed first.
+fn emulator(context: &Context, script: &str) -> Result<Command> {
+    let requirements = context.read(&format!("{EMULATOR}/requirements.txt"))?;
+    let packages: Vec<&str> = requirements.lines().collect();
+    let home = context.build_folder("emulator")?;
+    let mut python = Command::new(install::python(
+        &home,
+        &packages,
+        "import unicorn, elftools",
+    )?);
+    python.arg("-B").arg(format!("{EMULATOR}/{script}"));
+    python.current_dir(&context.root);
+    Ok(python)
 }
 
 fn shared_files_are_equal(folder: &Path) -> Result<()> {
-    for file in SHARED_FILES {
-        let [first, others @ ..] = TEMPLATES.map(|it| folder.join(it.chip).join(file));
-        for other in others {
-            let is_equal = fs::read(&first)? == fs::read(&other)?;
-            ensure!(is_equal, "{first:?} and {other:?} must be equal");
+    for (template, files) in [
+        ("nrf52840", &SHARED_FILES[..]),
+        ("rp2040", &SHARED_FILES),
+        ("product", &CHIP_FILES),
+    ] {
+        for file in files {
+            let [one, other] = ["stm32g474", template].map(|name| folder.join(name).join(file));
+            let is_equal = fs::read(&one)? == fs::read(&other)?;
+            ensure!(is_equal, "{one:?} and {other:?} must be equal");
         }
     }
     Ok(())
@@ -131,9 +185,9 @@ fn flash_bytes(elf: &[u8], flash_start: u64, partitions: &[&str]) -> Result<u64>
     Ok(bytes)
 }
 
-fn bad_identities_are_refused(copy: &Path, build: impl Fn() -> Command) -> Result<()> {
-    fs::write(copy.join("short.key"), [0x80; 31])?;
-    fs::write(copy.join("zeros.key"), [0; 32])?;
+fn bad_identities_are_refused(copy: &TemplateCopy<'_>) -> Result<()> {
+    fs::write(copy.path("short.key"), [0x80; 31])?;
+    fs::write(copy.path("zeros.key"), [0; 32])?;
     for (name, value, expected) in [
         ("GROUP_KEY_FILE", "missing.key", "cannot be read"),
         ("GROUP_KEY_FILE", "short.key", "has 31 bytes"),
@@ -141,9 +195,8 @@ fn bad_identities_are_refused(copy: &Path, build: impl Fn() -> Command) -> Resul
         ("NODE_ID", "", "set NODE_ID"),
         ("NODE_ID", "255", "set NODE_ID"),
     ] {
-        let (success, log) = tools::capture(build().env(name, value))?;
-        let is_refused = !success && log.contains(expected);
-        ensure!(is_refused, "{name}={value} is not refused:\n{log}");
+        let build = format!("NODE_ID=1 {name}={value} cargo build --release");
+        copy.expect_failure(&build, expected)?;
     }
     println!("   a missing or bad key or id is a build error");
     Ok(())

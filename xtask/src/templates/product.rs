@@ -1,0 +1,175 @@
+//! Checks the product template: its README, its tool, its logic on the host, and its updates.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+
+use super::copy::{self, TemplateCopy};
+use super::{PRODUCT, emulator};
+use crate::tools::{self, Context};
+
+/// The edits that make releases 3 to 5: a hang, a wrong key, and a useless `downgrade`.
+const BAD_IMAGES: [[&str; 3]; 3] = [
+    [
+        "src/supervision.rs",
+        "Timer::after(RECOVERED_AFTER).await;",
+        "Timer::after_secs(10).await; while RECOVERED_AFTER.as_secs() > 0 {}",
+    ],
+    ["src/main.rs", "identity.key()", "&[0x87; 32]"],
+    ["src/state.rs", "Some((0,", "Some((1,"],
+];
+
+const TURNS: &str = "logic/src/turns.rs";
+const UPDATER: &str = "logic/src/updater.rs";
+const BOOT: &str = "logic/src/boot.rs";
+/// Each edit, with the message of the check that must catch it.
+const PLANTED_BUGS: [([&str; 3], &str); 14] = [
+    (
+        [TURNS, "command.number != self.number", "false"],
+        "a voter has no fresh command",
+    ),
+    (
+        [
+            UPDATER,
+            "Step::Wait(Reason::TurnOf(board))",
+            "execute(turns, Action::End)",
+        ],
+        "a swap out of turn",
+    ),
+    (
+        [UPDATER, "!is_fresh", "false"],
+        "a voter has no fresh command",
+    ),
+    (
+        [UPDATER, "self.start.boot == Boot::OnTrial", "false"],
+        "two boards update at once",
+    ),
+    (
+        [UPDATER, "!voters.contains(&board)", "false"],
+        "the turn is not passed on",
+    ),
+    (
+        [UPDATER, "voters.len() < VOTERS_MIN", "false"],
+        "a swap costs the majority",
+    ),
+    (
+        [UPDATER, "Action::Fail", "Action::End"],
+        "a failed image spreads",
+    ),
+    (
+        [
+            UPDATER,
+            "if turn.has_answer_of(self.start.board)",
+            "if true",
+        ],
+        "confirmed before it has rejoined",
+    ),
+    (
+        [UPDATER, "is_ready &&", ""],
+        "a swap while a board lacks the image",
+    ),
+    (
+        [UPDATER, "&& !turn.has_answer_of(self.start.board)", ""],
+        "a useless command wears the flash",
+    ),
+    (
+        [BOOT, "state.write(mark, &ZEROS).or(Err(FlashFailed))?;", ""],
+        "stays ... FAILED",
+    ),
+    ([BOOT, "renew_request(state)?;", ""], "stays ... FAILED"),
+    (
+        [BOOT, "=> return confirm(state)", "=> return Ok(())"],
+        "a swap that is not due",
+    ),
+    (
+        [BOOT, " state,\n", " state: self.state(),\n"],
+        "a mixed image runs",
+    ),
+];
+
+/// Follows the README to an updated group, and then runs the emulated tests.
+pub(super) fn check(context: &Context) -> Result<()> {
+    let readme = context.read(&format!("{PRODUCT}/README.md"))?;
+    let copy = TemplateCopy::new(context, "product", &copy::commands(&readme, "cp -R")?)?;
+    let builds = [
+        copy::commands(&readme, "--out board")?,
+        copy::commands(&readme, "RELEASE=2")?,
+    ];
+    let images = copy::images(&copy, "product", (&builds, BAD_IMAGES), |folder| {
+        copy.run(&builds.join("\n"))?;
+        for (release, edit) in (3..).zip(BAD_IMAGES) {
+            let commands = format!(
+                "RELEASE={release} cargo build --release --bin lamp
+                 cp target/thumbv7em-none-eabihf/release/lamp release-{release}.elf
+                 cargo stage release-{release}.elf --out release-{release}.bin"
+            );
+            copy.with_edit(edit, || copy.run(&commands).map(drop))?;
+        }
+        copy_files(&copy.path(""), folder)
+    })?;
+    copy_files(&images, &copy.path(""))?;
+
+    tool_writes_through_the_probe(&copy, &readme)?;
+    logic_catches_planted_bugs(&copy)?;
+    let mut tests = emulator(context, "product.py")?;
+    let python = format!("'{}' -B", tests.get_program().display());
+    let session = copy::commands(&readme, "console.py")?;
+    let log = copy.run(&session.replace(".venv/bin/python", &python))?;
+    let updated = log.matches("runs release-2, and its LED is on").count();
+    ensure!(updated == 3, "the README does not update the group:\n{log}");
+    println!("   the product's README leads to an updated group");
+    context.stream(tests.arg(images))
+}
+
+/// Copies the programs, the updates, the pages and their key.
+fn copy_files(from: &Path, to: &Path) -> Result<()> {
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        let kind = Path::new(&name).extension().unwrap_or_default();
+        if kind == "elf" || kind == "bin" || kind == "key" {
+            fs::copy(from.join(&name), to.join(&name))?;
+        }
+    }
+    Ok(())
+}
+
+fn logic_catches_planted_bugs(copy: &TemplateCopy<'_>) -> Result<()> {
+    copy.run("cargo test-logic")?;
+    for (edit, message) in PLANTED_BUGS {
+        let tests = if edit[0] == BOOT { "swap::" } else { "turns::" };
+        let command = format!("cargo test-logic --test all {tests}");
+        copy.with_edit(edit, || copy.expect_failure(&command, message))?;
+    }
+    println!(
+        "   the product's logic passes its tests, which catch {} planted bugs",
+        PLANTED_BUGS.len()
+    );
+    Ok(())
+}
+
+/// A script stands in for probe-rs, and keeps each binary file under the name of its address.
+fn tool_writes_through_the_probe(copy: &TemplateCopy<'_>, readme: &str) -> Result<()> {
+    let probe = "#!/bin/sh\n[ \"$7\" != --base-address ] || cp \"$9\" \"$8\"\n";
+    tools::script(&copy.path("probe/probe-rs"), probe)?;
+    copy.run(&format!(
+        "PATH=$PWD/probe:$PATH\n{}\n{}\ncmp 0x0803f000 board-1.bin\ncmp 0x0803f800 release-2.bin",
+        copy::commands(readme, "probe-rs erase")?,
+        copy::commands(readme, "probe-rs attach")?,
+    ))?;
+    for (arguments, message) in [
+        ("provision 300 1,2,3 group.key --out x.bin", "from 1 to 254"),
+        (
+            "provision 1 1,2,3 Cargo.toml --out x.bin",
+            "32 random bytes",
+        ),
+        (
+            "provision 1 1,2,3 group.key --out group.key",
+            "a file of its own",
+        ),
+        ("stage bootloader.elf --out x.bin", "is not the program"),
+    ] {
+        copy.expect_failure(&format!("cargo {arguments}"), message)?;
+    }
+    Ok(())
+}
