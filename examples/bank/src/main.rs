@@ -148,6 +148,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             directory: dir,
             window_len: WINDOW_BYTES,
             changes: Changes::default(),
+            intent: None,
             peers: Vec::new(),
             password: None,
             protection: Protection::default(),

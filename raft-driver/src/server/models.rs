@@ -57,7 +57,7 @@ use loom::thread::spawn;
 use quorum::NodeId;
 
 use super::prelude::*;
-use super::{Error, Event, Status, Stop, applier, job, prelude};
+use super::{Error, Event, Status, Stop, applier, job, prelude, reason};
 use call::{Call, Pending as _, Phase, Slot};
 use shared::{Mail, Shared};
 use standby::SharedLoop;
