@@ -31,7 +31,7 @@ pub(crate) const LOST: &str = "lost-entries";
 /// next start then waits for that cluster before it acknowledges anything.
 const DISPLACED: &str = "displaced";
 /// The advice for a node whose data cannot be used. That data may be the only copy of some
-/// commands. A host of many groups replaces this text, because its directory has the other groups
+/// commands. A host of many groups gives other advice, because its directory has the other groups
 /// too.
 pub(crate) const REJOIN: &str =
     "move its data aside, start the node with an empty directory, and it joins again";

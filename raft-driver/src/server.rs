@@ -46,6 +46,7 @@ mod bundle;
 pub(crate) mod call;
 pub(crate) mod codec;
 pub(crate) mod commands;
+mod cure;
 mod digest;
 mod envelope;
 pub(crate) mod error;

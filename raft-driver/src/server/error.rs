@@ -11,7 +11,8 @@ use quorum::NodeId;
 use raft_core::error::{HandleError, RestoreError};
 
 use super::prelude::*;
-use super::{Position, Reason, Waiting};
+use super::reason::Explained;
+use super::{Position, Reason, Waiting, cure};
 
 /// Why a call has no result. Unless [`may_have_applied`](Self::may_have_applied) says otherwise,
 /// the command was not applied and never will be.
@@ -323,11 +324,10 @@ pub(crate) fn invalid_data(why: impl Into<Box<dyn error::Error + Send + Sync>>) 
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Puts `prefix` before an error's message, and keeps its kind and its reason.
+/// Puts `prefix` before an error's message, and keeps its kind, its reason and its lead.
 pub(crate) fn prefixed(prefix: impl fmt::Display, error: io::Error) -> io::Error {
     let text = format!("{prefix}: {error}");
-    match Reason::of(&error) {
-        Some(reason) => reason.with_text(error.kind(), text),
-        None => io::Error::new(error.kind(), text),
-    }
+    let reason = Reason::of(&error);
+    let lead = cure::lead_of(&error).map(|lead| format!("{prefix}: {lead}"));
+    io::Error::new(error.kind(), Explained { reason, text, lead })
 }

@@ -49,7 +49,7 @@ impl Reason {
     pub fn of(error: &io::Error) -> Option<Self> {
         let inner = error.get_ref()?;
         if let Some(Explained { reason, .. }) = inner.downcast_ref() {
-            return Some(reason.clone());
+            return reason.clone();
         }
         if let Some(node_io::Error::Damaged {
             file,
@@ -93,7 +93,12 @@ impl Reason {
     }
 
     pub(crate) fn with_text(self, kind: io::ErrorKind, text: String) -> io::Error {
-        io::Error::new(kind, Explained { reason: self, text })
+        let explained = Explained {
+            reason: Some(self),
+            text,
+            lead: None,
+        };
+        io::Error::new(kind, explained)
     }
 }
 
@@ -119,10 +124,12 @@ impl fmt::Display for Reason {
     }
 }
 
-/// Carries a reason inside an [`io::Error`].
-struct Explained {
-    reason: Reason,
-    text: String,
+/// Carries a reason or a lead inside an [`io::Error`].
+pub(super) struct Explained {
+    pub(super) reason: Option<Reason>,
+    pub(super) text: String,
+    /// The text before the advice to join again, for [`cure`](super::cure).
+    pub(super) lead: Option<String>,
 }
 
 impl fmt::Display for Explained {

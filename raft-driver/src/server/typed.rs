@@ -25,8 +25,7 @@ use super::prelude::*;
 use super::roster::Roster;
 use super::run::{self, Run};
 use super::storage::backup;
-use super::{Error, Frozen, SnapshotReader, StateMachine, Stop, digest};
-use crate::data::REJOIN;
+use super::{Error, Frozen, SnapshotReader, StateMachine, Stop, cure, digest};
 use crate::disk::low_half;
 
 /// The first byte of a snapshot.
@@ -323,12 +322,13 @@ fn load<S: StateMachine>(
         (Extent::State { applied: None }, _) | (_, None) if !header.has_state => None,
         // A checkpoint that is ahead of the state on disk. The commands between them are gone.
         (Extent::State { applied }, _) if !header.has_state => {
-            return unsupported(format!(
+            let lead = format!(
                 "the log was dropped for a state on disk with the commands up to index {}, and the \
-                 state has those up to {}; put the right state back, or {REJOIN}",
+                 state has those up to {}; put the right state back, or ",
                 header.applied.unwrap_or(0),
                 applied.unwrap_or(0)
-            ));
+            );
+            return Err(cure::rejoin(ErrorKind::Unsupported, lead));
         }
         _ if version < S::VERSION => Some(S::upgrade(reader)?),
         _ => Some(Frozen::read(reader)?),

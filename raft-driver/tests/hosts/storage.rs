@@ -73,6 +73,43 @@ fn a_full_disk_stops_the_host_and_loses_nothing() {
 }
 
 #[test]
+fn a_member_with_a_damaged_snapshot_gets_only_the_advice_for_a_host() {
+    let damages: [fn(&mut Vec<u8>); 3] = [
+        |bytes| bytes.fill(1),
+        |bytes| bytes.truncate(bytes.len() / 2),
+        |bytes| {
+            let middle = bytes.len() / 2;
+            bytes[middle] ^= 1;
+        },
+    ];
+    for damage in damages {
+        let mut world = World::new(3);
+        world.create(&["a"], &Placement::on(&[1, 2, 3]));
+        world.push(3, "a", 1..=3, 0);
+        let snapshot = world.group(3, "a").snapshot();
+        world.block_on(snapshot).unwrap();
+        let prefix = format!("replica-{}.snapshot-", world.number(3, "a"));
+        let shutdown = world.host(3).shutdown();
+        world.block_on(shutdown).unwrap();
+        for (name, mut bytes) in world.directory(3).files() {
+            if name.starts_with(&prefix) {
+                damage(&mut bytes);
+                world.directory(3).put(&name, &bytes);
+            }
+        }
+        world.try_restart(3).unwrap();
+
+        let stopped = world.group(3, "a").stopped();
+        let text = world.block_on(stopped).unwrap().to_string();
+        assert_eq!(text.matches("move_member").count(), 1, "{text}");
+        assert!(
+            text.contains(&prefix) && !text.contains("directory"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn a_damaged_snapshot_stops_one_member_and_a_damaged_journal_the_host() {
     let mut world = World::new(3);
     world.create(&["damaged", "other"], &Placement::on(&[1, 2, 3]));

@@ -10,7 +10,6 @@
 use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
-use std::io::ErrorKind;
 use std::mem;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -21,7 +20,6 @@ use super::catalog::CATALOG;
 use super::counts::{Contribution, Counts};
 use super::links::{GroupBacklog, GroupLink, Links};
 use super::pace::Pace;
-use crate::data::REJOIN;
 use crate::network::Link;
 use crate::server::error::catch_panic;
 use crate::server::prelude::*;
@@ -288,7 +286,6 @@ impl Table {
             .get_mut(&slot)
             .filter(|entry| entry.stop.is_none())?;
 
-        let stop = with_advice_for_host(stop);
         match entry.replica.take() {
             Some(mut replica) => {
                 // The message of `Removed` asks for an empty directory, but a host's directory
@@ -338,36 +335,5 @@ impl Entry {
     /// The protocol of the replica, if it runs and has joined its group.
     pub(super) fn raft(&self) -> Option<&Machine> {
         self.replica.as_ref()?.raft()
-    }
-}
-
-/// Rewrites the advice in an error message. A standalone node is told to start with an empty
-/// directory, which on a host would lose the replicas of all groups.
-fn with_advice_for_host(stop: Stop) -> Stop {
-    const CURE: &str = "replace only this member, with `move_member` from this host to itself";
-    /// The first words of the advice in `node_io::Error::Damaged`.
-    const DAMAGED: &str = "remove this node from its cluster";
-
-    // Cuts the message where the standalone advice begins, and appends the advice for a host. Gives
-    // `None` if the message has no such advice.
-    let replace_advice = |why: &str| {
-        let start = why
-            .find(REJOIN)
-            .into_iter()
-            .chain(why.find(DAMAGED))
-            .min()?;
-        Some(format!("{}{CURE}", why.get(..start)?))
-    };
-
-    match stop {
-        Stop::State(why) => Stop::State(replace_advice(&why).unwrap_or(why)),
-        Stop::Storage(kind @ ErrorKind::InvalidData, why) => Stop::Storage(
-            kind,
-            replace_advice(&why).unwrap_or(format!("{why}; {CURE}")),
-        ),
-        Stop::Storage(kind @ ErrorKind::Unsupported, why) => {
-            Stop::Storage(kind, replace_advice(&why).unwrap_or(why))
-        }
-        stop => stop,
     }
 }

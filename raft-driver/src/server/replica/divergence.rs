@@ -15,7 +15,7 @@ use raft_core::{DropReason, LogIndex, Snapshot};
 
 use crate::data::REJOIN;
 use crate::files::snapshots::file_of;
-use crate::server::error::invalid_data;
+use crate::server::cure;
 use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::terms::Terms;
@@ -29,6 +29,8 @@ const CONTRADICTED: &[u8] = b"contradicted";
 /// Checks for contradictions, and manages the marker file.
 pub(super) struct Divergence {
     storage: Storage,
+    /// The advice with which a stop ends.
+    cure: &'static str,
     /// The index that a state on disk had applied at the start. It may have been committed in a
     /// term that this node has not stored.
     pub(super) applied_at_start: Option<LogIndex>,
@@ -37,28 +39,29 @@ pub(super) struct Divergence {
     is_in_doubt: bool,
 }
 
-/// The error message for a node whose digest differs from that of a majority.
+/// The message, up to its cure, for a node whose digest differs from that of a majority.
 fn outvoted() -> String {
     format!(
         "this node's state differs from that of a majority (the file `{FILE}` says so); keep a \
-         copy to find the cause, then {REJOIN}"
+         copy to find the cause, then "
     )
 }
 
-/// The error message for a node whose committed entries a leader has contradicted.
+/// The message, up to its cure, for a node whose committed entries a leader has contradicted.
 fn contradicted() -> String {
     format!(
         "this node may hold acknowledged commands that the others have lost, because another \
          member has started from an older copy of its directory (the file `{FILE}` says so); keep \
          this node's data, and to get the commands out, recover a copy of it at other addresses; \
-         then {REJOIN}"
+         then "
     )
 }
 
 impl Divergence {
-    pub(super) const fn new(storage: Storage) -> Self {
+    pub(super) const fn new(storage: Storage, is_hosted: bool) -> Self {
         Divergence {
             storage,
+            cure: if is_hosted { cure::MOVE_MEMBER } else { REJOIN },
             applied_at_start: None,
             is_in_doubt: false,
         }
@@ -73,7 +76,7 @@ impl Divergence {
             Ok(Some(cause)) if cause.is_empty() => outvoted(),
             Ok(_) | Err(_) => contradicted(),
         };
-        Err(invalid_data(why))
+        Err(cure::rejoin(io::ErrorKind::InvalidData, why))
     }
 
     /// Removes the marker file after a recovery, since the new cluster has no other state to differ
@@ -94,7 +97,7 @@ impl Divergence {
                 "do not restart this node from its directory: {error}"
             );
         }
-        Stop::State(why)
+        Stop::State(why + self.cure)
     }
 
     /// Marks the directory and returns the reason to stop, after this node's digest at `index` has

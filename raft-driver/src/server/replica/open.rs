@@ -37,12 +37,12 @@ use super::store::Store;
 use super::verify::Verifier;
 use super::{Pacing, Replica, backup};
 use crate::admission::{Admission, Machine};
-use crate::data::REJOIN;
 use crate::files::prepare_journal;
 use crate::files::snapshots::remove_leftovers;
 use crate::protocol::{Engine, Replay, Stored};
 use crate::server::Settings;
 use crate::server::applier::{App, Format};
+use crate::server::cure;
 use crate::server::error::{catch_panic, invalid_data, invalid_input};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -259,7 +259,7 @@ impl Replica {
         let own_files = (!is_hosted).then(|| storage.clone());
         let mut origin = Origin::load(own_files, replayed.stored(), parts.listed)?;
 
-        let mut divergence = Divergence::new(state.storage.clone());
+        let mut divergence = Divergence::new(state.storage.clone(), is_hosted);
         // A diverged node must not rejoin its cluster, but its data may still be recovered or
         // salvaged.
         if !(is_new || origin.is_recovering() || matches!(parts.mode, StartMode::Salvage)) {
@@ -341,10 +341,11 @@ impl Replica {
         if let Some(ahead) =
             applied_at_start.filter(|index| *index > last && origin.prepared.is_none())
         {
-            return Err(invalid_data(format!(
+            let lead = format!(
                 "the state has applied index {ahead}, and the log ends at {last}, so they \
-                 do not belong together; put the right directory back, or {REJOIN}"
-            )));
+                 do not belong together; put the right directory back, or "
+            );
+            return Err(cure::rejoin(io::ErrorKind::InvalidData, lead));
         }
 
         let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)

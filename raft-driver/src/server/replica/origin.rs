@@ -26,14 +26,14 @@ use serde::{Deserialize, Serialize};
 use super::backup;
 use super::open::{Decide, StartMode};
 use crate::admission::Admission;
-use crate::data::REJOIN;
 use crate::disk::low_half;
 use crate::member::MEMBERS_MAX;
 use crate::message::DriverMessage;
 use crate::network::backup_id;
 use crate::protocol::Replay;
 use crate::server::applier::{App, Format};
-use crate::server::error::{invalid_data, invalid_input};
+use crate::server::cure;
+use crate::server::error::invalid_input;
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
@@ -277,11 +277,11 @@ impl Origin {
             Some((owner, own)) if self.facts.iter().all(|fact| fact.cluster != owner) => {
                 let why = format!(
                     "the state belongs to cluster {}, and this directory to cluster {}; put the \
-                     right state back, or {REJOIN}",
+                     right state back, or ",
                     describe(owner),
                     describe(own.cluster)
                 );
-                Err(invalid_data(why))
+                Err(cure::rejoin(ErrorKind::InvalidData, why))
             }
             Some(_) | None => Ok(()),
         }

@@ -23,13 +23,30 @@ use crate::server::applier::{App, Batch, Content, Extent, Format};
 use crate::server::envelope::{self, Body, Envelope, Note};
 use crate::server::error::{invalid_data, prefixed};
 use crate::server::prelude::*;
+use crate::server::reason::Explained;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
 use crate::server::storage::backup::Unapplied;
 use crate::server::storage::fetcher::Fetcher;
 use crate::server::storage::index::Index;
 use crate::server::storage::saver::Saver;
-use crate::server::{Machine, Reason};
+use crate::server::{Machine, Reason, cure};
+
+/// Explains why the snapshot `file` cannot be restored.
+fn unusable_snapshot(file: &str, error: io::Error) -> io::Error {
+    let cause = format!("the snapshot {file} cannot be used");
+    // An `Unsupported` error already says what to do.
+    if error.kind() == ErrorKind::Unsupported {
+        return prefixed(cause, error);
+    }
+    let lead = format!("{cause}: {error}; if the program is the one that wrote it, ");
+    let explained = Explained {
+        text: format!("{lead}{REJOIN}"),
+        lead: Some(cure::lead_of(&error).map_or(lead, |inner| format!("{cause}: {inner}"))),
+        reason: Some(Reason::Damaged(cause)),
+    };
+    io::Error::new(error.kind(), explained)
+}
 
 /// The state machine and the list of members while they are being rebuilt.
 pub(super) struct StateRebuilder {
@@ -61,16 +78,7 @@ impl StateRebuilder {
                 Some(&(last, checksum)) => {
                     let file = file_of(&Snapshot { checksum, ..name });
                     self.restore(last, checksum, self.app.applied_index())
-                        .map_err(|error| {
-                            let cause = format!("the snapshot {file} cannot be used");
-                            // An `Unsupported` error already says what to do.
-                            if error.kind() == ErrorKind::Unsupported {
-                                return prefixed(cause, error);
-                            }
-                            let cure = "if the program is the one that wrote it";
-                            let text = format!("{cause}: {error}; {cure}, {REJOIN}");
-                            Reason::Damaged(cause).with_text(error.kind(), text)
-                        })?;
+                        .map_err(|error| unusable_snapshot(&file, error))?;
                     return Ok(last.index);
                 }
             }

@@ -30,7 +30,7 @@ use crate::server::replica::open::{Parts, StartMode};
 use crate::server::runtime::Running;
 use crate::server::shared::{CATALOG_NAME, Hosting, Mail, Shared};
 use crate::server::typed::Typed;
-use crate::server::{Handle, Stop};
+use crate::server::{Handle, Stop, cure};
 
 /// The size of a group's own queue of calls, which it can use however full the host's queue is.
 const OWN_QUEUE_BYTES: usize = 16 << 10;
@@ -273,7 +273,8 @@ impl Node {
                 };
                 Hosted::open(parts, (stream.clone(), &storage), shared, (slot, seed))
             };
-            let mut opened = try_open().map_err(|error| match error.kind() {
+            let opened = try_open().map_err(cure::for_host);
+            let mut opened = opened.map_err(|error| match error.kind() {
                 kind @ (ErrorKind::InvalidData | ErrorKind::Unsupported) => {
                     io::Error::new(kind, with_paths(&error, slot))
                 }
