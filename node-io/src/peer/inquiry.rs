@@ -3,7 +3,7 @@
 //! The question is a probe from a node without a lineage, so it changes nothing at the node that
 //! answers. Names are looked up afresh, because another machine may have a remembered address now.
 
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::time::Instant;
 
 use quorum::NodeId;
@@ -11,6 +11,7 @@ use quorum::NodeId;
 use super::dialer::Target;
 use super::probe::{exchange, in_parallel};
 use super::{Closed, Connection, Greeting, History, Peers, Refusal, Security, Settings};
+use crate::descriptors::{is_shortage, wait_for_socket};
 use crate::{ClusterId, Error, Identity, random};
 
 /// What listens at an address.
@@ -36,7 +37,8 @@ pub trait Inquiry {
     fn ask(&mut self, addresses: &[String]) -> Vec<(String, Answer)>;
 }
 
-/// An [`Inquiry`] over TCP. It blocks for a few seconds if a machine is down.
+/// An [`Inquiry`] over TCP. It blocks for a few seconds if a machine is down, and for as long
+/// as this machine lacks the descriptors or the memory for a socket.
 #[derive(Debug)]
 pub struct TcpInquiry {
     secured: Peers,
@@ -95,7 +97,12 @@ fn ask_earlier_release(outsider: &Peers, remote: SocketAddr) -> Option<Answer> {
 }
 
 fn look_up(name: &str) -> Vec<SocketAddr> {
-    let found = name.to_socket_addrs();
+    // A resolver without a descriptor may report an unknown name, so try to open a socket.
+    let cause = |error| {
+        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0));
+        socket.err().filter(is_shortage).unwrap_or(error)
+    };
+    let found = wait_for_socket(|| name.to_socket_addrs().map_err(cause), || true);
     let found = found.inspect_err(|error| crate::log!(warn, "cannot look up {name:?}: {error}"));
     found.into_iter().flatten().collect()
 }

@@ -13,6 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::{Closed, Connection, Peers};
+use crate::descriptors::{is_shortage, wait_for_socket};
 
 /// The pause between two rounds of probes.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -78,12 +79,14 @@ fn is_foreign(peers: &Peers, name: impl ToSocketAddrs) -> bool {
 }
 
 /// Runs a handshake while `is_wanted`, and returns how it ended, or `None` if nothing listens.
+/// It waits while this machine cannot open a socket.
 pub(super) fn exchange(
     connection: &mut Connection,
     remote: SocketAddr,
     is_wanted: impl Fn() -> bool,
 ) -> Option<Closed> {
-    let mut stream = crate::net::connect_blocking(remote, TIMEOUT).ok()?;
+    let connect = || crate::net::connect_blocking(remote, TIMEOUT);
+    let mut stream = wait_for_socket(connect, &is_wanted).ok()?;
     stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     stream.set_write_timeout(Some(TIMEOUT)).ok()?;
 
@@ -94,6 +97,10 @@ pub(super) fn exchange(
         let written = stream.write_all(output);
         connection.handle_sent(output.len());
         let read = written.and_then(|()| stream.read(&mut buffer));
+        if read.as_ref().is_err_and(is_shortage) {
+            // Something listens, and has not hung up.
+            return Some(Closed::Silent);
+        }
         match read.map_err(|error| error.kind()) {
             Ok(0) => connection.handle_lost(Instant::now(), ErrorKind::UnexpectedEof),
             Ok(len) => connection.handle_input(Instant::now(), &buffer[..len]),
