@@ -104,8 +104,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
             sentinel_name,
             exit_with_stdin,
         } => {
-            recover::finish_copy(&dir, window, &changes, intent)?;
-            server::serve(server::Options {
+            let options = server::Options {
                 intent,
                 directory: dir,
                 window_len: window,
@@ -122,7 +121,9 @@ fn run(command: Command) -> anyhow::Result<bool> {
                 forwards: forward,
                 sentinel_name,
                 exits_with_stdin: exit_with_stdin,
-            })?;
+            };
+            recover::finish_copy(&options)?;
+            server::serve(options)?;
         }
         Command::Recover {
             dir,

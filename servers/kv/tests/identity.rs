@@ -215,6 +215,52 @@ fn a_restore_at_the_address_of_a_running_group_founds_no_second_group(protocol: 
     succeed(&copy.words("restore", &options));
 }
 
+#[test]
+fn a_start_with_unusable_options_leaves_a_prepared_copy_unchanged() {
+    let mut node = Node::alone("raft");
+    node.end();
+    let directory = node.directory.to_str().unwrap();
+    succeed(&[
+        "recover",
+        "--dir",
+        directory,
+        "--as",
+        "copy",
+        "--accept-data-loss",
+    ]);
+    let identity = || fs::read(node.directory.join("identity")).unwrap();
+    let before = identity();
+
+    let [client, peer] = free_addresses().map(|address| address.to_string());
+    let serve = [
+        "serve",
+        "--dir",
+        directory,
+        "--listen",
+        &client,
+        "--peer-listen",
+        &peer,
+    ];
+    let missing = format!("{directory}/missing");
+    let tls = [
+        "--tls-cert",
+        &missing,
+        "--tls-key",
+        &missing,
+        "--tls-ca",
+        &missing,
+    ];
+    for (options, cause) in [
+        (&["--password-file", &missing][..], "missing"),
+        (&["--metrics", "0.0.0.0:9100"][..], "--metrics"),
+        (&tls[..], "missing"),
+    ] {
+        assert_says(refusal(&[&serve[..], options].concat()), cause);
+        assert_eq!(identity(), before, "{options:?}");
+        assert!(node.directory.join("copying").exists(), "{options:?}");
+    }
+}
+
 fn a_restored_node_that_is_wiped_and_restored_again_founds_no_second_group(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let source = Node::alone(protocol);

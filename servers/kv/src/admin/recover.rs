@@ -29,6 +29,7 @@ use crate::replicate::engine::machine::Machine;
 use crate::replicate::paxos;
 use crate::replicate::setup::succession::{self, Choice, NO_SHARD_COPY};
 use crate::replicate::setup::{self, JournalSummary, Located, first_record};
+use crate::run::server::Options;
 use crate::state::archive;
 use crate::state::operation::Operation;
 use crate::state::store::Store;
@@ -282,17 +283,13 @@ pub fn recover(
     Ok(report)
 }
 
-/// Makes the recovery that [`recover`] has left to the start of a copy, if there is one. `changes`
-/// and `intent` are the options of that start.
+/// Makes the recovery that [`recover`] has left to the start of a copy, if there is one.
 ///
 /// # Errors
-/// The node would announce an address of the original, and is unchanged. Otherwise as [`recover`].
-pub fn finish_copy(
-    directory: &Path,
-    window_len: usize,
-    changes: &Changes,
-    intent: Option<Intent>,
-) -> anyhow::Result<()> {
+/// The options of that start are unusable or announce an address of the original, and the node is
+/// unchanged. Otherwise as [`recover`].
+pub fn finish_copy(options: &Options) -> anyhow::Result<()> {
+    let directory = &options.directory;
     if !directory.join(COPYING).exists() {
         return Ok(());
     }
@@ -301,11 +298,11 @@ pub fn finish_copy(
         "`kv recover` has prepared {shown} as a copy. To run it as a member again, use `kv resume --dir \
          {shown}`. To replace the group, stop all members first, and recover with `--as successor`"
     );
-    ensure!(intent != Some(Intent::Successor), other_ways);
+    ensure!(options.intent != Some(Intent::Successor), other_ways);
 
-    let stopped = StoppedNode::read(directory, window_len)?;
+    let stopped = StoppedNode::read(directory, options.window_len)?;
     let mut proposal = stopped.propose(&stopped.whole_map()?);
-    let settings = stopped.node.settings.with(changes);
+    let settings = stopped.node.settings.with(&options.changes);
     let mut claim = Choice {
         intent: Some(Intent::Copy),
         replace: None,
@@ -316,6 +313,9 @@ pub fn finish_copy(
         &mut succession::inquiry(&settings, &Security::Insecure)?,
     );
     decided.map_err(|objection| anyhow!("{}. {other_ways}", succession::refusal(&objection)))?;
+    options.check(&settings)?;
+    options.protection.load(settings.id)?;
+
     claim.intent = history::deferred_intent(&mut stopped.node.directory.snapshots().folder())?;
     proposal.postpone(&claim);
     begin_group(directory, stopped, proposal).map(drop)

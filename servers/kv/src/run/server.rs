@@ -271,7 +271,7 @@ impl Options {
     }
 
     /// Checks that the node exposes no port without the protection that its operator has chosen.
-    fn check(&self, settings: &Settings) -> anyhow::Result<()> {
+    pub(crate) fn check(&self, settings: &Settings) -> anyhow::Result<()> {
         let protection = &self.protection;
         settings.check(protection)?;
         protection.check_password(settings.listen, self.password.as_ref())?;
