@@ -52,11 +52,12 @@ impl Operator {
         let Some(identity) = world.cluster.raft(id).map(|raft| raft.identity()) else {
             return;
         };
-        let members = world
-            .leader()
-            .into_iter()
-            .flat_map(|leader| leader.members());
-        let members: Vec<_> = members.collect();
+        // The node that was emptied last may have been the leader.
+        let running = world.cluster.running().into_iter();
+        let running = running.filter_map(|id| world.cluster.raft(id));
+        let furthest = running.max_by_key(|raft| raft.delivered());
+        let informed = world.leader().or(furthest).into_iter();
+        let members: Vec<_> = informed.flat_map(|raft| raft.members()).collect();
         self.kill(world, id);
         if self.random.chance(300) {
             return;
