@@ -190,6 +190,7 @@ async fn the_scrub_does_not_take_a_copy_that_was_deleted_since_its_page_for_dama
 #[tokio::test]
 async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
     let mut cluster = start(2, "").await?;
+    cluster.run("backup saved").await?;
     let root = cluster.root.path().to_owned();
     let authority = Authority::new(&root, "tls");
     let pem = fs::read_to_string(authority.certificate())?.replace('\n', "\r\n");
