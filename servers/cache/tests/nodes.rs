@@ -122,6 +122,25 @@ fn values_survive_who_dies_who_joins_and_who_leaves() {
 
 #[slow]
 #[test]
+fn the_tombstone_for_a_missed_write_does_not_hide_that_write() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1, 2, 3]).await;
+        // Node 3 then owns no key, so it reads each from the two others.
+        assert_eq!(cluster.ask(3, &["CACHE.LEAVE"]).await.unwrap(), "OK");
+        cluster.settle(2).await.unwrap();
+        for key in (0..20).map(|key| format!("key:{key}")) {
+            let tombstone = ["CACHE.PUT", &key, "5 1 0 0 0", ""];
+            let write = ["CACHE.PUT", &key, "5 2 0 0 1", "written"];
+            assert_eq!(cluster.ask(1, &tombstone).await.unwrap(), "OK");
+            assert_eq!(cluster.ask(2, &write).await.unwrap(), "OK");
+            let found = cluster.ask(3, &["CACHE.DO", "GET", &key]).await.unwrap();
+            assert_eq!(found, "written");
+        }
+    });
+}
+
+#[slow]
+#[test]
 fn deleted_keys_stay_deleted_when_a_node_comes_back() {
     run(async |mut cluster| {
         start(&mut cluster, &[1, 2, 3]).await;

@@ -74,21 +74,29 @@ impl Node {
         }
     }
 
-    /// Reads the key's record from the first of `sources` that has one. If none has, the local copy
-    /// may be stale and is dropped: a miss is better than a wrong value.
+    /// Reads the key's record from `sources`, up to the first that has a value. A tombstone does
+    /// not end the search, because it may only stand for a write that its holder has missed.
+    ///
+    /// If no source has a record, the local copy may be stale and is dropped: a miss is better than
+    /// a wrong value.
     async fn fetch(&self, name: &[u8], sources: &[u16]) {
         let version = |store: &Store| store.peek(name).map(|record| record.version);
         let before = version(&self.store());
         let request = wire::request(&[b"CACHE.READ", name]);
+        let mut records = Vec::new();
         for node in sources.iter().filter(|id| !self.has_overflow(**id)) {
             let pending = self.ask(*node, &request);
             let Ok(outcome) = link::answer(pending).await else {
                 continue;
             };
-            if let Some(record) = wire::decode_record(&outcome) {
-                self.accept_record(name, record, now());
-                return;
+            records.extend(wire::decode_record(&outcome));
+            if records.last().is_some_and(|record| record.value.is_some()) {
+                break;
             }
+        }
+        if let Some(latest) = records.into_iter().max_by_key(|record| record.version) {
+            self.accept_record(name, latest, now());
+            return;
         }
 
         // A record that was written while waiting for the sources is fresh, and stays.
