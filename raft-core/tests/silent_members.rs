@@ -194,6 +194,36 @@ fn answer_after_a_silence_goes_on_where_it_stopped() {
     assert_eq!(sent, [append((last, 1), last, 11, &[(1, item)])]);
 }
 
+/// A loop may handle a response and the heartbeat's timeout before it sends anything.
+#[test]
+fn member_that_answers_later_than_the_election_timeout_is_sent_entries() {
+    let mut solo = Past::new(1).establish();
+    let last = solo.last().0;
+    for _ in 0..10 {
+        beat(&mut solo);
+    }
+    solo.raft.propose(b"x").unwrap();
+    solo.hear(3, 1, &ack(last, 5));
+    assert!(beat(&mut solo).iter().any(is_loaded));
+
+    // One late response does not excuse the silence after it.
+    solo.raft.propose(b"y").unwrap();
+    assert!(!beat(&mut solo).iter().any(is_loaded));
+}
+
+#[test]
+fn entries_are_fetched_for_a_member_that_answers_later_than_the_election_timeout() {
+    let lending: fn(ConfigBuilder) -> ConfigBuilder = |builder| builder.lending();
+    let past = Past::new(1).log(&[1; 10]).commit(10).applied(10);
+    let mut solo = past.set(lending).lead();
+    for _ in 0..10 {
+        beat(&mut solo);
+    }
+    solo.raft.compact(LogIndex::new(11), 5, 0).unwrap();
+    solo.say(3, solo.term(), reject(0, 5, 10, (3, 1)));
+    assert!(solo.raft.poll_fetch().is_some());
+}
+
 /// A link that carries `rate` bytes per millisecond, in order.
 struct Link {
     rate: usize,

@@ -30,8 +30,6 @@
 //! - A member's `Capacity` is its capabilities: its versions and size limits.
 //! - A member's `Standing` is its role, such as voter or learner.
 
-use core::mem::take;
-
 use quorum::{Member, NodeId};
 
 use super::Node;
@@ -48,10 +46,10 @@ use crate::wire::{APPEND_HEADER_BYTES, Handshake};
 const UNANSWERED_MAX: u8 = 32;
 
 impl Slot {
-    /// Counts a heartbeat, if the member has acknowledged one since the last call. Returns whether
-    /// to send it a handshake.
+    /// Counts a heartbeat, if the member has acknowledged a round since the last heartbeat. Returns
+    /// whether to send it a handshake.
     fn count_heartbeat(&mut self) -> bool {
-        if !take(&mut self.progress.has_acked) {
+        if !self.progress.has_acked {
             return false;
         }
         let acked_heartbeats = &mut self.progress.acked_heartbeats;

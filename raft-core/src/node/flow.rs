@@ -52,6 +52,7 @@ impl Progress {
     /// answered a probe, is treated as having no room until it responds.
     pub(super) fn on_heartbeat(&mut self, round: Round, cutoff: Instant) {
         let is_silent = self.is_silent(cutoff);
+        self.has_acked = false;
         let is_probe_lost = match &mut self.flow {
             Flow::Probe { sent } => take(sent),
             Flow::Replicate(_) => false,
@@ -73,8 +74,11 @@ impl Progress {
     }
 
     /// Whether the follower has an unacknowledged round and has not responded since `cutoff`.
+    ///
+    /// `heard_at` is the start of a round, so over a long round trip it is always old. A response
+    /// since the last heartbeat therefore counts too, however late it was.
     pub(super) fn is_silent(&self, cutoff: Instant) -> bool {
-        self.heard_at < cutoff && self.round_acked < self.round_sent
+        !self.has_acked && self.heard_at < cutoff && self.round_acked < self.round_sent
     }
 
     /// The bytes of entries that the next append may carry, or `None` if none may be sent now.

@@ -112,12 +112,12 @@ impl Node {
             Role::Leader(leader) => {
                 let round = leader.round;
                 self.arm_heartbeat();
+                self.handshake_when_due();
                 let cutoff = self.silence_cutoff();
                 for slot in self.slots.iter_mut() {
                     slot.progress.on_heartbeat(round, cutoff);
                 }
                 self.sending.append_due = self.peers();
-                self.handshake_when_due();
                 self.retry_transfer_and_reads();
             }
             Role::PreCandidate(_) | Role::Candidate(_) => self.resend_vote_requests(),

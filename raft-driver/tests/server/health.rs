@@ -115,8 +115,17 @@ fn a_member_is_not_ready_while_an_old_command_is_unapplied() {
 
 #[test]
 fn members_that_commit_over_slow_round_trips_are_ready() {
+    assert_ready_with_latency(Duration::from_millis(295), Duration::from_millis(315));
+}
+
+#[test]
+fn members_commit_although_each_response_arrives_together_with_a_heartbeat() {
+    assert_ready_with_latency(Duration::from_millis(300), Duration::from_millis(300));
+}
+
+fn assert_ready_with_latency(min: Duration, max: Duration) {
     let (mut cluster, _) = trio();
-    cluster.set_latency(Duration::from_millis(295), Duration::from_millis(315));
+    cluster.set_latency(min, max);
     // First under a leader that may be from before the delay, and then after an election.
     for _ in 0..2 {
         cluster.run_for(20 * SECOND);
