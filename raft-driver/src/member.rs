@@ -154,7 +154,12 @@ where
             // The refusal must not run on this thread: `answer` may submit again, or take a lock
             // that the caller holds. So it is posted as the callback of an empty request.
             let refuse = |result: std::result::Result<(), _>| {
-                answer(Outcome::Not(result.map_or(Why::Stopped, |()| Why::Busy)));
+                let has_stopped = matches!(result, Err(server::Error::Stopped(_)));
+                answer(Outcome::Not(if has_stopped {
+                    Why::Stopped
+                } else {
+                    Why::Busy
+                }));
             };
             let slot = Slot::with_callback(None, Box::new(refuse));
             let no_op = Request::Operate(Box::new(|_, _| ()));
@@ -186,7 +191,8 @@ where
     }
 
     /// Runs an administrative call on the Raft state machine: to get its status, remove a member or
-    /// transfer leadership. Returns `None` if the node is in no group yet, or has stopped.
+    /// transfer leadership. Returns `None` if the node is in no group yet, or has stopped. If the
+    /// node is blocked for ten seconds, it also returns `None`, and `act` never runs.
     ///
     /// Do not call `compact`, or the `poll_` and `handle_` methods. They are the node's own, and
     /// calling them can lose data.
@@ -208,7 +214,11 @@ where
         let call = slot.call();
         let request = Request::Operate(Box::new(act));
         self.node.shared.post(Mail::Call(request, slot, TIMEOUT));
-        call.wait().ok().and_then(|()| receiver.try_recv().ok())
+        match call.wait() {
+            // After `Unknown`, `act` has begun but is still running.
+            Ok(()) | Err(server::Error::Unknown) => receiver.recv().ok(),
+            Err(_) => None,
+        }
     }
 
     /// Why the node has stopped, if it has, and what to do. A panic on one of its threads, such as

@@ -41,6 +41,7 @@
 
 mod alarm;
 pub(crate) mod applier;
+mod board;
 pub(crate) mod builder;
 mod bundle;
 pub(crate) mod call;

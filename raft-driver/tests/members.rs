@@ -143,3 +143,28 @@ fn errors_name_the_mistake() {
     assert!(alone.expect("it runs").is_err());
     assert!(member.failure().is_none());
 }
+
+#[slow]
+#[test]
+fn an_operation_behind_a_blocked_loop_ends_and_never_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = tcp::start::<Map>(1, &addresses(1), folder.path()).expect("a free port");
+    crate::common::wait_for(|| member.operate(|_, _| ()));
+
+    let (begin, begun) = std::sync::mpsc::channel();
+    std::thread::scope(|scope| {
+        let (release, released) = std::sync::mpsc::channel();
+        let blocking = scope.spawn(|| {
+            member.operate(move |_, _| {
+                begin.send(()).unwrap();
+                released.recv()
+            })
+        });
+        begun.recv().unwrap();
+        let late: Option<()> = member.operate(|_, _| panic!("its caller was told that it failed"));
+        assert_eq!(late, None);
+        release.send(7).unwrap();
+        assert_eq!(blocking.join().unwrap(), Some(Ok(7)));
+    });
+    assert_eq!(member.operate(|_, _| 8), Some(8));
+}

@@ -7,6 +7,8 @@
 
 #![allow(dead_code, unreachable_pub, clippy::duplicate_mod)]
 
+#[path = "board.rs"]
+mod board;
 #[path = "bundle.rs"]
 mod bundle;
 #[path = "call.rs"]
@@ -196,7 +198,7 @@ fn no_watcher_sleeps_through_the_expiry_of_the_status() {
         let shared = shared();
         let for_watchdog = Arc::clone(&shared);
         let seen = shared.status();
-        let watchdog = spawn(move || for_watchdog.set_freshness(shared::Freshness::Expired));
+        let watchdog = spawn(move || for_watchdog.set_freshness(board::Freshness::Expired));
 
         assert!(wait(shared.changed(&seen)).unwrap().is_expired);
         watchdog.join().unwrap();

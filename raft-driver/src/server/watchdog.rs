@@ -21,11 +21,12 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use std::{io, mem};
 
+use super::board::Freshness;
 use super::call::Reply;
 use super::open_calls::{address, give_up_all};
 use super::prelude::*;
 use super::runtime::spawn;
-use super::shared::{Freshness, Shared};
+use super::shared::Shared;
 use super::{Error, Settings, Waiting};
 
 /// No call times out sooner than this after the stop, so that a slow disk does not fail the

@@ -18,11 +18,12 @@ use super::setup::{Setup, check_name};
 use super::{Builder, Group, Placement, Status};
 use crate::book::is_address;
 use crate::network::lock;
+use crate::server::board::Freshness;
 use crate::server::call::{Reply, Slot};
 use crate::server::handle::failed;
 use crate::server::prelude::*;
 use crate::server::runtime::Running;
-use crate::server::shared::{Freshness, Shared};
+use crate::server::shared::Shared;
 use crate::server::{Call, Error, Handle, Reason, SmallGroups, StateMachine, Stop};
 
 /// A running host. Any host takes any change, and clones can be shared by tasks and threads.

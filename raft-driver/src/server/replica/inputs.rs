@@ -16,7 +16,7 @@ use super::{Replica, peers};
 use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::applier::{Item, Output, StateAccess};
-use crate::server::call::answer;
+use crate::server::call::{Phase, answer};
 use crate::server::job::{Job, Work};
 use crate::server::prelude::*;
 use crate::server::shared::{Mail, Request};
@@ -79,7 +79,9 @@ impl Replica {
             }
             Request::Operate(operate) => {
                 self.pacing.is_urgent = true;
-                if let Some(raft) = self.machine.raft_mut() {
+                if let Some(raft) = self.machine.raft_mut()
+                    && reply.enter(Phase::Sent)
+                {
                     operate(raft, now);
                 }
                 answer(&reply, ());
