@@ -35,37 +35,35 @@ pub(crate) fn is_shortage(error: &io::Error) -> bool {
 
 /// Repeats a connect or a lookup during a [shortage](is_shortage), while it `is_wanted`.
 pub(crate) fn wait_for_socket<T>(
-    mut attempt: impl FnMut() -> io::Result<T>,
+    attempt: impl FnMut() -> io::Result<T>,
     is_wanted: impl Fn() -> bool,
+) -> io::Result<T> {
+    let waiting = "the search for old members waits for a socket";
+    let may_pass = |error: &io::Error| is_shortage(error) && is_wanted();
+    repeat(attempt, may_pass, waiting, "free some memory")
+}
+
+/// Repeats `open` for as long as the process or the system has no free descriptor.
+pub(crate) fn wait<T>(open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    let waiting = "storage waits for a file descriptor";
+    let may_pass = |error: &io::Error| error.raw_os_error().is_some_and(is_exhausted);
+    repeat(open, may_pass, waiting, "accept fewer connections")
+}
+
+fn repeat<T>(
+    mut attempt: impl FnMut() -> io::Result<T>,
+    may_pass: impl Fn(&io::Error) -> bool,
+    waiting: &str,
+    advice: &str,
 ) -> io::Result<T> {
     loop {
         match attempt() {
-            Err(error) if is_shortage(&error) && is_wanted() => {
-                let text = format!(
-                    "the search for old members waits for a socket: {error}; free some memory, or \
-                     raise `ulimit -n`"
-                );
+            Err(error) if may_pass(&error) => {
+                let text = format!("{waiting}: {error}; {advice}, or raise `ulimit -n`");
                 COMPLAINTS.report(Instant::now(), &text);
                 std::thread::sleep(RETRY_INTERVAL);
             }
             result => return result,
-        }
-    }
-}
-
-/// Repeats `open` for as long as the process or the system has no free descriptor.
-pub(crate) fn wait<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    loop {
-        match open() {
-            Err(error) if error.raw_os_error().is_some_and(is_exhausted) => {
-                let text = format!(
-                    "storage waits for a file descriptor: {error}; accept fewer connections, or \
-                     raise `ulimit -n`"
-                );
-                COMPLAINTS.report(Instant::now(), &text);
-                std::thread::sleep(RETRY_INTERVAL);
-            }
-            opened => return opened,
         }
     }
 }

@@ -216,6 +216,51 @@ mod tests {
         assert_eq!(lab.lookups, 2);
     }
 
+    /// loom reports a deadlock if a dial sleeps through the answer.
+    #[test]
+    fn every_dial_gets_an_answer_in_any_interleaving() {
+        use loom::sync::{Condvar, Mutex};
+
+        #[derive(Default)]
+        struct Signal(Mutex<bool>, Condvar);
+
+        impl std::task::Wake for Signal {
+            fn wake(self: Arc<Self>) {
+                *self.0.lock().unwrap() = true;
+                self.1.notify_one();
+            }
+        }
+
+        fn dial(name: &Arc<Mutex<Name>>, now: Instant) {
+            let signal = Arc::new(Signal::default());
+            let waker = Waker::from(Arc::clone(&signal));
+            let start_lookup = || {
+                let name = Arc::clone(name);
+                loom::thread::spawn(move || {
+                    let waiting = name.lock().unwrap().handle_answer(now, Ok(vec![NEW]));
+                    waiting.into_iter().for_each(Waker::wake);
+                });
+                Ok(())
+            };
+            let poll = || name.lock().unwrap().poll(now, now, &waker, start_lookup);
+            if poll().is_pending() {
+                let mut is_woken = signal.0.lock().unwrap();
+                while !*is_woken {
+                    is_woken = signal.1.wait(is_woken).unwrap();
+                }
+            }
+            assert_eq!(poll().map(Result::ok), resolved());
+        }
+
+        let now = Instant::now();
+        loom::model(move || {
+            let name = Arc::new(Mutex::new(Name::default()));
+            let shared = Arc::clone(&name);
+            loom::thread::spawn(move || dial(&shared, now));
+            dial(&name, now);
+        });
+    }
+
     #[test]
     fn a_failed_lookup_gives_the_verified_address() {
         let mut lab = Lab::new();
