@@ -252,8 +252,9 @@ impl<'a> Cluster<'a> {
         bail!("{BALLAST_ROUNDS_MAX} rounds of writes were not enough until {until}")
     }
 
-    fn send(&self, node: &Node, number: u32, padding: usize) -> Result<()> {
-        let (cluster, began) = (self.name, Instant::now());
+    /// Makes one write, and records its outcome in the history.
+    fn record_write(&self, node: &Node, number: u32, padding: usize) -> Result<()> {
+        let cluster = self.name;
         let result = self.program.write(
             node,
             Write {
@@ -266,9 +267,23 @@ impl<'a> Cluster<'a> {
             Ok(()) => drop(self.history().acknowledged.insert(number, padding)),
             Err(_) => drop(self.history().uncertain.insert((number, padding))),
         }
-        // A large write takes so long that two short elections would look like one long failure.
-        let error = result.as_ref().err().filter(|_| padding <= LARGE_BYTES_MIN);
-        let claim = error.and_then(|error| self.claim_despite(node, error));
+        result
+    }
+
+    /// Makes one write, and compares its outcome with the node's health.
+    fn send(&self, node: &Node, number: u32, padding: usize) -> Result<()> {
+        let began = Instant::now();
+        let result = self.record_write(node, number, padding);
+        let error = result.as_ref().err();
+        let mut claim = error.and_then(|error| self.claim_despite(node, error));
+        // A large write takes so long that two short elections would look like one long failure. So
+        // the node may prove its claim with a small one.
+        if claim.is_some() && padding > LARGE_BYTES_MIN {
+            let number = self.history().next();
+            if self.record_write(node, number, PADDING).is_ok() {
+                claim = None;
+            }
+        }
         let process = format!("{} (process {})", node.name(), node.pid().unwrap_or(0));
         let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(claim) = claims.note(&process, began, claim) {
