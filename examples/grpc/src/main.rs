@@ -1,5 +1,6 @@
 //! A replicated counter, whose clients and peers share one gRPC port.
 
+mod port;
 mod transport;
 
 use anyhow::{Context as _, Result, bail};
@@ -67,7 +68,7 @@ async fn main() -> Result<()> {
 }
 
 async fn serve(options: Options) -> Result<()> {
-    let members = Vec::from_iter((1..).zip(options.members));
+    let members = Vec::from_iter((1..).zip(options.members.clone()));
     let own = members.iter().find(|(id, _)| *id == options.id);
     let (id, address) = *own.context("the list has no address for this id")?;
     let transport = Outgoing {
@@ -86,8 +87,10 @@ async fn serve(options: Options) -> Result<()> {
     };
     let counter = counter_server::CounterServer::new(node.clone());
     let mut server = Server::builder().http2_keepalive_interval(Some(PING_INTERVAL));
+    let router = server.add_service(peers).add_service(counter);
+    let connections = port::open(address, options.members)?;
     tokio::select! {
-        result = server.add_service(peers).add_service(counter).serve(address) => Ok(result?),
+        result = router.serve_with_incoming(connections) => Ok(result?),
         stop = node.stopped() => bail!(stop?),
     }
 }

@@ -3,7 +3,7 @@
 #![cfg(unix)]
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -298,4 +298,22 @@ fn a_recovery_at_a_new_address_stops_the_old_members_only_if_it_replaces_them() 
         node.await_stop("cluster was replaced");
     }
     successor.write(sum);
+}
+
+#[test]
+fn connections_beyond_the_limit_are_closed_until_others_end() {
+    let address = free_address().unwrap();
+    let mut node = Node::new(1, &[address]);
+    node.start(&[]);
+    let sum = node.write(0);
+
+    // The server greets each connection that it admits with its HTTP/2 settings.
+    let admitted = |_| {
+        let stream = TcpStream::connect(address).unwrap();
+        (stream.peek(&mut [0]).ok()? > 0).then_some(stream)
+    };
+    let idle = Vec::from_iter((0..300).filter_map(admitted));
+    assert!((250..=256).contains(&idle.len()), "{}", idle.len());
+    drop(idle);
+    node.write(sum);
 }
