@@ -156,6 +156,14 @@ pub(crate) enum ForwardedStage {
     Confirmed,
 }
 
+/// The heartbeat interval in which a member last acknowledged a new round.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) enum AckAge {
+    Older,
+    Previous,
+    Current,
+}
+
 /// What the leader knows about a member, `[Ongaro14 §3.5]` (nextIndex, matchIndex).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Progress {
@@ -177,8 +185,7 @@ pub(crate) struct Progress {
     /// The member was sent chunks of the current snapshot. Tracked only if the settings let it
     /// delay compaction.
     pub(crate) got_chunks: bool,
-    /// The member has acknowledged a new round since the last heartbeat.
-    pub(crate) has_acked: bool,
+    pub(crate) last_ack: AckAge,
     /// Counts acknowledged heartbeats, to schedule capability handshakes.
     pub(crate) acked_heartbeats: u8,
     /// The member was sent the leader's waiver of leases.
@@ -199,7 +206,7 @@ impl Progress {
             heard_at: now,
             forwarded_read: ForwardedReadSlot::default(),
             got_chunks: false,
-            has_acked: false,
+            last_ack: AckAge::Older,
             acked_heartbeats: 0,
             got_waiver: false,
         }

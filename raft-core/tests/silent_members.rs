@@ -220,7 +220,8 @@ fn entries_are_fetched_for_a_member_that_answers_later_than_the_election_timeout
         beat(&mut solo);
     }
     solo.raft.compact(LogIndex::new(11), 5, 0).unwrap();
-    solo.say(3, solo.term(), reject(0, 5, 10, (3, 1)));
+    solo.hear(3, solo.term(), &reject(0, 5, 10, (3, 1)));
+    beat(&mut solo);
     assert!(solo.raft.poll_fetch().is_some());
 }
 

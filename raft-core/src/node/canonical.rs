@@ -19,7 +19,7 @@ use clocks::Duration;
 use super::{FollowerState, IncomingSnapshot, LeaderState, Node, Role, Timer, Votes};
 use crate::canonical::{Detail, Form, next_by_renamed_id};
 use crate::flight::{InFlight, Inflights};
-use crate::slot::{Flow, ForwardedStage, Progress, Replies};
+use crate::slot::{Flow, ForwardedStage, Replies};
 use crate::types::{RoleName, Round, low_half};
 use quorum::{Member, MemberSet, NodeId};
 
@@ -237,14 +237,6 @@ impl Node {
         }
     }
 
-    /// Whether a member's latest acknowledgement was so late that only `has_acked` keeps it from
-    /// counting as silent until the next heartbeat.
-    fn has_acked_late(&self, progress: &Progress) -> bool {
-        let heartbeat = self.timers.deadline(Timer::Heartbeat).unwrap_or(self.now);
-        let age = heartbeat.saturating_since(progress.heard_at);
-        progress.has_acked && age > self.config.election_timeout_min
-    }
-
     /// The time since `at`, capped where it no longer matters.
     fn canonical_age(&self, at: clocks::Instant, form: &mut Form<'_>) {
         let age: Duration = self.now.saturating_since(at);
@@ -318,11 +310,7 @@ impl Node {
                 }
             }
             form.room(progress.room);
-            form.put(
-                u64::from(progress.got_chunks)
-                    | u64::from(progress.got_waiver) << 1
-                    | u64::from(self.has_acked_late(progress)) << 2,
-            );
+            form.put(u64::from(progress.got_chunks) | u64::from(progress.got_waiver) << 1);
             form.index(progress.commit_sent);
             form.round(progress.round_sent);
             form.round(progress.round_acked);
@@ -334,6 +322,7 @@ impl Node {
                     ForwardedStage::Confirmed => form.put(u64::MAX),
                 }
             });
+            form.put(progress.last_ack as u64);
             self.canonical_age(progress.heard_at, form);
         }
     }

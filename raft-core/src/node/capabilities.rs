@@ -38,7 +38,7 @@ use crate::capacity::{Capacity, VERSION_LATEST};
 use crate::compiled;
 use crate::configuration::Standing;
 use crate::entry::{ENTRY_HEADER_BYTES, PAYLOAD_BYTES_MAX};
-use crate::slot::{Slot, WantsReply, find_identity};
+use crate::slot::{AckAge, Slot, WantsReply, find_identity};
 use crate::types::Identity;
 use crate::wire::{APPEND_HEADER_BYTES, Handshake};
 
@@ -49,7 +49,7 @@ impl Slot {
     /// Counts a heartbeat, if the member has acknowledged a round since the last heartbeat. Returns
     /// whether to send it a handshake.
     fn count_heartbeat(&mut self) -> bool {
-        if !self.progress.has_acked {
+        if self.progress.last_ack != AckAge::Current {
             return false;
         }
         let acked_heartbeats = &mut self.progress.acked_heartbeats;

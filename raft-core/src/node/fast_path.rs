@@ -23,7 +23,7 @@ use super::outbox::{Ready, Written};
 use super::{Hint, Node, Role, Timer};
 use crate::compiled;
 use crate::flight::Inflights;
-use crate::slot::Flow;
+use crate::slot::{AckAge, Flow};
 use crate::types::{EntryId, Identity};
 use crate::wire::{FastAck, FastAppend};
 
@@ -141,7 +141,7 @@ impl Node {
         progress.room = ack.room;
         if ack.round > progress.round_acked {
             progress.round_acked = ack.round;
-            progress.has_acked = true;
+            progress.last_ack = AckAge::Current;
             self.sending.backoff.has_answer = true;
             if let Some(started) = leader.round_starts.start_time(ack.round) {
                 progress.heard_at = progress.heard_at.max(started);

@@ -26,7 +26,7 @@ use super::{Node, Role};
 use crate::error::{Fault, ProposeError};
 use crate::flight::InFlight;
 use crate::message::Ack;
-use crate::slot::{Flow, Progress};
+use crate::slot::{AckAge, Flow, Progress};
 use crate::types::{LogIndex, Round, low_half};
 use crate::window::BYTES_PER_OFFSET_MAX;
 
@@ -51,8 +51,11 @@ impl Progress {
     /// Starts the heartbeat of `round`. A follower that has been silent since `cutoff`, or has not
     /// answered a probe, is treated as having no room until it responds.
     pub(super) fn on_heartbeat(&mut self, round: Round, cutoff: Instant) {
+        self.last_ack = match self.last_ack {
+            AckAge::Current => AckAge::Previous,
+            AckAge::Previous | AckAge::Older => AckAge::Older,
+        };
         let is_silent = self.is_silent(cutoff);
-        self.has_acked = false;
         let is_probe_lost = match &mut self.flow {
             Flow::Probe { sent } => take(sent),
             Flow::Replicate(_) => false,
@@ -76,9 +79,11 @@ impl Progress {
     /// Whether the follower has an unacknowledged round and has not responded since `cutoff`.
     ///
     /// `heard_at` is the start of a round, so over a long round trip it is always old. A response
-    /// since the last heartbeat therefore counts too, however late it was.
+    /// in this or the previous heartbeat interval therefore counts too, however late it was.
     pub(super) fn is_silent(&self, cutoff: Instant) -> bool {
-        !self.has_acked && self.heard_at < cutoff && self.round_acked < self.round_sent
+        self.last_ack == AckAge::Older
+            && self.heard_at < cutoff
+            && self.round_acked < self.round_sent
     }
 
     /// The bytes of entries that the next append may carry, or `None` if none may be sent now.

@@ -28,7 +28,7 @@ use crate::error::Fault;
 use crate::event::{DropReason, Event};
 use crate::flight::Inflights;
 use crate::message::{Ack, Reject};
-use crate::slot::{Flow, Progress, Slot, Slots, find, find_identity};
+use crate::slot::{AckAge, Flow, Progress, Slot, Slots, find, find_identity};
 use crate::types::{Identity, LogIndex, Term};
 
 impl Node {
@@ -253,7 +253,7 @@ impl Node {
         let is_new_round = ack.round > progress.round_acked;
         if is_new_round {
             progress.round_acked = ack.round;
-            progress.has_acked = true;
+            progress.last_ack = AckAge::Current;
             self.sending.backoff.has_answer = true;
             if let Some(started) = leader.round_starts.start_time(ack.round) {
                 progress.heard_at = progress.heard_at.max(started);
