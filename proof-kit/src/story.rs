@@ -154,7 +154,9 @@ impl<W: DeserializeOwned> FromStr for Story<W> {
 
 /// The number of lines at the top that are the report of a failed check, and not its trace. It is
 /// zero unless a `FAILED` line is followed by a `seed` line.
-fn report_lines(lines: &[&str]) -> usize {
+///
+/// Saved reports are replayed as they are, so these two words are part of the format of traces.
+pub(crate) fn report_lines(lines: &[&str]) -> usize {
     let starts = |line: &&str, word: &str| first_word(line).0.trim_end_matches(':') == word;
     let Some(failed) = lines.iter().position(|line| starts(line, "FAILED")) else {
         return 0;

@@ -37,11 +37,11 @@ pub fn check<M: Process<Plan = (), Wish = (), Fact = u64>>() -> Verdict {
 
 /// Draws a violation as a diagram, if it has a trace.
 fn picture<M: Process<Plan = (), Wish = (), Fact = u64>>(said: &str) -> Option<String> {
-    let (finding, story) = said.split_once("\n\n")?;
-    let story: Story<()> = story.parse().ok()?;
+    // The format of traces allows for the report above one.
+    let story: Story<()> = said.parse().ok()?;
     let group = story.group::<M>();
     let picture = story.draw::<M, Laws>("", group).ok()?.text();
-    let (_, what) = finding.split_once(": ")?;
+    let what = story.play::<M, Laws>(group).ok()??;
     Some(format!(
         "{what}. The shortest counterexample that was found:\n\n{picture}"
     ))

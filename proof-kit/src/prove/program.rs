@@ -16,6 +16,7 @@ use super::{Seeds, SmallWorld, Word, run};
 use crate::hazard::{self, Hazard};
 use crate::law::Judge;
 use crate::process::Process;
+use crate::story::report_lines;
 use crate::{determinism, panics, restarts};
 
 #[derive(Parser)]
@@ -145,15 +146,15 @@ fn check_hazards<P: Process, J: Judge<P>>(
 
 /// Writes the trace of a failure to a new temporary file, and prints the command that draws it.
 fn save_trace(report: &str) {
-    // A report that has a trace ends with it, after an empty line.
-    let Some(start) = report.find("\n\nseed ") else {
+    let lines: Vec<&str> = report.split('\n').collect();
+    let start @ 1.. = report_lines(&lines) else {
         return;
     };
 
     let path = std::env::temp_dir().join(format!("proof-kit-{}.txt", std::process::id()));
-    let trace = report[start..].trim_start().as_bytes();
+    let trace = lines[start..].join("\n");
     let program = std::env::args().next().unwrap_or_default();
-    match File::create_new(&path).and_then(|mut file| file.write_all(trace)) {
+    match File::create_new(&path).and_then(|mut file| file.write_all(trace.as_bytes())) {
         Ok(()) => eprintln!("\nTo see it: {program} draw {}", path.display()),
         Err(error) => eprintln!("\nThe trace was not saved to {}: {error}", path.display()),
     }

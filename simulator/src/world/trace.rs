@@ -35,6 +35,8 @@ pub struct Trace {
     lines: VecDeque<String>,
     happenings: Vec<Happening>,
     names: Option<Box<Names>>,
+    /// The named frames that refuse a vote or a pre-vote.
+    refusals: Vec<u32>,
     facts: [Option<Facts>; HOSTS_MAX],
 }
 
@@ -47,6 +49,7 @@ impl Trace {
             lines: VecDeque::new(),
             happenings: Vec::new(),
             names: matches!(verbosity, Verbosity::Keep | Verbosity::Decisions).then(Box::default),
+            refusals: Vec::new(),
             facts: Default::default(),
         }
     }
@@ -64,10 +67,21 @@ impl Trace {
     /// Names a sent frame, if naming is enabled, and returns its index.
     #[inline]
     pub fn name(&mut self, from: usize, to: usize, message: &Message<'_>) -> u32 {
-        match &mut self.names {
-            Some(names) => names.add(FrameName::of(from, to, message)),
-            None => 0,
+        let Some(names) = &mut self.names else {
+            return 0;
+        };
+        let frame = names.add(FrameName::of(from, to, message));
+        match &message.body {
+            Body::PreVoteReply(reply) if !reply.is_granted => self.refusals.push(frame),
+            Body::VoteReply(reply) if !reply.is_granted => self.refusals.push(frame),
+            _ => {}
         }
+        frame
+    }
+
+    /// Whether a [named](Self::name) frame refuses a vote or a pre-vote.
+    pub fn is_refusal(&self, frame: u32) -> bool {
+        self.refusals.contains(&frame)
     }
 
     /// The names of the frames, if they have any.

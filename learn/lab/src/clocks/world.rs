@@ -1,7 +1,7 @@
 //! Simulated processes that exchange messages. Each has a drifting physical clock and three logical
 //! clocks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use anyhow::Result;
@@ -72,7 +72,8 @@ pub(super) fn live<const N: usize>(setting: Setting) -> Result<Vec<Event<Happene
     let begin = |process| (BEGIN + random.between(0, 10_000), process, None);
     let mut agenda: BTreeSet<(u64, usize, Option<usize>)> = (0..N).map(begin).collect();
     let mut events: Vec<Event<Happened, N>> = Vec::new();
-    let mut messages = 0;
+    // The name of each message, by the event in which it left.
+    let mut names = BTreeMap::new();
     while events.len() < setting.events
         && let Some((now, process, cause)) = agenda.pop_first()
     {
@@ -94,7 +95,7 @@ pub(super) fn live<const N: usize>(setting: Setting) -> Result<Vec<Event<Happene
                 from: *from,
                 sent: stamp.counters()[*from],
             };
-            words = what.words.replace("sends", "gets");
+            words = format!("gets {}", names[&sent]);
         } else {
             own.vector.tick(process)?;
             lamport = own.lamport.tick()?;
@@ -104,8 +105,9 @@ pub(super) fn live<const N: usize>(setting: Setting) -> Result<Vec<Event<Happene
                 let to = (process + 1 + random.index(N - 1)) % N;
                 agenda.insert((now + random.between(500, 8_000), to, Some(events.len())));
                 kind = Kind::Send;
-                words = format!("sends {}", name(messages));
-                messages += 1;
+                let message = name(names.len());
+                words = format!("sends {message}");
+                names.insert(events.len(), message);
             } else {
                 kind = Kind::Local;
                 words = "works".into();

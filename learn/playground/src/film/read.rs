@@ -66,10 +66,10 @@ impl Reader {
             match &happening.what {
                 What::Facts(facts) => self.add(Change::Node(happening.host, shown(facts))),
                 What::Decided(decision) if is_told => self.decide(decision),
-                What::Sent(to, frame, words) if is_told => {
+                What::Sent(to, frame, _) if is_told => {
                     let name = trace.names().and_then(|names| names.name(*frame));
                     if let Some(name) = name {
-                        self.send(*frame, name, words.contains("refused"), *to);
+                        self.send(*frame, name, trace.is_refusal(*frame), *to);
                     }
                 }
                 What::Arrived(_, frame, _) => {
