@@ -67,6 +67,12 @@
 //! address of the predecessor, or have been told to [replace](Lineage::replace_explicitly) it.
 //!
 //! A single peer's claim can stop a node, so this does not suit Byzantine protocols.
+//!
+//! # Federations
+//!
+//! Clusters that serve together, such as shards, can [name a *federation*](Peers::set_federation).
+//! A successor that was [restored from one](Lineage::restore_federation) stops every node of it that
+//! it meets, and none of them stops it. That includes clusters that are younger than the backup.
 
 mod closed;
 mod connection;

@@ -10,6 +10,9 @@ use quorum::NodeId;
 
 use crate::ClusterId;
 
+/// A refusal travels as text, so this sentence is part of the released wire format.
+const OWN_ID: &str = "both have the same id; give one of them another";
+
 /// Why this node must take no further part in a cluster. The program should exit with this text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -210,7 +213,7 @@ impl fmt::Display for Refusal {
                 f,
                 "node {wanted} was dialled, and node {found} is there; correct the list of addresses"
             ),
-            Self::OwnId => f.write_str("both have the same id; give one of them another"),
+            Self::OwnId => f.write_str(OWN_ID),
             Self::Busy => f.write_str("an earlier process with its id is still connected"),
             Self::Duplicate => f.write_str(
                 "another process with the same id is running; stop one, or give it another id",
@@ -266,6 +269,15 @@ impl Closed {
                 u64::from_str_radix(digits, 16).ok().map(ClusterId::new)
             }
             _ => None,
+        }
+    }
+
+    /// Whether either end has refused the other because both are the same node of one cluster.
+    pub fn is_own_id(&self) -> bool {
+        match self {
+            Self::Refused(refusal) => *refusal == Refusal::OwnId,
+            Self::RefusedByPeer(why) => why == OWN_ID,
+            _ => false,
         }
     }
 

@@ -454,7 +454,10 @@ impl Connection {
         let complaints = self.peers.complaints();
         let remote = self.remote;
         let node = self.peer.as_ref().map(Greeting::node);
+        self.peers.log_conflict();
         match (closed, &self.role) {
+            // The program logs a stop, after it has recorded it.
+            (Closed::Stop(_), _) => return,
             _ if self.is_probe => return crate::log!(debug, "probe with {remote}: {closed}"),
             // This is normal after a restart, until the peer's old connection has timed out.
             (Closed::Refused(Refusal::Busy), _) => return,

@@ -35,6 +35,8 @@ pub struct Greeting {
     pub(super) backup: Option<u64>,
     /// The origin of the sender's cluster, if it was restored or recovered.
     pub(super) lineage: Option<Lineage>,
+    /// The federation of the sender's cluster, if it knows of one.
+    pub(super) federation: Option<ClusterId>,
 }
 
 /// What one node has most recently recorded about another.
@@ -69,6 +71,7 @@ impl Greeting {
             is_learner: false,
             backup: None,
             lineage: None,
+            federation: None,
         }
     }
 

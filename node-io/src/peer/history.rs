@@ -152,6 +152,17 @@ impl History {
         self.settled.as_deref()
     }
 
+    /// Whether the node has [settled](Self::settle), as one does that joins, and has recorded no
+    /// peer yet. Such a node may not know its cluster's [lineage](super::Lineage).
+    pub fn is_newcomer(&self) -> bool {
+        self.settled.is_some() && !self.has_met_peer()
+    }
+
+    /// Whether the node has recorded a member of its cluster.
+    pub fn has_met_peer(&self) -> bool {
+        !self.sightings.is_empty()
+    }
+
     /// The address that a peer announced when this node last met it.
     pub fn address_of(&self, node: NodeId) -> Option<&str> {
         self.sighting(node, None).map(|seen| seen.address.as_str())

@@ -21,6 +21,7 @@
 //! and the node of the successor that this node has met.
 
 mod decision;
+mod federation;
 
 use std::time::UNIX_EPOCH;
 
@@ -31,6 +32,7 @@ use super::{Intent, Stop, Succession};
 use crate::{ClusterId, Directory, Error, file};
 pub use decision::Claim;
 use decision::Proposal;
+use federation::Federation;
 
 const FILE: &str = "lineage";
 const REPLACED_FILE: &str = "replaced";
@@ -76,6 +78,7 @@ pub struct Lineage {
     pub(super) is_inferred: bool,
     /// Present until the decision. A proposal takes no part in handshakes.
     proposal: Option<Proposal>,
+    federation: Federation,
 }
 
 impl Lineage {
@@ -96,7 +99,7 @@ impl Lineage {
         lineage
     }
 
-    const fn empty(cluster: ClusterId) -> Self {
+    fn empty(cluster: ClusterId) -> Self {
         Self {
             cluster,
             backup: None,
@@ -109,7 +112,23 @@ impl Lineage {
             intent: None,
             is_inferred: false,
             proposal: None,
+            federation: Federation::default(),
         }
+    }
+
+    /// The cluster that this lineage describes.
+    pub const fn cluster(&self) -> ClusterId {
+        self.cluster
+    }
+
+    /// The predecessor, and then the earlier clusters that this lineage names.
+    pub fn ancestors(&self) -> &[ClusterId] {
+        &self.replaced
+    }
+
+    /// Names a further cluster that the data comes from. A successor replaces that one too.
+    pub fn add_ancestor(&mut self, cluster: ClusterId) {
+        self.extend(&[cluster], &[]);
     }
 
     /// The cluster that this one was restored or recovered from, if that is known.
@@ -178,6 +197,10 @@ impl Lineage {
             // The cluster in between has never run, so its predecessor comes first.
             own.places.clone_from(&first.places);
             self.intent = earlier.intent;
+            self.federation = Federation {
+                own: self.federation.own,
+                ..earlier.federation
+            };
             let between = std::mem::replace(&mut self.replaced, earlier.replaced);
             return self.extend(&between, &earlier.addresses);
         }
@@ -189,6 +212,7 @@ impl Lineage {
                 .any(|address| earlier.is_successor_at(address));
         if has_taken_over && (is_of_predecessor || is_first_attempt) {
             self.extend(&earlier.replaced, &earlier.addresses);
+            self.federation.origin = earlier.federation.origin;
         }
     }
 
@@ -252,6 +276,7 @@ impl Lineage {
     /// successor's only if its address is listed.
     pub(super) fn announced_at(&self, address: &str) -> Option<Self> {
         let mut announced = self.clone();
+        announced.federation.shorten();
         if self.intent == Some(Intent::Successor)
             && !self.addresses.iter().any(|old| old == address)
         {
@@ -316,6 +341,7 @@ impl Lineage {
         lines.extend(self.has_grown.then(|| "grown".to_owned()));
         lines.extend(self.intent.map(|intent| format!("as {intent}")));
         lines.extend(self.is_inferred.then(|| "inferred".to_owned()));
+        lines.extend(self.federation.lines());
         if let Some(proposal) = &self.proposal {
             lines.push("proposed".to_owned());
             lines.extend(address_lines("place", &proposal.places));
@@ -342,6 +368,12 @@ impl Lineage {
                 ["grown"] => lineage.has_grown = true,
                 ["as", intent] => lineage.intent = Some(intent.parse().ok()?),
                 ["inferred"] => lineage.is_inferred = true,
+                ["within", id] => lineage.federation.own = Some(ClusterId::new(parse_hex(id)?)),
+                ["from", id] => lineage.federation.origin = Some(ClusterId::new(parse_hex(id)?)),
+                ["neighbour", id, address] => {
+                    let neighbour = (ClusterId::new(parse_hex(id)?), address.to_owned());
+                    lineage.federation.neighbours.push(neighbour);
+                }
                 ["proposed"] => lineage.proposal = Some(Proposal::default()),
                 ["place", address] => lineage.proposal.as_mut()?.places.push(address.to_owned()),
                 ["listed", address] => lineage.proposal.as_mut()?.listed.push(address.to_owned()),

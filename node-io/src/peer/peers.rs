@@ -89,6 +89,12 @@ pub(super) struct State {
     unconvinced: BTreeSet<String>,
     /// The latest conflict with another cluster, and when it was last seen.
     conflict: Option<(Conflict, Instant)>,
+    /// A conflict that is still to be logged, once the lock is released.
+    unlogged: Option<Conflict>,
+    /// See [`Peers::set_federation`].
+    federation: Option<ClusterId>,
+    /// The addresses at which other clusters of that federation do not answer.
+    missing_neighbours: Vec<String>,
     is_learner: bool,
     /// See [`Peers::begin_bootstrap`].
     is_bootstrapping: bool,
@@ -134,7 +140,14 @@ impl Peers {
         // The first start number is stored here, so that the first handshake can announce it.
         // `is_stored` says whether the latest writes succeeded. `renewed_at` is when a new start
         // number was last stored, or `None` if this run has stored none yet.
-        let mut is_stored = store(|| lock(&state), &mut directory, Some(random()?), true);
+        let history = lock(&state).history.clone();
+        let mut is_stored = store(
+            || lock(&state),
+            &mut directory,
+            history,
+            Some(random()?),
+            true,
+        );
         let mut renewed_at = is_stored.then(Instant::now);
 
         let keep = move || {
@@ -162,13 +175,14 @@ impl Peers {
                 }
 
                 // The lineage goes first. A member of a copy that remembered its peers without it
-                // could displace another node.
+                // could displace another node. So the history must not be the newer of the two.
+                let history = lock(&state).history.clone();
                 let updated = succession.update(&state, &mut directory);
 
                 // Store the history in any case, and add a new start number if one is due.
                 let is_renewal_due = renewed_at.is_none_or(|at| at.elapsed() >= RENEWAL_TIME);
                 let start = random().ok().filter(|_| is_renewal_due);
-                is_stored = store(|| lock(&state), &mut directory, start, is_stored);
+                is_stored = store(|| lock(&state), &mut directory, history, start, is_stored);
                 if is_stored && is_renewal_due {
                     renewed_at = Some(Instant::now());
                 }
@@ -280,7 +294,7 @@ impl Peers {
 
     /// Why this node has to stop, if it has to. From then on no connection carries a frame.
     /// [`Stop::RolledBack`] and [`Stop::Replaced`] are stored, at the latest when the last clone is
-    /// dropped, and then hold for every later start in this cluster.
+    /// dropped, and then hold for every later start in this cluster. The caller logs the stop.
     pub fn stop(&self) -> Option<Stop> {
         self.state().stop
     }
@@ -313,14 +327,15 @@ impl Peers {
 
 /// Stores the history, with a new start number if one is given, and returns whether that worked. A
 /// failure is logged only if the previous write succeeded (`was_stored`).
+///
+/// `history` is a copy, so that connections do not wait for the disk.
 fn store<Guard: DerefMut<Target = State>>(
     lock: impl Fn() -> Guard,
     directory: &mut dyn Directory,
+    mut history: History,
     start: Option<u64>,
     was_stored: bool,
 ) -> bool {
-    // A copy is written, so that connections do not wait for the disk.
-    let mut history = lock().history.clone();
     if let Some(start) = start {
         history.add_start(start);
     }
@@ -406,6 +421,9 @@ impl State {
             lineage: None,
             unconvinced: BTreeSet::new(),
             conflict: None,
+            unlogged: None,
+            federation: None,
+            missing_neighbours: Vec::new(),
             is_learner: false,
             is_bootstrapping: false,
             is_lineage_late: false,
@@ -479,14 +497,16 @@ impl State {
         // 2. It has met that id at this address. A peer with a wrong address in its list has not.
         // 3. This node has not claimed the address as its own; see `Peers::settle`.
         // 4. The peer's cluster is not the one from whose backup this start has restored.
-        // 5. This node's lineage does not name the peer's cluster as its origin.
+        // 5. This node's lineage does not name the peer's cluster or federation as its origin.
         // 6. The peer's cluster is no copy, or this node's has never served.
         let remembered = peer.remembers.as_ref().map(|seen| &seen.address);
         if peer.to == Some(self.identity.node)
             && remembered.is_some_and(|address| !address.is_empty() && *address == self.announce)
             && self.history.settled.as_ref() != Some(&self.announce)
             && self.predecessor != Some(theirs)
-            && !self.own_lineage().is_some_and(|own| own.replaces(theirs))
+            && !self
+                .own_lineage()
+                .is_some_and(|own| own.replaces_peer(peer))
             && (self.is_bootstrapping || !peer.own_lineage().is_some_and(Lineage::is_copy))
         {
             return Err(self.halt(Stop::Displaced {
@@ -498,10 +518,10 @@ impl State {
     }
 
     /// Stops this node, and returns the error that closes the calling connection.
+    ///
+    /// It logs nothing. The log may block, and this may be the thread on which the program has yet
+    /// to record the stop.
     pub(super) fn halt(&mut self, stop: Stop) -> Closed {
-        if self.stop.is_none() {
-            crate::log!(error, advice = stop.advice(), "{}", stop.cause());
-        }
         Closed::Stop(*self.stop.get_or_insert(stop))
     }
 

@@ -13,7 +13,8 @@
 //! greeting:  program | has cluster u8 | cluster u64 | node u64 | incarnation u64 | start u64
 //!            | process u64 | address | has to u8 | to u64
 //!            | remembered incarnation u64 | start u64 | address | length u16 | application
-//!            | features u8 [ | has backup u8 | backup u64 | length u16 | lineage [ | address ] ]
+//!            | features u8 [ | has backup u8 | backup u64 | length u16 | lineage [ | address ]
+//!            [ | federation u64 ] ]
 //! frame:     length u32 | bytes
 //! ping:      length u32 with the top bit set | has cluster u8 | cluster u64 | start u64 | challenge u64
 //! piece:     length u32 with the top two bits set | a part of one frame, which begins with its length
@@ -24,11 +25,12 @@
 //! greeting before that byte. Whole frames may come between the pieces of another. A dialer's first
 //! piece is empty, and asks for receipts.
 //!
-//! Only restored and recovered clusters send the part in brackets, and only they send probes. The
-//! release at commit 639d299d ignores that part, and hangs up on a probe.
+//! Only restored, recovered and federated clusters send the part in brackets, and only they send
+//! probes. The release at commit 639d299d ignores that part, and hangs up on a probe.
 //!
 //! Bit 1 of `features` says that the sender is a learner. A member of a copy leaves the remembered
 //! address empty, and sends it last, where releases up to 5 cannot take it for a reason to stop.
+//! Bit 2 says that the id of a federation follows.
 //!
 //! A program name or an address follows its length, which takes one byte. A later release may
 //! append to a greeting or a ping. The releases of Quorate's programs that had handshakes of their
@@ -64,6 +66,8 @@ pub(super) const PIECE_BYTES: usize = 64 << 10;
 const TAKES_PIECES: u8 = 1;
 /// Bit 1.
 const IS_LEARNER: u8 = 2;
+/// Bit 2.
+const HAS_FEDERATION: u8 = 4;
 
 /// The kind of a message on an open connection, as the top bits of its length give it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -241,9 +245,11 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     out.extend((greeting.application.len() as u16).to_le_bytes());
     out.extend(&greeting.application);
     out.push(
-        u8::from(greeting.takes_pieces) * TAKES_PIECES + u8::from(greeting.is_learner) * IS_LEARNER,
+        u8::from(greeting.takes_pieces) * TAKES_PIECES
+            + u8::from(greeting.is_learner) * IS_LEARNER
+            + u8::from(greeting.federation.is_some()) * HAS_FEDERATION,
     );
-    if greeting.backup.is_some() || greeting.lineage.is_some() {
+    if greeting.backup.is_some() || greeting.lineage.is_some() || greeting.federation.is_some() {
         let lineage = greeting.lineage.as_ref().map(Lineage::text);
         let lineage = lineage.unwrap_or_default();
         put_option(out, greeting.backup);
@@ -252,6 +258,9 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     }
     if is_copy {
         put_text(out, &sighting.address);
+    }
+    if let Some(federation) = greeting.federation {
+        out.extend(federation.value().to_le_bytes());
     }
 }
 
@@ -296,6 +305,9 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
         && let (Some(sighting), Some(address)) = (&mut greeting.remembers, take_text(rest))
     {
         sighting.address = address;
+    }
+    if features & HAS_FEDERATION != 0 {
+        greeting.federation = take_u64(rest).map(ClusterId::new);
     }
     Some(greeting)
 }

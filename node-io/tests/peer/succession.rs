@@ -4,6 +4,7 @@
 //! file have no intent, like those of release 5.
 
 mod decisions;
+mod federations;
 mod model;
 
 use std::collections::BTreeSet;

@@ -245,3 +245,54 @@ fn an_inferred_copy_that_the_original_dials_raises_an_alarm_and_can_be_promoted(
     old.start();
     assert_says(old.last_words(), "cluster was replaced");
 }
+
+#[slow]
+#[test]
+fn a_joiner_of_a_copy_starts_as_one_before_it_has_met_its_group() {
+    let mut old = trio_with_key("raft");
+    wait_for_key(&old[1]);
+    let [mut founder, mut joiner] = [1, 2].map(Node::temporary);
+    let file = founder.directory.with_extension("kv").display().to_string();
+    old[0].back_up(&file);
+    succeed(&founder.words("restore", &["--from", &file, "--as=copy"]));
+    founder.start_and_lead();
+    joiner.join(&founder);
+    founder.kill();
+
+    joiner.options = vec!["--as=copy".into()];
+    joiner.start();
+    assert_eq!(joiner.call(&["PING"]), "+PONG");
+    joiner.kill();
+    joiner.start();
+    founder.start();
+    wait_for_key(&joiner);
+
+    old[1].end();
+    old[1].options = vec!["--as=copy".into()];
+    old[1].start();
+    assert_says(old[1].last_words(), "not of a copy");
+}
+
+#[slow]
+#[test]
+fn an_interrupted_join_needs_no_lost_member_and_does_not_outlive_an_init() {
+    let mut nodes = trio("raft");
+    nodes.iter_mut().for_each(Node::kill);
+    nodes[2].start();
+    let [mut joiner, founder] = [4, 5].map(Node::temporary);
+    let mut join = std::process::Command::new(&joiner.program);
+    join.args(joiner.words("join", &["--member", &nodes[2].client.to_string()]));
+    joiner.process.start(&mut join).unwrap();
+    wait_until("the new node", || joiner.directory.join("kv.redb").exists());
+    joiner.process.kill();
+    nodes[2].kill();
+
+    let left = founder.directory.join("joining");
+    std::fs::create_dir_all(&founder.directory).unwrap();
+    std::fs::copy(joiner.directory.join("joining"), &left).unwrap();
+    founder.init();
+    assert!(!left.exists());
+
+    joiner.start();
+    assert_eq!(joiner.call(&["PING"]), "+PONG");
+}

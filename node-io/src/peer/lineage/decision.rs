@@ -158,8 +158,15 @@ impl Lineage {
                 Err(objection) => return Err(objection),
             }
         }
+
+        // Only an inferred copy may have to ask again.
+        let mut federation = self.federation.clone();
+        if intent == Intent::Successor || stated.is_some() {
+            federation.neighbours.clear();
+        }
         Ok(Self {
             intent: Some(intent),
+            federation,
             is_inferred: stated.is_none(),
             is_explicit: false,
             proposal: None,
@@ -197,19 +204,19 @@ impl Lineage {
 
         for (address, answer) in inquiry.ask(&self.addresses) {
             let is_new = shared_address(new, std::slice::from_ref(&address), inquiry).is_some();
-            let (cluster, node) = match answer {
+            let (cluster, node, is_old) = match answer {
                 // A proxy in front of a new member may be waiting for that member.
                 Answer::Silent if is_new => continue,
                 Answer::Silent | Answer::Locked => {
                     unidentified.get_or_insert(Objection::Unidentified { address });
                     continue;
                 }
-                Answer::Earlier(cluster) => (cluster, None),
+                Answer::Earlier(cluster) => (cluster, None, self.replaces(cluster)),
                 Answer::Node(peer) => {
                     if let Some(theirs) = peer.own_lineage()
                         && theirs.is_successor_at(&peer.address)
                         && theirs.replaced.iter().any(|old| self.replaces(*old))
-                        && !self.replaces(theirs.cluster)
+                        && !self.replaces_peer(&peer)
                     {
                         // A member that has lost its disk repeats its restore, and rejoins.
                         if claim.listed.contains(&peer.address) {
@@ -218,18 +225,21 @@ impl Lineage {
                         rivals.push((theirs.cluster, address.clone()));
                     }
                     match peer.identity.cluster.filter(|_| !peer.is_learner) {
-                        Some(cluster) => (cluster, Some(peer.node())),
+                        Some(cluster) => (cluster, Some(peer.node()), self.replaces_peer(&peer)),
                         None => continue,
                     }
                 }
             };
-            if self.replaces(cluster) && !is_forced {
+            if is_old && !is_forced {
                 return Err(Objection::Running {
                     cluster,
                     node,
                     address,
                 });
             }
+        }
+        if !is_forced {
+            self.ask_neighbours(inquiry)?;
         }
 
         let rival = rivals

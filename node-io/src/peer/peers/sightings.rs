@@ -29,6 +29,7 @@ impl State {
             takes_pieces: true,
             is_learner: self.is_learner,
             backup: self.backup(),
+            federation: self.federation(),
             lineage: self
                 .lineage
                 .as_ref()

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::{Peers, State};
 use crate::peer::lineage::{self, Lineage};
 use crate::peer::{Closed, Conflict, Greeting, Refusal, Stop, Succession};
-use crate::{Directory, Error};
+use crate::{ClusterId, Directory, Error};
 
 /// A conflict is reported for this long after it was last seen.
 const CONFLICT_TIME: Duration = Duration::from_secs(60);
@@ -62,7 +62,7 @@ impl Stored {
 
 impl Greeting {
     /// The lineage in this greeting, if it belongs to the sender's current cluster.
-    pub(in crate::peer) fn own_lineage(&self) -> Option<&Lineage> {
+    pub fn own_lineage(&self) -> Option<&Lineage> {
         self.lineage
             .as_ref()
             .filter(|lineage| Some(lineage.cluster) == self.identity.cluster)
@@ -87,6 +87,26 @@ impl Peers {
     /// each second.
     pub fn addresses_to_probe(&self) -> Vec<String> {
         self.state().addresses_to_probe()
+    }
+
+    /// Says that this node's cluster is in a [federation](crate::peer#federations). `missing` has
+    /// the addresses at which its other clusters no longer answer. They are probed for a successor.
+    pub fn set_federation(&self, federation: ClusterId, missing: Vec<String>) {
+        let mut state = self.state();
+        if state.missing_neighbours.is_empty() && !missing.is_empty() {
+            // The keeper starts the probes.
+            state.note_change();
+        }
+        state.federation = Some(federation);
+        state.missing_neighbours = missing;
+    }
+
+    /// Logs a new conflict. The lock is free meanwhile, so that a blocked log holds up no status.
+    pub(in crate::peer) fn log_conflict(&self) {
+        let conflict = self.state().unlogged.take();
+        if let (Some(conflict), None) = (conflict, self.stop()) {
+            crate::log!(error, "{conflict}");
+        }
     }
 
     /// Says whether this node is a member without a vote, whose answer prevents no recovery.
@@ -116,6 +136,12 @@ impl State {
         })
     }
 
+    /// A recovered node knows its federation from its lineage, before the program has read its log.
+    pub(super) fn federation(&self) -> Option<ClusterId> {
+        self.federation
+            .or_else(|| self.own_lineage()?.own_federation())
+    }
+
     /// The backup that this node's cluster has begun with, or is to begin with.
     pub(super) fn backup(&self) -> Option<u64> {
         self.own_lineage().map_or(self.backup, |own| own.backup)
@@ -132,6 +158,18 @@ impl State {
         };
         let is_other = theirs.cluster != own && peer.identity.program == self.identity.program;
         if !(is_other && theirs.is_successor_at(&peer.address)) {
+            return Ok(());
+        }
+
+        // Between two federations the ranks of single clusters do not count, or each federation
+        // could lose some of its clusters.
+        if theirs.replaces_federation(self.federation()) {
+            return Err(self.halt_replaced(peer, theirs));
+        }
+        if self
+            .own_lineage()
+            .is_some_and(|own| own.replaces_federation(peer.federation))
+        {
             return Ok(());
         }
 
@@ -153,13 +191,16 @@ impl State {
         if !(is_superseded && is_binding) {
             return Ok(());
         }
+        Err(self.halt_replaced(peer, theirs))
+    }
 
+    fn halt_replaced(&mut self, peer: &Greeting, theirs: &Lineage) -> Closed {
         let closed = self.halt(Stop::Replaced {
             peer: peer.node(),
             cluster: theirs.cluster,
         });
         self.note_change();
-        Err(closed)
+        closed
     }
 
     /// The conflict to report, unless it is old or the operator has settled it.
@@ -175,7 +216,7 @@ impl State {
 
     fn raise(&mut self, conflict: Conflict) {
         if self.conflict().is_none() {
-            crate::log!(error, "{conflict}");
+            self.unlogged = Some(conflict);
         }
         self.conflict = Some((conflict, Instant::now()));
     }
@@ -206,10 +247,11 @@ impl State {
             return Ok(());
         };
         let is_active = self.stop.is_none() && own.is_successor_at(&self.announce);
-        if is_active && theirs != own.cluster && own.supersedes(theirs, peer.own_lineage()) {
+        let is_superseded = own.replaces_peer(peer) || own.supersedes(theirs, peer.own_lineage());
+        if is_active && theirs != own.cluster && is_superseded {
             return Err(Refusal::Replaced(theirs));
         }
-        if own.is_copy() && own.is_inferred && own.replaces(theirs) {
+        if own.is_copy() && own.is_inferred && own.replaces_peer(peer) {
             self.raise(Conflict::DialledByOriginal(theirs));
         }
         Ok(())
@@ -264,14 +306,23 @@ impl State {
 
     /// Whether this node may have to probe, now or once it has created its cluster.
     pub(super) fn may_probe(&self) -> bool {
-        self.lineage
-            .as_ref()
-            .is_some_and(|lineage| lineage.is_successor_at(&self.announce))
+        !self.missing_neighbours.is_empty()
+            || self
+                .lineage
+                .as_ref()
+                .is_some_and(|lineage| lineage.is_successor_at(&self.announce))
+    }
+
+    pub(in crate::peer) fn addresses_to_probe(&self) -> Vec<String> {
+        if self.stop.is_some() {
+            return Vec::new();
+        }
+        [self.replaced_addresses(), self.missing_neighbours.clone()].concat()
     }
 
     /// The replaced clusters' addresses at which another cluster may run.
-    pub(in crate::peer) fn addresses_to_probe(&self) -> Vec<String> {
-        let lineage = self.own_lineage().filter(|_| self.stop.is_none());
+    fn replaced_addresses(&self) -> Vec<String> {
+        let lineage = self.own_lineage();
         let Some(lineage) = lineage.filter(|own| own.is_successor_at(&self.announce)) else {
             return Vec::new();
         };

@@ -15,7 +15,16 @@ fn a_start_is_stored_before_it_is_announced_and_no_sighting_is_lost_in_any_inter
         // The keeper stores start number 7, while a connection records the peer's start number 9.
         let shared = state.clone();
         let mut stored = directory.clone();
-        let keep = move || store(|| shared.lock().unwrap(), &mut stored, Some(7), true);
+        let keep = move || {
+            let history = shared.lock().unwrap().history.clone();
+            store(
+                || shared.lock().unwrap(),
+                &mut stored,
+                history,
+                Some(7),
+                true,
+            )
+        };
         let keeper = loom::thread::spawn(keep);
         state.lock().unwrap().record_peer(&peer, Some(9));
         if let Some(start) = state.lock().unwrap().greeting(None, None, &[]).start {

@@ -1,11 +1,12 @@
 //! Single decisions between successor and copy, and their formats.
 
+use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
 use std::time::Instant;
 
 use node_io::peer::{
-    Answer, Claim, Conflict, Connection, Inquiry, Intent, Lineage, Objection, Peers, Predecessor,
-    Security, TcpInquiry,
+    Answer, Claim, Closed, Conflict, Connection, Inquiry, Intent, Lineage, Objection, Peers,
+    Predecessor, Security, TcpInquiry,
 };
 use node_io::testing::SimulatedDirectory;
 use node_io::{ClusterId, file};
@@ -51,7 +52,7 @@ pub(super) fn parse(text: &str) -> Lineage {
     Lineage::load(&mut directory).unwrap().unwrap()
 }
 
-fn proposal(cluster: u64, old: &str) -> Lineage {
+pub(super) fn proposal(cluster: u64, old: &str) -> Lineage {
     let predecessor = Predecessor {
         cluster: ClusterId::new(1),
         addresses: vec![old.into()],
@@ -60,7 +61,7 @@ fn proposal(cluster: u64, old: &str) -> Lineage {
     Lineage::propose(Some(predecessor)).assign(ClusterId::new(cluster), None)
 }
 
-fn decide(lineage: &Lineage, intent: Option<Intent>, address: &str) -> Lineage {
+pub(super) fn decide(lineage: &Lineage, intent: Option<Intent>, address: &str) -> Lineage {
     lineage
         .decide(&Claim::new(intent, [address.into()]), &mut Reachable(&[]))
         .unwrap()
@@ -211,4 +212,33 @@ fn a_stated_copy_is_not_promoted_at_its_first_start() {
         Objection::of(&error),
         Some(&Objection::Contradicts(Intent::Copy))
     );
+}
+
+#[test]
+fn a_listener_that_refuses_the_question_prevents_a_successor() {
+    // A refusal with a text, and an answer in a later version of the protocol.
+    for answer in [
+        b"node-io\n\x01\xff\xff\xff\x03\0\0\0\x01no",
+        b"node-io\n\x02\xff\xff\xff\x03\0\0\0\x01no",
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept()?;
+            stream.write_all(answer)?;
+            stream.read_to_end(&mut Vec::new())
+        });
+        let mut inquiry = TcpInquiry::new("test", id(1), Security::Loopback).unwrap();
+        let decided =
+            proposal(2, &address).decide(&Claim::new(Some(Intent::Successor), []), &mut inquiry);
+        assert_eq!(decided, Err(Objection::Unidentified { address }));
+    }
+}
+
+#[test]
+fn the_refusal_of_a_nodes_own_id_keeps_its_released_text() {
+    let released = Closed::RefusedByPeer("both have the same id; give one of them another".into());
+    let pair = Pair::connect(&member(1, 1), &member(1, 1));
+    assert_eq!(pair.dialer.closed(), Some(&released));
+    assert!(released.is_own_id() && pair.acceptor.closed().unwrap().is_own_id());
 }

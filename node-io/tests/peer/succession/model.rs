@@ -35,6 +35,7 @@ const INVARIANTS: &[&str] = &[
 // These do not hold, and the manual states them as limits.
 const RESUMED_GOES_ON: &str = "an abandoned successor stops no node that was resumed";
 const STRANGER_IS_HARMLESS: &str = "an unrelated cluster of the same name stops nothing";
+const JOINER_GOES_ON: &str = "a new member that moves before its first handshake is not stopped";
 
 const ADDRESSES: u8 = 4;
 const CLUSTERS: usize = 3;
@@ -259,6 +260,7 @@ impl Model {
                 let is_related = ours.source == Some(other / 2)
                     || theirs.source == Some(own / 2)
                     || (ours.source.is_some() && ours.source == theirs.source);
+                self.require(JOINER_GOES_ON, member.is_replaced || is_informed);
                 if member.is_replaced || (is_related && is_informed) {
                     self.require(NEVER_MUTUAL, !ours.has_stopped[other / 2]);
                     state.clusters[other / 2].has_stopped[own / 2] = true;
@@ -414,5 +416,45 @@ fn the_model_reaches_the_limits_that_the_manual_states() {
             matches!(check(Rules::Shipping, 2, checked), End::Caught(_)),
             "{checked:?}"
         );
+    }
+}
+
+#[test]
+fn a_joiner_that_moves_to_an_old_address_is_displaced_only_before_its_first_handshake() {
+    let restore = Action::Create(Creation {
+        cluster: 1,
+        address: 2,
+        origin: Origin::Backup(0),
+        flag: Flag::As(Intent::Successor),
+        old_addresses: 0b11,
+    });
+    for has_met in [false, true] {
+        let mut model = Model {
+            nodes: Nodes::new(Rules::Shipping),
+            acts_max: 3,
+            checked: &[JOINER_GOES_ON],
+            violated: None,
+        };
+        let mut actions = vec![
+            restore,
+            Action::Join {
+                slot: 3,
+                address: 3,
+            },
+        ];
+        actions.extend(has_met.then_some(Action::Meet(2, Handshake::Dial, 3)));
+        actions.extend([
+            Action::Move {
+                slot: 3,
+                address: 1,
+            },
+            Action::Meet(0, Handshake::Dial, 3),
+        ]);
+        let mut state = model.initial();
+        for action in actions {
+            state = model.apply(state, action).unwrap();
+        }
+        assert_eq!(model.violated.is_none(), has_met);
+        assert!(!state.member(3).is_replaced);
     }
 }

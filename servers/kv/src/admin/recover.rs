@@ -108,6 +108,9 @@ impl StoppedNode {
         let JournalSummary { group, last, .. } = self.survivor;
         let mut proposal =
             succession::propose(group.value(), store, last, Some(&self.node.settings));
+        if let Some(shard) = store.shard() {
+            proposal.stay_in_federation(ClusterId::new(shard.cluster()));
+        }
         proposal.inherit(&mut self.node.directory.snapshots().folder());
         proposal
     }

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clocks::Instant;
 use hashring::Key;
 use node_io::ClusterId;
@@ -25,7 +25,7 @@ use crate::io::storage::NewDirectory;
 use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
 use crate::replicate::founding::Founding;
 use crate::replicate::paxos;
-use crate::replicate::setup::succession::{self, Choice};
+use crate::replicate::setup::succession::{self, Choice, OldShards};
 use crate::replicate::setup::{self, Joining};
 use crate::state::archive::{self, Origin};
 use crate::state::operation::{Change, Operation};
@@ -129,7 +129,7 @@ pub fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String> {
     let choice = target.plan.choice.for_group(origin.group, &store);
     store.unshard();
     let keys = store.len();
-    let outcome = bootstrap(target, choice, &[], &origin, "", &mut store)?;
+    let outcome = bootstrap(target, choice, None, &origin, "", &mut store)?;
     let verb = target.plan.verb(target.settings.id);
 
     let shown = target.directory.display();
@@ -152,7 +152,7 @@ pub fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String> {
 pub(super) fn bootstrap(
     target: &Target<'_>,
     choice: Choice,
-    other_shards: &[Lineage],
+    old_shards: Option<OldShards>,
     origin: &Origin,
     name: &str,
     store: &mut Store,
@@ -171,6 +171,10 @@ pub(super) fn bootstrap(
     let last = origin.snapshot.last;
     let last = (last.term.value().into(), last.index.value());
     let mut proposal = succession::propose(origin.group, store, last, None);
+    let is_shard = old_shards.is_some();
+    if let Some(old) = old_shards {
+        proposal.restore_federation(old.cluster, old.others);
+    }
     let mut claim = choice.claim(settings);
     let others = plan.members.iter().filter(|(id, _)| *id != settings.id);
     claim
@@ -180,10 +184,6 @@ pub(super) fn bootstrap(
     let founder = plan.other_founder(settings.id);
     let mut inquiry = succession::inquiry(settings, &target.security)?;
     let decided = proposal.decide(&claim, &mut inquiry);
-    let made = decided.as_ref().ok().and_then(Lineage::succession);
-    if choice.replace.is_none() && made.is_some_and(|made| made.intent == Intent::Successor) {
-        succession::ask_shards(other_shards, &mut inquiry)?;
-    }
     let outcome = match (decided, founder) {
         (Ok(decided), _) if founder.is_none() || choice.is_stated() => {
             succession::describe(&decided)
@@ -192,6 +192,11 @@ pub(super) fn bootstrap(
         (Ok(_), _) | (Err(Objection::Rival { .. }), Some(_)) => {
             "the first listed member says whether the new group is a successor or a copy".to_owned()
         }
+        (Err(Objection::Running { address, .. }), _) if is_shard => bail!(
+            "a shard of the old cluster is still running at {address}; nothing was changed. A \
+             restore replaces the whole cluster, so stop all shards first. For one lost shard, use \
+             `kv recover` or `kv cluster adopt`. For a drill, use `--as copy` and other addresses"
+        ),
         (Err(objection), _) => return Err(succession::refusal(&objection)),
     };
 

@@ -4,6 +4,7 @@
 //! client port. [`Access::open`] returns an authenticated connection, and [`Access::ask`] sends one
 //! request with retries.
 
+use std::fmt;
 use std::io;
 use std::process;
 use std::time::Instant as Clock;
@@ -25,8 +26,30 @@ use resp::reply::Reply;
 /// that a hung node does not hold up the caller.
 const QUERY_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// The error with which a node refuses a connection for lack of room.
-pub(crate) const TOO_MANY_CLIENTS: &str = "max number of clients reached";
+/// A node has refused a connection for lack of room.
+#[derive(Debug)]
+pub(crate) struct TooManyClients(pub(crate) Endpoint);
+
+impl TooManyClients {
+    /// Redis's error, by which its clients also recognise the refusal.
+    const REPLY: &str = "max number of clients reached";
+
+    /// Fails if the reply of `member` is that refusal.
+    pub(crate) fn check(member: &Endpoint, reply: &str) -> Result<(), Self> {
+        if reply.ends_with(Self::REPLY) {
+            return Err(Self(member.clone()));
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for TooManyClients {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}; try again later", self.0, Self::REPLY)
+    }
+}
+
+impl std::error::Error for TooManyClients {}
 
 /// The retry rules of a query. They set no retry budget (`calls_per_retry` is 0), because each
 /// query has a client of its own, and so no later queries to save retries for.
@@ -114,9 +137,7 @@ impl Access {
             if is_ok {
                 return Ok(connection);
             }
-            if text.ends_with(TOO_MANY_CLIENTS) {
-                bail!("{member}: {TOO_MANY_CLIENTS}; try again later");
-            }
+            TooManyClients::check(member, &text)?;
         }
         bail!("{member} does not accept the password")
     }

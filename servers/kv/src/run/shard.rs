@@ -27,7 +27,7 @@ use core::cell::{Cell, RefCell};
 use core::future::poll_fn;
 use core::task::Poll;
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use node_io::Complaints;
@@ -65,6 +65,8 @@ pub(crate) struct Sharding {
     lost_messages: Cell<u64>,
     /// Makes the gossip tasks exchange views now, without waiting for their interval.
     view_changed: watch::Sender<()>,
+    /// The other shards that do not answer this node, or at whose addresses another cluster does.
+    missing: RefCell<BTreeSet<u16>>,
     /// Wakes the mover after a `SHARD` command.
     planned: Notify,
     /// The reasons why moves make no progress, for `SHARD STATUS`.

@@ -6,7 +6,9 @@ use std::process::{Command, Output};
 use super::{
     KEYS, add, assert_refused, audit, call, cluster, command, count_keys, field, fill, pair,
 };
-use crate::support::{Node, PROGRAM, assert_says, folder, group, run, succeed, wait_until};
+use crate::support::{
+    Node, PROGRAM, assert_says, folder, group, refusal, run, succeed, wait_until,
+};
 
 fn restore(node: &Node, from: &str, shard: &str) -> Output {
     let words = node.words(
@@ -210,4 +212,45 @@ fn a_shard_is_restored_beside_running_shards_only_if_their_cluster_is_named() {
     );
     words.insert(0, "cluster".into());
     assert_says(succeed(&words), "is a successor");
+}
+
+#[slow]
+#[test]
+fn a_restore_replaces_the_shards_that_were_recovered_or_added_since_its_backup() {
+    let root = tempfile::tempdir().unwrap();
+    let [mut a, mut recovered] = pair(root.path());
+    cluster(&a, "backup --to saved");
+    let mut added = group(root.path(), "c", "raft");
+    cluster(&a, &add(&added));
+    recovered.kill();
+    recovered.recover(&["--as=successor"]);
+    recovered.start_and_lead();
+    a.kill();
+    added.kill();
+
+    // Shard 1 is restored in its old place, and shard 2 at a new address.
+    let from = root.path().join("saved").display().to_string();
+    let words = |node: &Node, shard| {
+        let words = node.words(
+            "restore",
+            &["--from", &from, shard, "--name=x", "--as=successor"],
+        );
+        [vec!["cluster".to_owned()], words].concat()
+    };
+    fs::remove_dir_all(&a.directory).unwrap();
+    assert_says(refusal(&words(&a, "--shard=1")), "stop all shards first");
+    recovered.kill();
+    let mut b = Node::new(&folder(root.path(), "new"), 1);
+    for (node, shard) in [(&mut a, "--shard=1"), (&mut b, "--shard=2")] {
+        succeed(&words(node, shard));
+        node.start_and_lead();
+    }
+    cluster(&a, &add(&b));
+
+    for old in [&mut recovered, &mut added] {
+        old.start();
+        assert_says(old.last_words(), "cluster was replaced");
+    }
+    audit([&a, &b]);
+    assert_eq!(count_keys(&a), KEYS);
 }

@@ -240,12 +240,12 @@ pub fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<String> {
 
     let cluster = cluster_id(&manifest, &target.plan.qualify(&source.name));
     let choice = target.plan.choice.for_group(origin.group, &store);
-    let other_shards = succession::other_shards(&store);
+    let old_shards = succession::OldShards::of(&store);
     store.reshard(cluster);
     let outcome = restore::bootstrap(
         target,
         choice,
-        &other_shards,
+        old_shards,
         &origin,
         &source.name,
         &mut store,

@@ -79,35 +79,28 @@ pub(crate) fn propose(
     proposal
 }
 
-/// Proposals with which to ask the other shards that `store` knows.
-pub(crate) fn other_shards(store: &Store) -> Vec<Lineage> {
-    let peers = store.shard().into_iter().flat_map(|shard| shard.peers());
-    let predecessors = peers.map(|peer| Predecessor {
-        cluster: ClusterId::new(peer.group),
-        addresses: peer
-            .members
-            .iter()
-            .map(|(_, address)| address.peer.to_string())
-            .collect(),
-        last: (0, 0),
-    });
-    predecessors.map(Some).map(Lineage::propose).collect()
+/// The cluster of shards that a backup comes from.
+pub(crate) struct OldShards {
+    pub(crate) cluster: ClusterId,
+    /// The groups of the other shards, with each member's address for peers.
+    pub(crate) others: Vec<(ClusterId, String)>,
 }
 
-/// Fails if one of these old shards answers. A restored shard could not serve beside them, and would
-/// still stop its predecessor. Any other listener may be a shard that is restored already.
-pub(crate) fn ask_shards(shards: &[Lineage], inquiry: &mut TcpInquiry) -> anyhow::Result<()> {
-    let claim = Claim::new(Some(Intent::Successor), []);
-    for shard in shards {
-        if let Err(Objection::Running { address, .. }) = shard.decide(&claim, inquiry) {
-            bail!(
-                "another shard of the old cluster is still running at {address}; nothing was changed. \
-                 A restore replaces the whole cluster, so stop all shards first. For one lost shard, \
-                 use `kv recover` or `kv cluster adopt`"
+impl OldShards {
+    pub(crate) fn of(store: &Store) -> Option<Self> {
+        let shard = store.shard()?;
+        let mut others = Vec::new();
+        for peer in shard.peers() {
+            let group = ClusterId::new(peer.group);
+            others.extend(
+                peer.members
+                    .iter()
+                    .map(|(_, address)| (group, address.peer.to_string())),
             );
         }
+        let cluster = ClusterId::new(shard.cluster());
+        Some(Self { cluster, others })
     }
-    Ok(())
 }
 
 pub(crate) fn inquiry(settings: &Settings, security: &Security) -> anyhow::Result<TcpInquiry> {
@@ -180,7 +173,10 @@ pub(crate) fn review(
     match group.map_or(Ok(None), review) {
         Ok(Some(succession)) => info!("this group is a {succession}"),
         // A node that has just joined learns the lineage only from its first handshake.
-        Ok(None) if intent == Some(Intent::Copy) && History::load(&mut folder)?.is_some() => {
+        Ok(None)
+            if intent == Some(Intent::Copy)
+                && History::load(&mut folder)?.is_some_and(|history| !history.is_newcomer()) =>
+        {
             return Err(refusal(&Objection::NotRestored));
         }
         Ok(None) => {}

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::queue::Queue;
 use crate::base::endpoint::Endpoint;
 use crate::base::stream::Stream;
-use crate::io::access::Access;
+use crate::io::access::{Access, TooManyClients};
 use crate::io::client::{Connection, Lost};
 use crate::io::frame::Framer;
 use crate::io::session::FORWARDER;
@@ -198,6 +198,7 @@ async fn greet(
     connection.send().await?;
 
     let reply = connection.receive(|reply| reply.to_string()).await?;
+    TooManyClients::check(address, &reply)?;
     ensure!(reply == "+OK", "{address} answers {reply:?}");
     let reply = connection.receive(|reply| reply.to_string()).await?;
     ensure!(

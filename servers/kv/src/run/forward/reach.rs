@@ -12,7 +12,7 @@ use quorum::NodeId;
 use tokio::time::sleep;
 
 use super::link::Link;
-use crate::io::access::{Access, TOO_MANY_CLIENTS};
+use crate::io::access::{Access, TooManyClients};
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 
@@ -37,7 +37,7 @@ impl Reach {
 
     /// Overload counts as success, because it would make all followers unready together.
     pub(super) fn note_outcome(&self, error: Option<&anyhow::Error>) {
-        if error.is_none_or(|error| format!("{error:#}").contains(TOO_MANY_CLIENTS)) {
+        if error.is_none_or(anyhow::Error::is::<TooManyClients>) {
             self.pending.set(None);
         }
     }
@@ -86,6 +86,7 @@ fn failed_dials_count_from_the_first_until_the_leader_answers() {
     reach.note_outcome(Some(&anyhow::anyhow!("Connection reset by peer")));
     reach.note_dial(1, first + PROBE_INTERVAL);
     assert_eq!(reach.pending.get(), Some((1, first)));
-    reach.note_outcome(Some(&anyhow::anyhow!("it answers -ERR {TOO_MANY_CLIENTS}")));
+    let full = anyhow::Error::new(TooManyClients("leader:1".parse().unwrap()));
+    reach.note_outcome(Some(&full.context("cannot forward")));
     assert_eq!(reach.pending.get(), None);
 }

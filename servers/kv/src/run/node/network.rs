@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
-use node_io::peer::{self, Peers, Security, Stop};
+use node_io::peer::{self, History, Peers, Security, Stop};
 use node_io::{Folder, Identity};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -52,6 +52,13 @@ impl Network {
     ) -> anyhow::Result<Self> {
         let unusable = format!("cannot use {}", folder.path().display());
         let start = history::prepare(&mut folder).context(unusable.clone())?;
+        if start == Start::First {
+            // A node that is killed right away must still count as a newcomer. If this fails,
+            // `Peers::open` warns, and retries.
+            let mut history = History::default();
+            history.settle(announce);
+            let _ = history.store(&mut folder);
+        }
         // The group that a restore or a recovery has replaced with this one, if any.
         let predecessor = history::predecessor(&mut folder).context(unusable.clone())?;
 

@@ -15,10 +15,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Instant;
 
+use node_io::ClusterId;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
-use super::caller::{Caller, Failure};
+use super::caller::{Caller, Failure, contacts};
 use super::request::Request;
 use super::{Answer, TICK, is_in_charge, mover, propose, relay, view, with_shard};
 use crate::io::clients::Client;
@@ -54,6 +55,7 @@ pub(super) async fn run(node: Rc<Node>) {
     let mut mover = None;
     loop {
         if let Some(others) = others(&node) {
+            with_shard(&node, |own| publish_federation(&node, own));
             mover.get_or_insert_with(|| spawn_local(mover::run(Rc::clone(&node))));
             if with_shard(&node, Shard::is_removed) == Some(true) {
                 // Other shards no longer relay their messages to a removed shard.
@@ -76,6 +78,20 @@ pub(super) async fn run(node: Rc<Node>) {
         }
         sleep(TICK).await;
     }
+}
+
+/// Names the cluster in this node's handshakes, and has the addresses of missing shards probed. A
+/// restore does not know the shards that were added after its backup, so those have to find it.
+fn publish_federation(node: &Node, own: &Shard) {
+    let missing = node.sharding.missing.borrow();
+    let members = missing
+        .iter()
+        .filter_map(|id| own.peer(*id))
+        .flat_map(contacts);
+    let addresses = members.map(|(_, address)| address).collect();
+    node.network
+        .peers
+        .set_federation(ClusterId::new(own.cluster()), addresses);
 }
 
 /// Runs the gossip and the relay for the shard `id`, until it is removed.
@@ -139,13 +155,19 @@ async fn exchange_views(node: &Node, id: u16) {
 /// `answered_at` is the time of the latest answer.
 async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered_at: &mut Instant) {
     if node.look(|engine| engine.common().health.has_leader_verdicts()) {
+        node.sharding.missing.borrow_mut().remove(&id);
         *answered_at = Instant::now();
         return;
     }
 
-    let members = match caller.call(Request::Health).await {
+    let answer = caller.call(Request::Health).await;
+    let is_refused = matches!(answer, Err(Failure::Refused(_)));
+    let members = match answer {
         // No answer: keep the last known health for a while, and then count all members as failed.
         Err(Failure::Unreachable(_) | Failure::Refused(_) | Failure::Other(_)) => {
+            if is_refused || answered_at.elapsed() > SILENCE_MAX {
+                node.sharding.missing.borrow_mut().insert(id);
+            }
             let failed = node.look(|engine| {
                 let members = engine.store().shard()?.peer(id)?.members.iter();
                 Some(
@@ -161,6 +183,7 @@ async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered_at: 
         }
         // An earlier release cannot read the request. It is alive, but its health is unknown.
         answer => {
+            node.sharding.missing.borrow_mut().remove(&id);
             *answered_at = Instant::now();
             answer
                 .ok()
