@@ -13,6 +13,7 @@ pub(crate) mod buffers;
 pub(crate) mod directory;
 pub(crate) mod disk;
 mod http;
+mod inferred;
 mod io;
 mod leader;
 mod metrics;

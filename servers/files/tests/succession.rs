@@ -347,3 +347,123 @@ async fn an_interrupted_init_or_recovery_finishes_when_it_is_run_again() -> Resu
     let identity = node_io::Identity::load(&mut folder)?.context("no identity")?;
     holds(identity.incarnation == 7 && !directory.join("creating").exists())
 }
+
+fn new_addresses() -> Result<String> {
+    Ok(format!(
+        "--peer {} --raft {}",
+        free_address()?,
+        free_address()?
+    ))
+}
+
+/// Waits until a server takes a write.
+async fn await_write(cluster: &Cluster, id: u64, key: &str) -> Result<()> {
+    cluster
+        .until(async || put(&cluster.servers[&id], key, "bytes").await)
+        .await
+        .map(drop)
+}
+
+#[tokio::test]
+async fn a_copy_and_its_new_servers_stop_nothing_at_the_originals_port_for_chunks() -> Result<()> {
+    for intent in ["", "--as copy"] {
+        let mut cluster = start(3, "").await?;
+        let reused = cluster.status().await?.servers[&2].profile.peer.clone();
+        stop_all(&mut cluster).await?;
+        copy_servers(&mut cluster, &[1, 2])?;
+        let peer = free_address()?;
+        cluster
+            .run(&format!(
+                "recover --dir 11 {intent} --peer {peer} --raft {}",
+                free_address()?
+            ))
+            .await?;
+        cluster.run("restore --dir 12 --follow").await?;
+        cluster.serve(11)?;
+        cluster.serve_with(
+            12,
+            &format!("{intent} --contact 1={peer} {}", new_addresses()?),
+        )?;
+        await_write(&cluster, 12, "copy").await?;
+
+        cluster.kill(12).await?;
+        cluster.serve_with(12, &format!("--peer {reused}"))?;
+        serve_all(&mut cluster, &[1, 3])?;
+        for id in [1, 3] {
+            cluster
+                .until(async || {
+                    holds(
+                        cluster.servers[&id]
+                            .log()
+                            .contains("belongs to another cluster"),
+                    )
+                })
+                .await?;
+        }
+        await_write(&cluster, 1, "original").await?;
+
+        let at = format!("--endpoint http://{}", cluster.servers[&11].listen);
+        run(
+            &cluster,
+            &format!("join --dir 15 --id 5 {} {at}", new_addresses()?),
+        )
+        .await?;
+        cluster.register(15)?;
+        cluster.serve(15)?;
+        await_write(&cluster, 15, "joined").await?;
+        refused(get(&cluster.servers[&15], "original").await, "NoSuchKey");
+
+        cluster.kill(12).await?;
+        cluster.serve(2)?;
+        await_write(&cluster, 2, "returned").await?;
+        refused(get(&cluster.servers[&2], "copy").await, "NoSuchKey");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_server_that_became_an_inferred_copy_by_mistake_follows_the_original_again() -> Result<()>
+{
+    let mut cluster = start(3, "").await?;
+    let contact = cluster.status().await?.servers[&1].profile.peer.clone();
+    cluster.kill(3).await?;
+    cluster
+        .run(&format!("recover --dir 3 {}", new_addresses()?))
+        .await?;
+    cluster.serve(3)?;
+    cluster
+        .until(async || holds(cluster.servers[&3].directory.join("lineage").exists()))
+        .await?;
+    cluster.kill(3).await?;
+    cluster.run("restore --dir 3 --follow").await?;
+    cluster.serve_with(3, &format!("--contact 1={contact}"))?;
+    await_write(&cluster, 3, "a").await?;
+    holds(get(&cluster.servers[&1], "a").await? == "bytes")
+}
+
+/// The Raft group alone would take both for copies, because its addresses are new.
+#[tokio::test]
+async fn a_cluster_that_keeps_only_its_address_for_chunks_is_a_successor() -> Result<()> {
+    let mut cluster = start(1, "").await?;
+    run(&cluster, "backup saved").await?;
+    let mut names = Folder::unlocked(cluster.servers[&1].directory.join("names"));
+    for line in [
+        "recover --dir 1 --raft ",
+        "restore --dir 1 --from saved --members 1=",
+    ] {
+        stop_all(&mut cluster).await?;
+        cluster.run(&format!("{line}{}", free_address()?)).await?;
+        if let Some(lineage) = file::load(&mut names, "lineage")? {
+            // Release 5 has stored no proposal.
+            let text = String::from_utf8(lineage)?;
+            let (released, _) = text.split_once("proposed").context("no proposal")?;
+            file::store(&mut names, "lineage", released.as_bytes())?;
+        }
+        cluster.serve(1)?;
+        has(
+            &cluster.until(async || cluster.run("status").await).await?,
+            "is a successor",
+        );
+    }
+    Ok(())
+}

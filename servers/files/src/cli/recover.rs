@@ -130,7 +130,10 @@ impl Restore {
                 (new, Some(decided))
             }
             // With `--follow`, an empty folder makes the server fetch the others' metadata.
-            None => (scratch_folder(&directory)?, None),
+            None => {
+                directory.leave_lone_copy()?;
+                (scratch_folder(&directory)?, None)
+            }
         };
         if let Some(note) = install(&mut directory, new, decided)? {
             say!("{note}");

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use raft_driver::server::{Builder, Intent, Settings};
+use raft_driver::server::{Builder, Settings};
 
 use crate::AdminRequest;
 use crate::client::{Client, Key};
@@ -27,9 +27,9 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
 struct Joined {
     cluster: u64,
     all: Vec<Profile>,
-    /// Whether the cluster is a stated copy.
+    /// The id on the port for chunks, if the cluster is a copy.
     #[serde(default)]
-    is_copy: bool,
+    copy: Option<u64>,
 }
 
 #[derive(Args)]
@@ -180,16 +180,12 @@ impl NewServer {
     pub(super) async fn join(self, client: &Client) -> Result<()> {
         let (folder, incarnation) = Directory::claim(&self.dir)?;
         let own = self.profile(incarnation)?;
-        let Joined {
-            cluster,
-            all,
-            is_copy,
-        } = client.order(&AdminRequest::Join(own.clone())).await?;
+        let Joined { cluster, all, copy } = client.order(&AdminRequest::Join(own.clone())).await?;
         Directory::create(
             folder,
             cluster,
             &Contacts::new(own, all),
-            is_copy.then_some(Intent::Copy),
+            copy.map(node_io::ClusterId::new),
         )?;
         say!(
             "Server {} has joined cluster {cluster:016x}. Now run `files serve`.",

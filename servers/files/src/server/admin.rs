@@ -137,11 +137,9 @@ pub(crate) async fn answer(node: &Node, request: AdminRequest) -> Result<Body> {
         AdminRequest::Join(profile) => {
             agent.execute(Command::Join(profile)).await?;
             let servers = node.refresh().await?.profiles();
-            // Only a stated copy adds a field. Earlier releases cannot read it, nor join such a copy.
-            if node.io.network.peers.identity().cluster
-                == Some(super::succession::copy_id(node.cluster))
-            {
-                return json(&(node.cluster, servers, true));
+            // Only a copy adds a field. Earlier releases cannot read it, nor join such a copy.
+            if let Some(lineage) = node.io.network.peers.lineage() {
+                return json(&(node.cluster, servers, lineage.cluster().value()));
             }
             return json(&(node.cluster, servers));
         }

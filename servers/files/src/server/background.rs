@@ -59,6 +59,10 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
             }
             failed => drop(node.ok_or_log("reach the cluster yet", failed)),
         }
+        node.ok_or_log(
+            "follow its contact",
+            super::inferred::follow_contact(node).await,
+        );
         sleep(TICK).await;
     }
 

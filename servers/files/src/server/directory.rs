@@ -5,7 +5,7 @@
 //! - `identity`: the ids of the server and of its cluster.
 //! - `servers`: the [`Contacts`], with which the server finds its cluster.
 //! - `peers`: the records that `node-io` keeps about the other servers.
-//! - `lineage`: present in a server of a stated copy; see [`succession`](super::succession).
+//! - `lineage`: present in a server of a copy; see [`succession`](super::succession).
 //! - `creating`: the incarnation of a server whose `init` or `join` has not finished.
 //! - `scrub`: the progress of verifying the server's chunks.
 //! - `names`: the folder of the Raft node, if the server holds the metadata.
@@ -23,7 +23,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use node_io::peer::{Intent, Lineage, Security};
+use node_io::peer::{Lineage, Security};
 use node_io::tls::{Files, Tls};
 use node_io::{ClusterId, Directory as _, Folder, Identity, NodeId, file};
 use raft_driver::server::{Builder, Settings};
@@ -31,7 +31,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::io::METADATA_TIMEOUT;
-use super::succession::{become_copy, mark_copy};
+use super::succession::{become_copy, copy_id, copy_lineage};
 use crate::chunk::ServerId;
 use crate::metadata::Profile;
 
@@ -49,8 +49,8 @@ pub(crate) const KEY_PREFIX: &str = "key-";
 
 /// The file `servers`: the addresses with which a server finds its cluster.
 ///
-/// A cluster may be restored as a *copy*, for a drill or for staging, while the original runs. On
-/// the port for chunks, an inferred copy's servers have the original's identities, so they must
+/// A cluster may be restored as a *copy*, for a drill or for staging, while the original runs. Until
+/// they have followed it, an inferred copy's servers have the original's identities, so they must
 /// never dial the original. A recovery therefore forgets all addresses, here and in the metadata,
 /// and each server announces its own when it starts.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -210,22 +210,41 @@ impl Directory {
     }
 
     /// Initialises a claimed directory. The identity is written last, so a directory that has one
-    /// is complete. `intent` is `Copy` for a server that joins a stated copy.
+    /// is complete. A server that joins a copy has that copy's id on the port for chunks in `copy`.
     pub(crate) fn create(
         mut folder: Folder,
         cluster: u64,
         contacts: &Contacts,
-        intent: Option<Intent>,
+        copy: Option<ClusterId>,
     ) -> Result<()> {
         store(&mut folder, SERVERS, contacts)?;
         let mut identity = Identity::new(PROGRAM, NodeId::new(contacts.own.id))?;
         identity.cluster = Some(ClusterId::new(cluster));
         identity.incarnation = contacts.own.incarnation;
-        if intent == Some(Intent::Copy) {
-            mark_copy(&mut folder, &mut identity.clone(), cluster)?;
+        if let Some(id) = copy {
+            copy_lineage(&identity, cluster, id)?.store(&mut folder)?;
         }
         identity.store(&mut folder)?;
         Ok(folder.remove(CREATING)?)
+    }
+
+    /// Takes back an inferred copy that no other server has followed, so that this server can
+    /// return to the original.
+    pub(crate) fn leave_lone_copy(&mut self) -> Result<()> {
+        let Contacts { own, all, .. } = &self.contacts;
+        let is_alone = all
+            .iter()
+            .all(|server| server.id == own.id || server.peer.is_empty());
+        let mut names = Folder::unlocked(self.folder.path().join(METADATA_FOLDER));
+        // Damaged metadata must not prevent a repair.
+        let group = Identity::load(&mut names)
+            .ok()
+            .flatten()
+            .and_then(|names| names.cluster);
+        if is_alone && group == self.identity.cluster {
+            self.folder.remove("lineage")?;
+        }
+        Ok(())
     }
 
     /// Locks and reads a directory that `init` or `join` has prepared.
@@ -249,8 +268,10 @@ impl Directory {
                 .cluster
                 .context("its identity names no cluster")?
                 .value();
-            if Lineage::load(&mut folder)?.is_some() {
-                become_copy(&mut identity, cluster);
+            match Lineage::load(&mut folder)?.map(|lineage| lineage.cluster()) {
+                Some(id) if id == copy_id(cluster) => become_copy(&mut identity, cluster),
+                Some(id) => identity.cluster = Some(id),
+                None => {}
             }
             // A crash may have left this file, which must not outlive a lost identity.
             if folder.len(CREATING)?.is_some() {

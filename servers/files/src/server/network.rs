@@ -154,6 +154,12 @@ impl Network {
         reachable.map(|(id, _)| *id).collect()
     }
 
+    /// Whether the last dial of this server has found one of another cluster.
+    pub(crate) fn is_foreign(&self, to: ServerId) -> bool {
+        let found = self.with_route(to, |route| route.failure.as_ref()?.other_cluster());
+        found.flatten().is_some()
+    }
+
     /// Calls `visit` with the route to a server, if there is one.
     fn with_route<T>(&self, to: ServerId, visit: impl FnOnce(&mut Route) -> T) -> Option<T> {
         lock(&self.state).routes.get_mut(&to).map(visit)

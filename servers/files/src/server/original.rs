@@ -8,7 +8,7 @@
 use anyhow::{Result, bail};
 use node_io::Identity;
 use node_io::peer::tokio::handshake_failures;
-use node_io::peer::{Closed, Refusal, Settings};
+use node_io::peer::{Closed, Settings};
 
 /// Fails if this server already runs at the `recorded` address for chunks.
 ///
@@ -22,7 +22,7 @@ pub(super) async fn ensure_stopped(
     recorded: &str,
 ) -> Result<()> {
     let failures = handshake_failures(identity, settings, Some(identity.node), recorded).await?;
-    let state = if failures.contains(&Closed::RefusedByPeer(Refusal::OwnId.to_string())) {
+    let state = if failures.iter().any(Closed::is_own_id) {
         "is running"
     } else if failures.contains(&Closed::Silent) && settings.announce != recorded {
         "seems to be running"

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::directory::{self, METADATA_FOLDER};
-use super::{Node, TICK, raft_builder, split};
+use super::{Node, TICK, inferred, raft_builder, split};
 use crate::chunk::{ServerId, SessionId};
 use crate::lock;
 use crate::metadata::{Command, Metadata, Profile, Recovery};
@@ -64,6 +64,7 @@ pub(super) async fn finish(node: &Node, own: &Profile) -> Result<()> {
         }
         sleep(TICK).await;
     }
+    inferred::follow_group(node, &raft.status()).await?;
 
     // A restart does not need the backup, so the plan goes last.
     for name in [BACKUP, PLAN] {

@@ -5,8 +5,8 @@
 //! Normally the handshake of the Raft port stops such a server permanently, by the rules of
 //! [`node_io::peer`]. The comparison here covers the remaining cases: a server or a recovery of an
 //! earlier release, and a recovery that keeps the old address for chunks but has a new one for
-//! Raft. A stated copy reports no last session. An inferred one dials no address of the original.
-//! If the two meet all the same, they share their chunk servers, so one has to stop.
+//! Raft. A copy has another identity, and is never compared with its original, unless an earlier
+//! release has made it. If those two meet, they share their chunk servers, so one has to stop.
 //!
 //! Write sessions (see [`crate::metadata`]) have increasing ids, and a recovery raises the newest
 //! id, the *last session*, far above the old group's. In its reply to a ping, each member reports

@@ -3,7 +3,7 @@
 //! The Raft group has its lineage in the folder `names`. On the port for chunks a recovery keeps
 //! the cluster's id, because the chunks bear it. So a server of a stated copy has a second lineage
 //! in its directory, and with that another id in its handshakes: the original and the copy then
-//! refuse each other wherever they meet.
+//! refuse each other wherever they meet. [`inferred`] does the same for an inferred copy.
 
 use anyhow::{Context as _, Result, ensure};
 use node_io::peer::{
@@ -12,7 +12,7 @@ use node_io::peer::{
 use node_io::{ClusterId, Folder, Identity};
 
 use super::directory::{self, Contacts, METADATA_FOLDER, NEW_METADATA_FOLDER, SERVERS};
-use super::{Options, restore, split};
+use super::{Options, inferred, restore, split};
 use crate::metadata::Profile;
 
 /// The id that a stated copy of `cluster` has on the port for chunks.
@@ -69,16 +69,26 @@ pub(crate) fn decide_among(
     decided.succession().context("nothing was decided")
 }
 
-/// Makes the server in `folder` one of a stated copy of `cluster`.
-pub(crate) fn mark_copy(folder: &mut Folder, identity: &mut Identity, cluster: u64) -> Result<()> {
+/// The lineage of a copy that has `id` on the port for chunks, and is made from this server.
+pub(super) fn copy_lineage(identity: &Identity, cluster: u64, id: ClusterId) -> Result<Lineage> {
     let original = Predecessor {
         cluster: ClusterId::new(cluster),
         addresses: Vec::new(),
         last: (0, 0),
     };
+    let mut proposal = Lineage::propose(Some(original));
+    if let Some(present) = identity.cluster.filter(|present| *present != id) {
+        proposal.add_ancestor(present);
+    }
     let claim = Claim::new(Some(Intent::Copy), []);
-    let lineage = Lineage::propose(Some(original)).decide(&claim, &mut inquiry(identity)?)?;
-    lineage.assign(copy_id(cluster), None).store(folder)?;
+    Ok(proposal
+        .decide(&claim, &mut inquiry(identity)?)?
+        .assign(id, None))
+}
+
+/// Makes the server in `folder` one of a stated copy of `cluster`.
+pub(crate) fn mark_copy(folder: &mut Folder, identity: &mut Identity, cluster: u64) -> Result<()> {
+    copy_lineage(identity, cluster, copy_id(cluster))?.store(folder)?;
     become_copy(identity, cluster);
     Ok(())
 }
@@ -110,7 +120,17 @@ pub(super) fn review(
         let mut inquiry = TcpInquiry::new(&identity.program, identity.node, security.clone())?;
         let reviewed = Lineage::review(&mut names, group, &claim, &mut inquiry);
         match reviewed.map_err(|error| split::explain(options, error.into()))? {
-            Some(succession) if succession.intent == Intent::Copy => contacts.forget_former(),
+            Some(succession) if succession.intent == Intent::Copy => {
+                contacts.forget_former();
+                // A copy that has run with an earlier release keeps the identity that its servers share.
+                if recorded.is_recovered()
+                    && let Some(lineage) =
+                        inferred::lineage_for(identity, cluster, group, succession)?
+                {
+                    lineage.store(&mut Folder::unlocked(&options.dir))?;
+                    identity.cluster = Some(group);
+                }
+            }
             None if is_stated_copy && !is_marked => anyhow::bail!(
                 "{}; run `files restore --follow` here first",
                 Objection::NotRestored.cause()
