@@ -30,11 +30,6 @@ pub(crate) const LOST: &str = "lost-entries";
 /// A marker file, which exists after another cluster has claimed this node's id and address. The
 /// next start then waits for that cluster before it acknowledges anything.
 const DISPLACED: &str = "displaced";
-/// The advice for a node whose data cannot be used. That data may be the only copy of some
-/// commands. A host of many groups gives other advice, because its directory has the other groups
-/// too.
-pub(crate) const REJOIN: &str =
-    "move its data aside, start the node with an empty directory, and it joins again";
 
 /// A locked directory, and the identity of its node.
 #[derive(Debug)]
@@ -59,9 +54,18 @@ impl Data {
         Self::check(folder, program, id).map_err(|error| prefixed(path.display(), error))
     }
 
+    /// For a dry run: the node as it would begin, without creating or locking its directory.
+    pub(crate) fn planned(path: &Path, program: &str, id: NodeId) -> Result<Self> {
+        Ok(Data {
+            folder: Folder::unlocked(path),
+            identity: Identity::new(program, id)?,
+            is_stored: false,
+        })
+    }
+
     /// Fails if the directory belongs to another node, has lost its journal, or has the marker
     /// [`LOST`].
-    fn check(mut folder: Folder, program: &str, id: NodeId) -> Result<Self> {
+    pub(crate) fn check(mut folder: Folder, program: &str, id: NodeId) -> Result<Self> {
         let wanted = Identity::new(program, id)?;
         let stored = Identity::load(&mut folder)?;
         if let Some(stored) = &stored {

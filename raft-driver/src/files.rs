@@ -98,7 +98,7 @@ impl Clone for LazyShared {
 /// with `Debug`.
 fn to_disk_error(error: Error) -> Arc<io::Error> {
     let error = io::Error::from(error);
-    Arc::new(io::Error::new(error.kind(), error.to_string()))
+    Arc::new(crate::server::error::reworded(&error, error.to_string()))
 }
 
 /// Creates or migrates the journal unless it exists, so that [`Journal::recover`] can open it.

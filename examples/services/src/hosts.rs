@@ -29,6 +29,10 @@ pub fn run_host(
 ) -> ExitCode {
     crate::main(options, || {
         let builder = options.host(kinds)?;
+        if let (Some(backups), true) = (&options.restore, options.dry_run) {
+            crate::print_dry_run(builder.check_restore(backups, &options.members)?);
+            return Ok(());
+        }
         match &options.salvage {
             Some(directory) => salvage(builder, directory),
             None => serve(options, builder, routes),

@@ -47,8 +47,13 @@ pub fn run<S: StateMachine>(
 ) -> ExitCode {
     main(options, || match options.inspect {
         true => options.print_survivor(),
+        false if options.dry_run => options.check::<S>().map(print_dry_run),
         false => serve(options, open, routes),
     })
+}
+
+fn print_dry_run(succession: raft_driver::server::Succession) {
+    println!("nothing objects to a {succession}; nothing was changed");
 }
 
 fn main(options: &Options, run: impl FnOnce() -> Result<()>) -> ExitCode {

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::{ArgGroup, Args, ValueEnum};
 use raft_driver::protocol::{Builder, Server};
 use raft_driver::raft_core::GroupId;
 use raft_driver::server::host::{self, Host};
-use raft_driver::server::{Handle, Intent, Settings, StateMachine};
+use raft_driver::server::{Handle, Intent, Settings, StateMachine, Succession};
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Protocol {
@@ -63,6 +63,9 @@ pub struct Options {
     /// With --restore or --recover: replace this cluster even while it runs, and so stop it.
     #[arg(long, value_name = "CLUSTER-ID", value_parser = cluster_id, conflicts_with_all = ["bootstrap", "join"])]
     replace: Option<GroupId>,
+    /// With --restore or --recover: ask the old members, print what the new cluster would be, and exit.
+    #[arg(long, conflicts_with_all = ["bootstrap", "join", "inspect", "salvage", "resume"])]
+    pub(crate) dry_run: bool,
 
     /// Where the node listens for its peers [default: the announced address].
     #[arg(long, value_name = "HOST:PORT")]
@@ -119,20 +122,23 @@ impl Options {
             self.salvage.is_none(),
             "--salvage is for hosts of many groups; use --recover"
         );
-        let id = self.id.context("--id is missing")?;
-        let (name, dir) = (&self.cluster, &self.dir);
         match self.protocol {
-            Protocol::Raft => self.build(raft_driver::server::Builder::new(name, id, dir), state),
-            Protocol::Paxos => self.build(paxos_driver::server::Builder::new(name, id, dir), state),
+            Protocol::Raft => self.build(self.builder(raft_driver::server::Builder::new)?, state),
+            Protocol::Paxos => self.build(self.builder(paxos_driver::server::Builder::new)?, state),
+        }
+    }
+
+    pub(crate) fn check<S: StateMachine>(&self) -> Result<Succession> {
+        match self.protocol {
+            Protocol::Raft => self.ask::<_, S>(self.builder(raft_driver::server::Builder::new)?),
+            Protocol::Paxos => self.ask::<_, S>(self.builder(paxos_driver::server::Builder::new)?),
         }
     }
 
     /// A service with one protocol takes that driver's `server::Builder`, and needs no `P`.
-    fn build<P: Server, S: StateMachine>(
-        &self,
-        mut builder: Builder<P>,
-        state: S,
-    ) -> Result<Handle<S>> {
+    fn builder<P: Server>(&self, new: fn(&str, u64, PathBuf) -> Builder<P>) -> Result<Builder<P>> {
+        let id = self.id.context("--id is missing")?;
+        let mut builder = new(&self.cluster, id, self.dir.clone());
         if let Some(address) = &self.listen {
             builder = builder.listen(address);
         }
@@ -154,6 +160,22 @@ impl Options {
         if let Some(bytes) = self.snapshot_log_bytes {
             builder = builder.settings(Settings::new().snapshot_log_bytes_min(bytes));
         }
+        Ok(builder)
+    }
+
+    fn ask<P: Server, S: StateMachine>(&self, builder: Builder<P>) -> Result<Succession> {
+        match (&self.restore, self.recover) {
+            (Some(backup), _) => Ok(builder.check_restore::<S>(backup, &self.members)?),
+            (None, Some(lost)) => Ok(builder.check_recover::<S>(lost)?),
+            (None, None) => bail!("--dry-run needs --restore or --recover"),
+        }
+    }
+
+    fn build<P: Server, S: StateMachine>(
+        &self,
+        builder: Builder<P>,
+        state: S,
+    ) -> Result<Handle<S>> {
         Ok(match (&self.restore, self.recover) {
             (Some(backup), _) if self.members.is_empty() => builder.restore(backup, state),
             (Some(backup), _) => builder.bootstrap_from(backup, &self.members, state),
@@ -171,6 +193,10 @@ impl Options {
         ensure!(
             !is_for_nodes && matches!(self.protocol, Protocol::Raft),
             "--recover, --inspect and Paxos are for services of one group; a host has --salvage"
+        );
+        ensure!(
+            self.restore.is_none() || !self.members.is_empty(),
+            "a host needs --members with --restore"
         );
         let id = self.id.context("--id is missing")?;
         let mut builder = kinds(Host::builder(&self.cluster, id, &self.dir));
@@ -200,10 +226,6 @@ impl Options {
 
     pub(crate) fn start_host(&self, builder: host::Builder) -> Result<Host> {
         if self.restore.is_some() {
-            ensure!(
-                !self.members.is_empty(),
-                "a host needs --members with --restore"
-            );
             return Ok(builder.for_restore().bootstrap(&self.members)?);
         }
         if self.join.is_empty() {

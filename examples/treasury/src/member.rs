@@ -19,6 +19,7 @@ use anyhow::{Context as _, Error, Result, anyhow, bail};
 use pbft_core::{Config, Duration, Instant, Refusal};
 use pbft_driver::{Event, Failure, Output, Saved};
 use raft_driver::Disk;
+use raft_driver::server::Reason;
 use tracing::warn;
 use treasury::keys::{Keyring, place};
 use treasury::ledger::Ledger;
@@ -64,17 +65,30 @@ pub(crate) fn rejoin(directory: &Path) -> Result<()> {
 
 /// One line with the directory, the cause and the cure.
 fn explain(directory: &Path, error: &Error) -> Error {
-    let text = format!("{}: {error:#}", directory.display());
-    // `Files` hands its errors on as text, with a cure for clusters whose members can change.
-    match text.split_once("; remove this node") {
-        Some((cause, _)) => anyhow!("{cause}; {CURE}"),
-        None => anyhow!(text),
+    let causes: Vec<String> = error.chain().map(describe).collect();
+    anyhow!("{}: {}", directory.display(), causes.join(": "))
+}
+
+/// The libraries' cure for damage is for clusters whose members can change, so it is replaced.
+fn describe(error: &(dyn std::error::Error + 'static)) -> String {
+    if let Some(node_io::Error::Damaged {
+        file,
+        offset,
+        cause,
+    }) = error.downcast_ref()
+    {
+        return format!("{file} is damaged at byte {offset}: {cause}; {CURE}");
+    }
+    let shared = error.downcast_ref::<Arc<io::Error>>().map(Arc::as_ref);
+    match shared.or(error.downcast_ref()).and_then(Reason::of) {
+        Some(Reason::Damaged(cause)) => format!("{cause}; {CURE}"),
+        _ => error.to_string(),
     }
 }
 
 fn failed(failure: Failure<Arc<io::Error>>) -> Error {
     match failure {
-        Failure::Disk(error) => anyhow!("{error}"),
+        Failure::Disk(error) => error.into(),
         Failure::Restore(error) => anyhow!("{error}; {CURE}"),
         other => other.into(),
     }

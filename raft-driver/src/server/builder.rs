@@ -3,6 +3,8 @@
 //! Every way to start ends in `Builder::start`, which checks the settings, opens the data
 //! directory, replays the journal, and hands the node to the runtime.
 
+mod dry_run;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::marker::PhantomData;

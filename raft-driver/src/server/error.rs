@@ -11,8 +11,7 @@ use quorum::NodeId;
 use raft_core::error::{HandleError, RestoreError};
 
 use super::prelude::*;
-use super::reason::Explained;
-use super::{Position, Reason, Waiting, cure};
+use super::{Position, Reason, Waiting};
 
 /// Why a call has no result. Unless [`may_have_applied`](Self::may_have_applied) says otherwise,
 /// the command was not applied and never will be.
@@ -324,10 +323,15 @@ pub(crate) fn invalid_data(why: impl Into<Box<dyn error::Error + Send + Sync>>) 
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Puts `prefix` before an error's message, and keeps its kind, its reason and its lead.
+/// Puts `prefix` before an error's message, and keeps its kind and its reason.
 pub(crate) fn prefixed(prefix: impl fmt::Display, error: io::Error) -> io::Error {
-    let text = format!("{prefix}: {error}");
-    let reason = Reason::of(&error);
-    let lead = cure::lead_of(&error).map(|lead| format!("{prefix}: {lead}"));
-    io::Error::new(error.kind(), Explained { reason, text, lead })
+    reworded(&error, format!("{prefix}: {error}"))
+}
+
+/// An error with this text, also in `Debug`, and with the kind and the reason of `error`.
+pub(crate) fn reworded(error: &io::Error, text: String) -> io::Error {
+    match Reason::of(error) {
+        Some(reason) => reason.with_text(error.kind(), text),
+        None => io::Error::new(error.kind(), text),
+    }
 }

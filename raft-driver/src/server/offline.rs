@@ -18,7 +18,7 @@ use crate::protocol::Server;
 
 /// Locks the directory of a node or a host, and passes it and its identity to `work`. Errors get
 /// the path as a prefix.
-fn with_directory<T>(
+pub(super) fn with_directory<T>(
     path: &Path,
     work: impl FnOnce(Folder, Identity) -> io::Result<T>,
 ) -> io::Result<T> {

@@ -12,8 +12,8 @@ use quorum::NodeId;
 use raft_core::GroupId;
 
 use super::Stop;
+use super::cure::Cure;
 use super::prelude::*;
-use crate::data::REJOIN;
 
 /// Why a node has [stopped](super::Handle::stop_reason), or [does not start](Self::of). Its text has
 /// the cause, and [`advice`](Self::advice) says what to do.
@@ -36,6 +36,14 @@ pub enum Reason {
     RestoredAgain(GroupId),
     /// Stored data is damaged or missing, as the text says.
     Damaged(String),
+    /// The program cannot restore a snapshot, as the text says. Another version may have written it.
+    Unreadable(String),
+    /// The state on disk and the log do not belong together, as the text says.
+    Mismatched(String),
+    /// At an earlier run, the node's state has differed from that of a majority.
+    Outvoted,
+    /// At an earlier run, a leader has lacked commands that this node has committed.
+    Contradicted,
     /// The transport has failed, as the text says.
     Transport(String),
     /// Any other stop. Its variant is its cause, and its text includes its advice.
@@ -49,7 +57,7 @@ impl Reason {
     pub fn of(error: &io::Error) -> Option<Self> {
         let inner = error.get_ref()?;
         if let Some(Explained { reason, .. }) = inner.downcast_ref() {
-            return reason.clone();
+            return Some(reason.clone());
         }
         if let Some(node_io::Error::Damaged {
             file,
@@ -66,39 +74,53 @@ impl Reason {
 
     /// What the operator should do, if the directory holds nothing but this node's data.
     #[must_use]
-    pub const fn advice(&self) -> Option<&'static str> {
-        match self {
-            Reason::Peer(stop) => Some(stop.advice()),
-            Reason::Refused(objection) => Some(objection.advice()),
-            Reason::Wiped { .. } => Some(
+    pub fn advice(&self) -> Option<String> {
+        self.advice_with(Cure::Rejoin)
+    }
+
+    fn advice_with(&self, cure: Cure) -> Option<String> {
+        let cure = cure.text();
+        Some(match self {
+            Reason::Peer(stop) => stop.advice().into(),
+            Reason::Refused(objection) => objection.advice().into(),
+            Reason::Wiped { .. } => String::from(
                 "put the right directory back, or keep the empty directory and start the node \
                  with `join` and the addresses of the running members",
             ),
-            Reason::RestoredAgain(_) => Some(
+            Reason::RestoredAgain(_) => String::from(
                 "start it with `join`, an empty directory and an empty state, or to go back to \
                  the backup, stop all members first",
             ),
-            Reason::Damaged(_) => Some(REJOIN),
-            Reason::Transport(_) | Reason::Other(_) => None,
+            Reason::Damaged(_) => cure.into(),
+            Reason::Unreadable(_) => format!("if the program is the one that wrote it, {cure}"),
+            Reason::Mismatched(_) => {
+                format!("put the right state back, or the right directory; otherwise {cure}")
+            }
+            Reason::Outvoted => format!("keep a copy to find the cause, then {cure}"),
+            Reason::Contradicted => format!(
+                "keep this node's data, and to get the commands out, recover a copy of it at other \
+                 addresses; then {cure}"
+            ),
+            Reason::Transport(_) | Reason::Other(_) => return None,
+        })
+    }
+
+    /// The cause and the advice.
+    pub(super) fn explain(&self, cure: Cure) -> String {
+        match self.advice_with(cure) {
+            Some(advice) => format!("{self}; {advice}"),
+            None => self.to_string(),
         }
     }
 
     /// An error with this reason, whose text has the cause and the advice.
     pub(crate) fn into_error(self, kind: io::ErrorKind) -> io::Error {
-        let text = match self.advice() {
-            Some(advice) => format!("{self}; {advice}"),
-            None => self.to_string(),
-        };
+        let text = self.explain(Cure::Rejoin);
         self.with_text(kind, text)
     }
 
     pub(crate) fn with_text(self, kind: io::ErrorKind, text: String) -> io::Error {
-        let explained = Explained {
-            reason: Some(self),
-            text,
-            lead: None,
-        };
-        io::Error::new(kind, explained)
+        io::Error::new(kind, Explained { reason: self, text })
     }
 }
 
@@ -118,18 +140,27 @@ impl fmt::Display for Reason {
                  from a backup",
                 ClusterId::new(cluster.value())
             ),
-            Reason::Damaged(cause) | Reason::Transport(cause) => f.write_str(cause),
+            Reason::Outvoted => f.write_str(
+                "this node's state differs from that of a majority (the file `diverged` says so)",
+            ),
+            Reason::Contradicted => f.write_str(
+                "this node may hold acknowledged commands that the others have lost, because \
+                 another member has started from an older copy of its directory (the file \
+                 `diverged` says so)",
+            ),
+            Reason::Damaged(cause)
+            | Reason::Unreadable(cause)
+            | Reason::Mismatched(cause)
+            | Reason::Transport(cause) => f.write_str(cause),
             Reason::Other(stop) => stop.fmt(f),
         }
     }
 }
 
-/// Carries a reason or a lead inside an [`io::Error`].
-pub(super) struct Explained {
-    pub(super) reason: Option<Reason>,
-    pub(super) text: String,
-    /// The text before the advice to join again, for [`cure`](super::cure).
-    pub(super) lead: Option<String>,
+/// Carries a reason inside an [`io::Error`].
+struct Explained {
+    reason: Reason,
+    text: String,
 }
 
 impl fmt::Display for Explained {

@@ -21,6 +21,7 @@ mod contacts;
 mod deadlines;
 mod delivery;
 mod divergence;
+pub(super) mod dry_run;
 mod env;
 mod explain;
 mod floor;

@@ -40,6 +40,8 @@ pub(crate) struct Storage {
     directory: Box<dyn Cloneable>,
     /// Reads and writes fail once it is set, so that a long job ends soon.
     is_cancelled: Arc<AtomicBool>,
+    /// What the directory puts before each name on disk.
+    prefix: Arc<str>,
 }
 
 impl Storage {
@@ -47,7 +49,21 @@ impl Storage {
         Storage {
             directory: Box::new(directory),
             is_cancelled: Arc::default(),
+            prefix: Arc::default(),
         }
+    }
+
+    /// Says that the directory puts `prefix` before each name on disk.
+    pub(super) fn with_prefix(self, prefix: &str) -> Self {
+        Storage {
+            prefix: prefix.into(),
+            ..self
+        }
+    }
+
+    /// The name under which an operator finds a file.
+    pub(super) fn real_name(&self, file: &str) -> String {
+        format!("{}{file}", self.prefix)
     }
 
     /// The same directory, but [cancelled](Self::cancel) independently of this handle.
@@ -55,6 +71,7 @@ impl Storage {
         Storage {
             directory: self.directory.duplicate(),
             is_cancelled: Arc::default(),
+            prefix: Arc::clone(&self.prefix),
         }
     }
 
@@ -63,6 +80,7 @@ impl Storage {
         Storage {
             directory: Box::new(directory),
             is_cancelled: Arc::clone(&self.is_cancelled),
+            prefix: Arc::default(),
         }
     }
 
@@ -94,6 +112,7 @@ impl Clone for Storage {
         Storage {
             directory: self.directory.duplicate(),
             is_cancelled: Arc::clone(&self.is_cancelled),
+            prefix: Arc::clone(&self.prefix),
         }
     }
 }

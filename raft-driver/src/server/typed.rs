@@ -25,7 +25,7 @@ use super::prelude::*;
 use super::roster::Roster;
 use super::run::{self, Run};
 use super::storage::backup;
-use super::{Error, Frozen, SnapshotReader, StateMachine, Stop, cure, digest};
+use super::{Error, Frozen, Reason, SnapshotReader, StateMachine, Stop, digest};
 use crate::disk::low_half;
 
 /// The first byte of a snapshot.
@@ -322,13 +322,13 @@ fn load<S: StateMachine>(
         (Extent::State { applied: None }, _) | (_, None) if !header.has_state => None,
         // A checkpoint that is ahead of the state on disk. The commands between them are gone.
         (Extent::State { applied }, _) if !header.has_state => {
-            let lead = format!(
+            let cause = format!(
                 "the log was dropped for a state on disk with the commands up to index {}, and the \
-                 state has those up to {}; put the right state back, or ",
+                 state has those up to {}",
                 header.applied.unwrap_or(0),
                 applied.unwrap_or(0)
             );
-            return Err(cure::rejoin(ErrorKind::Unsupported, lead));
+            return Err(Reason::Mismatched(cause).into_error(ErrorKind::Unsupported));
         }
         _ if version < S::VERSION => Some(S::upgrade(reader)?),
         _ => Some(Frozen::read(reader)?),

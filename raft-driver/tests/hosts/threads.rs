@@ -245,6 +245,13 @@ fn a_restore_is_refused_while_an_old_host_answers_and_is_awaited_until_it_has_su
         let builder = builder(root, 2).intent(server::Intent::Successor);
         builder.for_restore().bootstrap(&all[1..]).unwrap()
     };
+    let ask = || {
+        builder(root, 2)
+            .intent(server::Intent::Successor)
+            .check_restore(root, &all[1..])
+    };
+    assert_says(ask().unwrap_err(), "is still running");
+    assert!(!root.join("2").exists());
     let refused = start();
     assert_says(
         refused.restore(root, &alone).wait().unwrap_err(),
@@ -256,6 +263,7 @@ fn a_restore_is_refused_while_an_old_host_answers_and_is_awaited_until_it_has_su
     ));
     drop(refused);
     drop(old);
+    assert_eq!(ask().unwrap().intent, server::Intent::Successor);
 
     let new = start();
     assert!(new.awaits_restore().unwrap() && new.groups().is_empty());
@@ -286,4 +294,40 @@ fn a_host_that_awaits_a_restore_brings_no_group_back_into_the_cluster_of_the_bac
         host.restore(&root, &Placement::any(1)).wait().unwrap_err(),
         "has rejoined it",
     );
+}
+
+#[slow]
+#[test]
+fn hosts_with_opposite_intents_form_no_cluster() {
+    let (root, all) = (tempfile::tempdir().unwrap(), addresses(2));
+    let log = OwnLog::default();
+    let hosts = [(1, server::Intent::Copy), (2, server::Intent::Successor)].map(|(id, intent)| {
+        let builder = builder(root.path(), id).intent(intent).for_restore();
+        log.within(|| builder.bootstrap(&all).unwrap())
+    });
+    wait_for(|| log.text().find("the same `--as`"));
+    assert!(hosts.iter().all(|host| host.status().cluster.is_none()));
+}
+
+#[slow]
+#[test]
+fn a_majority_of_emptied_hosts_beside_an_old_one_is_told_that_it_still_runs() {
+    let (root, all) = (tempfile::tempdir().unwrap(), addresses(3));
+    let root = root.path();
+    let [old, second, third] = [1, 2, 3].map(|id| builder(root, id).bootstrap(&all).unwrap());
+    old.create::<Ledger>("a", Placement::on(&[1]))
+        .wait()
+        .unwrap();
+    wait_for(|| old.backup(root).wait().ok()?.pop());
+    drop((second, third));
+
+    let new = [2, 3].map(|id| {
+        let builder = builder(&root.join("new"), id).intent(server::Intent::Successor);
+        builder.for_restore().bootstrap(&all).unwrap()
+    });
+    assert_says(
+        new[0].restore(root, &Placement::any(3)).wait().unwrap_err(),
+        "is still running",
+    );
+    assert_eq!(old.stop_reason(), None);
 }

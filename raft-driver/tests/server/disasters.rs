@@ -14,6 +14,7 @@ use raft_driver::testing;
 
 use super::cluster::{Cluster, SHORT, Site, assert_says, push, stop_of, wait_for};
 use super::ledger::{Command, Ledger};
+use crate::log::{OwnLog, Writes};
 
 /// A cluster of three with the numbers 1 to 3, and its backup.
 fn backed_up() -> (Cluster, std::path::PathBuf) {
@@ -175,6 +176,113 @@ fn a_stated_successor_at_a_new_address_is_not_refused_for_a_learner_and_stops_it
     );
     drop(new);
     assert_says(start(Intent::Copy).unwrap_err(), "is a successor");
+}
+
+#[slow]
+#[test]
+fn a_dry_run_asks_the_old_members_and_leaves_the_node_a_member() {
+    for site in [Site::tcp(), Site::switched()] {
+        let mut cluster: Cluster = Cluster::on(site, 2);
+        // First only the log has the list of members, and then a snapshot.
+        for number in 1..=2 {
+            push(&cluster[2], number..=number);
+            let backup = cluster.backup(2, &format!("backup-{number}"));
+            if number == 2 {
+                cluster[2].snapshot().wait().unwrap();
+            }
+            cluster.stop(2);
+            let before = inspect(cluster.site.path(2)).unwrap();
+            let ask = |site: &Site| {
+                let builder = |id| site.builder(id).intent(Intent::Successor);
+                [
+                    builder(2).check_recover::<Ledger>(before.group),
+                    builder(9).check_restore::<Ledger>(&backup, &site.all[8..]),
+                ]
+            };
+            for refused in ask(&cluster.site) {
+                let error = refused.unwrap_err();
+                assert!(
+                    matches!(
+                        Reason::of(&error),
+                        Some(Reason::Refused(Objection::Running { .. }))
+                    ),
+                    "{error}"
+                );
+            }
+            cluster.stop(1);
+            if number == 2 {
+                assert_eq!(
+                    ask(&cluster.site).map(|answer| answer.unwrap().intent),
+                    [Intent::Successor; 2]
+                );
+            }
+            assert_eq!(inspect(cluster.site.path(2)).unwrap(), before);
+            assert!(!cluster.site.path(9).exists());
+            (1..=2).for_each(|id| cluster.start(id));
+        }
+        cluster.assert_holds(1..=2);
+    }
+}
+
+#[slow]
+#[test]
+fn a_joiner_of_a_copy_that_was_killed_before_it_stored_the_lineage_starts_again() {
+    let (mut production, backup) = backed_up();
+    let site = Site::tcp();
+    let join = |site: &Site| {
+        site.builder(2)
+            .intent(Intent::Copy)
+            .join(&site.all[..1], Ledger::default())
+    };
+    let founder = site
+        .builder(1)
+        .intent(Intent::Copy)
+        .restore(backup, Ledger::default())
+        .unwrap();
+    let joiner = join(&site).unwrap();
+    let history = std::fs::read(site.path("2/peers")).unwrap();
+    founder.add(2, site.address(2)).wait().unwrap();
+    wait_for(|| joiner.status().succession);
+    drop(joiner);
+
+    // The identity names the cluster, and nothing that the handshakes have told is stored.
+    std::fs::write(site.path("2/peers"), history).unwrap();
+    std::fs::remove_file(site.path("2/lineage")).unwrap();
+    let joiner = join(&site).unwrap();
+    push(&joiner, 4..=4);
+    assert_eq!(wait_for(|| joiner.status().succession).intent, Intent::Copy);
+
+    production.stop(2);
+    let error = join(&production.site).unwrap_err();
+    assert_eq!(
+        Reason::of(&error),
+        Some(Reason::Refused(Objection::NotRestored))
+    );
+}
+
+#[slow]
+#[test]
+fn a_stop_that_a_handshake_finds_is_recorded_before_it_is_logged() {
+    for panics in [false, true] {
+        let log = OwnLog::default();
+        let old = log.within(|| Cluster::tcp(1));
+        push(&old[1], 1..=1);
+        let backup = old.backup(1, "backup");
+        let _blocked = log.block_at("was replaced");
+        if panics {
+            log.set(Writes::Panic);
+        }
+
+        let site = Site::tcp();
+        let builder = site.builder(1).replacing(old[1].status().cluster.unwrap());
+        let _new = builder.restore(backup, Ledger::default()).unwrap();
+        wait_for(|| log.text().find("was replaced"));
+        assert!(matches!(
+            old[1].stop_reason(),
+            Some(Reason::Peer(PeerStop::Replaced { .. }))
+        ));
+        wait_for(|| old.site.path("1/replaced").exists().then_some(()));
+    }
 }
 
 /// The applied index and the sum of each node's state on disk.

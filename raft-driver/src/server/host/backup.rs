@@ -11,7 +11,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io, mem};
 
+use node_io::peer::Predecessor;
+
 use super::checks::HostCall;
+use super::setup::Kind;
 use super::{Host, Placement};
 use crate::network::lock;
 use crate::server::applier::StateAccess;
@@ -167,6 +170,25 @@ fn list(directory: &Path) -> io::Result<Backups> {
     Ok(found)
 }
 
+/// The backups in a directory, and the cluster that has written them.
+pub(super) fn survey(
+    directory: &Path,
+    kinds: &[Kind],
+) -> Result<(Backups, Option<Predecessor>), String> {
+    let found = list(directory).map_err(|error| format!("{directory:?}: {error}"))?;
+    if found.is_empty() {
+        return Err(format!("{directory:?}: it has no file GROUP.KIND{ENDING}"));
+    }
+
+    // The first readable backup that names its cluster says which cluster this one may replace.
+    let predecessor = found.iter().find_map(|(_, kind, backup)| {
+        let kind = kinds.iter().find(|known| known.name == *kind)?;
+        let header = inspect(&path_of(backup), kind.format).ok()?;
+        header.roster.predecessor(header.last)
+    });
+    Ok((found, predecessor))
+}
+
 impl Host {
     /// Writes a [backup](crate::server::Handle::backup) of each group that has a member here into
     /// an existing directory, as `GROUP.KIND.backup`, and returns their names. If one fails, the
@@ -233,23 +255,10 @@ impl Host {
     /// [`Builder::intent`](super::Builder::intent) says. A refusal is an [`Error::Invalid`], and
     /// creates no group.
     pub fn restore(&self, directory: impl AsRef<Path>, placement: &Placement) -> Call<Vec<String>> {
-        let directory = directory.as_ref();
-        let found = match list(directory) {
-            Ok(found) if found.is_empty() => Err(format!("it has no file GROUP.KIND{ENDING}")),
-            found => found.map_err(|error| error.to_string()),
-        };
-        let found = match found {
-            Ok(found) => found,
-            Err(why) => return failed(Error::Invalid(format!("{directory:?}: {why}"))),
-        };
-
-        // The first readable backup that names its cluster says which cluster this one may replace.
-        let predecessor = found.iter().find_map(|(_, kind, backup)| {
-            let kind = self.setup.kinds.iter().find(|known| known.name == *kind)?;
-            let header = inspect(&path_of(backup), kind.format).ok()?;
-            header.roster.predecessor(header.last)
-        });
-        self.restore_from(predecessor, found, placement.clone())
+        match survey(directory.as_ref(), &self.setup.kinds) {
+            Ok((found, predecessor)) => self.restore_from(predecessor, found, placement.clone()),
+            Err(why) => failed(Error::Invalid(why)),
+        }
     }
 
     /// Creates a group from each backup, and calls `on_success` once the first one exists.

@@ -8,12 +8,13 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fmt, io};
 
+use node_io::peer::{Lineage, Succession};
 use quorum::NodeId;
 use raft_core::GroupId;
 
 use super::catalog::HOSTS_MAX;
 use super::setup::{Kind, Setup, check_name};
-use super::{Group, Host, Replica, runtime, succession};
+use super::{Group, Host, Replica, backup, runtime, succession};
 use crate::data::Data;
 use crate::files::JOURNAL;
 use crate::network::{Protocol, backup_id, unlisted};
@@ -198,6 +199,27 @@ impl Builder {
         } else {
             self.start(listed)
         }
+    }
+
+    /// A dry run of [`Host::restore`] in a new cluster of these `hosts`. It asks the old hosts, and
+    /// returns what the new cluster would be. It starts no host, and writes nothing.
+    ///
+    /// # Errors
+    ///
+    /// The restore would be [refused](server::Reason::Refused), the list is wrong, or `directory`
+    /// has no backups.
+    #[doc(alias = "dry_run")]
+    pub fn check_restore(
+        self,
+        directory: impl AsRef<Path>,
+        hosts: &[(u64, impl ToString)],
+    ) -> io::Result<Succession> {
+        let listed = self.node.addresses(hosts)?;
+        let (_, predecessor) =
+            backup::survey(directory.as_ref(), &self.kinds).map_err(invalid_input)?;
+        self.node.dry_run("hosts", &listed, |decide| {
+            decide(Lineage::propose(predecessor), &BTreeMap::new())
+        })
     }
 
     /// [Salvages](Host::salvage) the groups of a stopped host into an existing `directory`, without

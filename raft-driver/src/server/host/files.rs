@@ -67,6 +67,7 @@ impl Files {
             files: self.clone(),
             slot,
         })
+        .with_prefix(&format!("replica-{slot}."))
     }
 
     /// Removes all files of a replica. A file that cannot be removed now is removed at the next

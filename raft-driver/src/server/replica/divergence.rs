@@ -13,13 +13,12 @@ use node_io::{Directory as _, file};
 use quorum::NodeId;
 use raft_core::{DropReason, LogIndex, Snapshot};
 
-use crate::data::REJOIN;
 use crate::files::snapshots::file_of;
-use crate::server::cure;
+use crate::server::cure::Cure;
 use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::terms::Terms;
-use crate::server::{Machine, Stop};
+use crate::server::{Machine, Reason, Stop};
 
 /// The marker file. It is empty if a comparison of digests has failed, and otherwise holds the word
 /// `contradicted`.
@@ -30,7 +29,7 @@ const CONTRADICTED: &[u8] = b"contradicted";
 pub(super) struct Divergence {
     storage: Storage,
     /// The advice with which a stop ends.
-    cure: &'static str,
+    cure: Cure,
     /// The index that a state on disk had applied at the start. It may have been committed in a
     /// term that this node has not stored.
     pub(super) applied_at_start: Option<LogIndex>,
@@ -39,29 +38,15 @@ pub(super) struct Divergence {
     is_in_doubt: bool,
 }
 
-/// The message, up to its cure, for a node whose digest differs from that of a majority.
-fn outvoted() -> String {
-    format!(
-        "this node's state differs from that of a majority (the file `{FILE}` says so); keep a \
-         copy to find the cause, then "
-    )
-}
-
-/// The message, up to its cure, for a node whose committed entries a leader has contradicted.
-fn contradicted() -> String {
-    format!(
-        "this node may hold acknowledged commands that the others have lost, because another \
-         member has started from an older copy of its directory (the file `{FILE}` says so); keep \
-         this node's data, and to get the commands out, recover a copy of it at other addresses; \
-         then "
-    )
-}
-
 impl Divergence {
     pub(super) const fn new(storage: Storage, is_hosted: bool) -> Self {
         Divergence {
             storage,
-            cure: if is_hosted { cure::MOVE_MEMBER } else { REJOIN },
+            cure: if is_hosted {
+                Cure::MoveMember
+            } else {
+                Cure::Rejoin
+            },
             applied_at_start: None,
             is_in_doubt: false,
         }
@@ -72,11 +57,11 @@ impl Divergence {
         if self.storage.len(FILE)?.is_none() {
             return Ok(());
         }
-        let why = match file::load(&mut self.storage, FILE) {
-            Ok(Some(cause)) if cause.is_empty() => outvoted(),
-            Ok(_) | Err(_) => contradicted(),
+        let reason = match file::load(&mut self.storage, FILE) {
+            Ok(Some(cause)) if cause.is_empty() => Reason::Outvoted,
+            Ok(_) | Err(_) => Reason::Contradicted,
         };
-        Err(cure::rejoin(io::ErrorKind::InvalidData, why))
+        Err(reason.into_error(io::ErrorKind::InvalidData))
     }
 
     /// Removes the marker file after a recovery, since the new cluster has no other state to differ
@@ -97,19 +82,21 @@ impl Divergence {
                 "do not restart this node from its directory: {error}"
             );
         }
-        Stop::State(why + self.cure)
+        Stop::State(why)
     }
 
     /// Marks the directory and returns the reason to stop, after this node's digest at `index` has
     /// differed from that of a majority.
     pub(super) fn stop_outvoted(&mut self, index: u64) -> Stop {
-        self.stop(b"", format!("at index {index}, {}", outvoted()))
+        let why = Reason::Outvoted.explain(self.cure);
+        self.stop(b"", format!("at index {index}, {why}"))
     }
 
     /// Marks the directory and returns the reason to stop, after node `by` has contradicted a
     /// committed entry.
     fn stop_contradicted(&mut self, by: NodeId) -> Stop {
-        let why = format!("node {by} has lost committed commands: {}", contradicted());
+        let why = Reason::Contradicted.explain(self.cure);
+        let why = format!("node {by} has lost committed commands: {why}");
         self.stop(CONTRADICTED, why)
     }
 
@@ -171,7 +158,10 @@ impl Divergence {
         // Ignore a failure: no journal record refers to the snapshot's file, so it does no harm if
         // it stays.
         let _ = self.storage.remove(&file_of(snapshot));
-        let why = format!("a snapshot lacks committed commands: {}", contradicted());
+        let why = format!(
+            "a snapshot lacks committed commands: {}",
+            Reason::Contradicted.explain(self.cure)
+        );
         Err(self.stop(CONTRADICTED, why))
     }
 

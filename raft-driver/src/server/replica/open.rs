@@ -31,7 +31,7 @@ use super::origin::{self, Origin};
 use super::outgoing::Outgoing;
 use super::proposals::Proposals;
 use super::quota::Quota;
-use super::rebuilt::StateRebuilder;
+use super::rebuilt::{StateRebuilder, final_roster};
 use super::report::Report;
 use super::store::Store;
 use super::verify::Verifier;
@@ -40,9 +40,7 @@ use crate::admission::{Admission, Machine};
 use crate::files::prepare_journal;
 use crate::files::snapshots::remove_leftovers;
 use crate::protocol::{Engine, Replay, Stored};
-use crate::server::Settings;
 use crate::server::applier::{App, Format};
-use crate::server::cure;
 use crate::server::error::{catch_panic, invalid_data, invalid_input};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -55,6 +53,7 @@ use crate::server::storage::log::{Log, stored_bytes};
 use crate::server::storage::receiver::Receiver;
 use crate::server::storage::saver::Saver;
 use crate::server::storage::stream::{RecordAddress, Records};
+use crate::server::{Reason, Settings};
 
 /// How a node starts, besides resuming from its directory.
 pub(crate) enum StartMode {
@@ -317,7 +316,7 @@ impl Replica {
                 let survivor = recovered.records().survivor().map_err(io::Error::other)?;
                 let raft = recovered.recover(config, base, seed);
                 let raft = raft.map_err(io::Error::other)?;
-                let roster = state.final_roster(&*raft);
+                let roster = final_roster(state.roster.clone(), &*raft);
                 let lineage = decide(
                     origin.propose_recovery(*lost, &roster, survivor.last),
                     &roster.addresses_in(*lost),
@@ -341,11 +340,11 @@ impl Replica {
         if let Some(ahead) =
             applied_at_start.filter(|index| *index > last && origin.prepared.is_none())
         {
-            let lead = format!(
+            let cause = format!(
                 "the state has applied index {ahead}, and the log ends at {last}, so they \
-                 do not belong together; put the right directory back, or "
+                 do not belong together"
             );
-            return Err(cure::rejoin(io::ErrorKind::InvalidData, lead));
+            return Err(Reason::Mismatched(cause).into_error(io::ErrorKind::InvalidData));
         }
 
         let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)

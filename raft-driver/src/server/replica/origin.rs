@@ -32,7 +32,6 @@ use crate::message::DriverMessage;
 use crate::network::backup_id;
 use crate::protocol::Replay;
 use crate::server::applier::{App, Format};
-use crate::server::cure;
 use crate::server::error::invalid_input;
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -123,7 +122,7 @@ fn superseded(cluster: u64) -> io::Error {
 }
 
 /// Decides the lineage of a cluster that is to begin with the backup at `path`.
-pub(super) fn decide_restore(
+pub(crate) fn decide_restore(
     path: &Path,
     format: Format,
     decide: Decide<'_>,
@@ -276,12 +275,11 @@ impl Origin {
         match owner.map(GroupId::value).zip(self.facts.last()) {
             Some((owner, own)) if self.facts.iter().all(|fact| fact.cluster != owner) => {
                 let why = format!(
-                    "the state belongs to cluster {}, and this directory to cluster {}; put the \
-                     right state back, or ",
+                    "the state belongs to cluster {}, and this directory to cluster {}",
                     describe(owner),
                     describe(own.cluster)
                 );
-                Err(cure::rejoin(ErrorKind::InvalidData, why))
+                Err(Reason::Mismatched(why).into_error(ErrorKind::InvalidData))
             }
             Some(_) | None => Ok(()),
         }

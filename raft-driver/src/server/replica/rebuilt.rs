@@ -16,21 +16,19 @@ use raft_core::{Config, Entries, Entry, EntryId, EntryKind, LogIndex, Snapshot};
 use super::backup;
 use super::open::{ReplayedJournal, unusable};
 use super::store::StoredSnapshot;
-use crate::data::REJOIN;
 use crate::files::snapshots::{file_of, name_of};
 use crate::protocol::{CUT_SIZE, Hosted, Stored};
 use crate::server::applier::{App, Batch, Content, Extent, Format};
 use crate::server::envelope::{self, Body, Envelope, Note};
 use crate::server::error::{invalid_data, prefixed};
 use crate::server::prelude::*;
-use crate::server::reason::Explained;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
 use crate::server::storage::backup::Unapplied;
 use crate::server::storage::fetcher::Fetcher;
 use crate::server::storage::index::Index;
 use crate::server::storage::saver::Saver;
-use crate::server::{Machine, Reason, cure};
+use crate::server::{Machine, Reason};
 
 /// Explains why the snapshot `file` cannot be restored.
 fn unusable_snapshot(file: &str, error: io::Error) -> io::Error {
@@ -39,13 +37,96 @@ fn unusable_snapshot(file: &str, error: io::Error) -> io::Error {
     if error.kind() == ErrorKind::Unsupported {
         return prefixed(cause, error);
     }
-    let lead = format!("{cause}: {error}; if the program is the one that wrote it, ");
-    let explained = Explained {
-        text: format!("{lead}{REJOIN}"),
-        lead: Some(cure::lead_of(&error).map_or(lead, |inner| format!("{cause}: {inner}"))),
-        reason: Some(Reason::Damaged(cause)),
+    let reason = match Reason::of(&error) {
+        Some(damage) => Reason::Damaged(format!("{cause}: {damage}")),
+        None => Reason::Unreadable(format!("{cause}: {error}")),
     };
-    io::Error::new(error.kind(), explained)
+    reason.into_error(error.kind())
+}
+
+/// The newest snapshot that the journal refers to: its last index, and its name unless it is the
+/// initial state, which has no file.
+fn newest_snapshot(
+    storage: &mut Storage,
+    index: &Index,
+) -> io::Result<(LogIndex, Option<Snapshot>)> {
+    let files: Vec<_> = storage
+        .names()?
+        .iter()
+        .filter_map(|file| name_of(file))
+        .collect();
+
+    // Most cuts have no snapshot file, so search from the newest cut backwards.
+    for name in index.cuts().rev().map(|cut| cut.name) {
+        let file = files.iter().find(|(last, _)| *last == name.last);
+        match file {
+            None if name.size == 0 => return Ok((name.last.index, None)),
+            None => {}
+            Some(&(last, checksum)) => {
+                return Ok((last.index, Some(Snapshot { checksum, ..name })));
+            }
+        }
+    }
+
+    let index = index.start().index;
+    let cause = format!("the snapshot for the log after index {index} is missing");
+    Err(Reason::Damaged(cause).into_error(ErrorKind::InvalidData))
+}
+
+/// Reads the entries between `applied` and the start of the log window from the journal.
+fn read_old_entries(
+    replayed: &ReplayedJournal,
+    mut applied: LogIndex,
+    mut on_entries: impl FnMut(&mut dyn Iterator<Item = Entry<'_>>) -> io::Result<()>,
+) -> io::Result<()> {
+    let base = replayed.records().snapshot().last.index;
+    let mut fetcher = Fetcher::new(replayed.journal.clone(), replayed.engine);
+    while applied < base {
+        // Read about 4 MiB at a time, to bound the memory.
+        fetcher.read_entries(&replayed.index.plan(applied, base, 4 << 20))?;
+        let entries = Entries::from_bytes(&fetcher.bytes).iter(applied.next());
+        on_entries(&mut entries.inspect(|entry| applied = entry.id.index))?;
+    }
+    Ok(())
+}
+
+fn apply_changes<'a>(roster: &mut Roster, entries: impl Iterator<Item = Entry<'a>>) {
+    for entry in entries.filter(|entry| entry.kind == EntryKind::Command) {
+        if let Some((change, group, verdict)) = envelope::change_in(entry.payload) {
+            roster.apply(group, verdict, &change);
+        }
+    }
+}
+
+/// The list of members at the start of the log window. No state is read or changed.
+pub(super) fn stored_roster(
+    storage: &mut Storage,
+    replayed: &ReplayedJournal,
+    format: Format,
+) -> io::Result<Roster> {
+    let (applied, name) = newest_snapshot(storage, &replayed.index)?;
+    let mut roster = Roster::default();
+    if let Some(file) = name.as_ref().map(file_of) {
+        let opened = storage.open_snapshot(&file);
+        let header = opened.and_then(|(reader, _)| (format.load)(reader, None, Extent::Header));
+        roster = header
+            .map_err(|error| unusable_snapshot(&file, error))?
+            .roster;
+    }
+    read_old_entries(replayed, applied, |entries| {
+        apply_changes(&mut roster, entries);
+        Ok(())
+    })?;
+    Ok(roster)
+}
+
+/// The list of members as it will be once a recovered node has applied its whole log.
+pub(super) fn final_roster(mut roster: Roster, raft: &Machine) -> Roster {
+    apply_changes(
+        &mut roster,
+        raft.entries(raft.delivered(), raft.last().index),
+    );
+    roster
 }
 
 /// The state machine and the list of members while they are being rebuilt.
@@ -61,32 +142,13 @@ pub(super) struct StateRebuilder {
 impl StateRebuilder {
     /// Restores the newest snapshot that the journal refers to, and returns its last index.
     pub(super) fn load(&mut self, index: &Index) -> io::Result<LogIndex> {
-        let files: Vec<_> = self
-            .storage
-            .names()?
-            .iter()
-            .filter_map(|file| name_of(file))
-            .collect();
-
-        // Most cuts have no snapshot file, so search from the newest cut backwards.
-        for name in index.cuts().rev().map(|cut| cut.name) {
-            let file = files.iter().find(|(last, _)| *last == name.last);
-            match file {
-                // A snapshot without bytes is the initial state.
-                None if name.size == 0 => return Ok(name.last.index),
-                None => {}
-                Some(&(last, checksum)) => {
-                    let file = file_of(&Snapshot { checksum, ..name });
-                    self.restore(last, checksum, self.app.applied_index())
-                        .map_err(|error| unusable_snapshot(&file, error))?;
-                    return Ok(last.index);
-                }
-            }
+        let (last, name) = newest_snapshot(&mut self.storage, index)?;
+        if let Some(name) = name {
+            let file = self.storage.real_name(&file_of(&name));
+            self.restore(name.last, name.checksum, self.app.applied_index())
+                .map_err(|error| unusable_snapshot(&file, error))?;
         }
-
-        let index = index.start().index;
-        let cause = format!("the snapshot for the log after index {index} is missing");
-        Err(Reason::Damaged(cause).into_error(ErrorKind::InvalidData))
+        Ok(last)
     }
 
     /// Restores a snapshot file. `applied` is the index that a state on disk already contains.
@@ -125,17 +187,9 @@ impl StateRebuilder {
     pub(super) fn replay(
         &mut self,
         replayed: &ReplayedJournal,
-        mut applied: LogIndex,
+        applied: LogIndex,
     ) -> io::Result<()> {
-        let base = replayed.records().snapshot().last.index;
-        let mut fetcher = Fetcher::new(replayed.journal.clone(), replayed.engine);
-        while applied < base {
-            // Read about 4 MiB at a time, to bound the memory.
-            fetcher.read_entries(&replayed.index.plan(applied, base, 4 << 20))?;
-            let entries = Entries::from_bytes(&fetcher.bytes).iter(applied.next());
-            self.apply(entries.inspect(|entry| applied = entry.id.index))?;
-        }
-        Ok(())
+        read_old_entries(replayed, applied, |entries| self.apply(entries))
     }
 
     /// Applies committed entries to the list of members and to the state machine.
@@ -223,17 +277,5 @@ impl StateRebuilder {
         let is_sendable = true;
         self.snapshot = Some(StoredSnapshot { name, is_sendable });
         Ok(name)
-    }
-
-    /// The list of members as it will be once a recovered node has applied its whole log.
-    pub(super) fn final_roster(&self, raft: &Machine) -> Roster {
-        let mut roster = self.roster.clone();
-        let entries = raft.entries(raft.delivered(), raft.last().index);
-        for entry in entries.filter(|entry| entry.kind == EntryKind::Command) {
-            if let Some((change, group, verdict)) = envelope::change_in(entry.payload) {
-                roster.apply(group, verdict, &change);
-            }
-        }
-        roster
     }
 }

@@ -3,7 +3,7 @@
 
 use std::io;
 
-use node_io::peer::{Intent, Lineage, Objection};
+use node_io::peer::{History, Intent, Lineage, Objection};
 
 use crate::data::Data;
 use crate::network::{Setup, claim_address};
@@ -22,6 +22,7 @@ pub(super) fn open_replica(
         && matches!(parts.mode, StartMode::Seeds)
         && data.identity.cluster.is_some()
         && Lineage::load(&mut data.folder)?.is_none()
+        && !is_newcomer(data, &parts)?
     {
         return Err(data.within(Objection::NotRestored.into()));
     }
@@ -50,4 +51,12 @@ pub(super) fn open_replica(
         Ok(lineage)
     });
     opened.map_err(|error| data.within(error))
+}
+
+/// Whether the node joins, and may have been killed before it stored its cluster's lineage. It
+/// stores that before it records any peer.
+fn is_newcomer(data: &mut Data, parts: &Parts) -> io::Result<bool> {
+    let history = History::load(&mut data.folder)?;
+    Ok(!parts.listed.contains_key(&parts.id)
+        && history.is_some_and(|history| !history.has_met_peer()))
 }

@@ -7,7 +7,7 @@
 //! its stream of journal records and its files. In this file, `id` is the id of a group.
 
 use std::collections::BTreeSet;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::mem;
 use std::sync::Arc;
 
@@ -39,14 +39,6 @@ const CATALOG_QUEUE_BYTES: usize = 4 << 20;
 
 /// Creates a replica's state machine, and returns it with its snapshot format.
 type MakeState = Box<dyn FnOnce() -> io::Result<(Box<dyn App>, Format)> + Send>;
-
-/// Returns the text of an error, with the real file names of the snapshots that it mentions. A
-/// replica knows them without the prefix that they have in the host's directory.
-fn with_paths(error: &io::Error, slot: u32) -> String {
-    error
-        .to_string()
-        .replace(" snapshot-", &format!(" replica-{slot}.snapshot-"))
-}
 
 impl Node {
     /// Refuses the directory of another host, whose replicas this one would remove. Usually the
@@ -273,13 +265,7 @@ impl Node {
                 };
                 Hosted::open(parts, (stream.clone(), &storage), shared, (slot, seed))
             };
-            let opened = try_open().map_err(cure::for_host);
-            let mut opened = opened.map_err(|error| match error.kind() {
-                kind @ (ErrorKind::InvalidData | ErrorKind::Unsupported) => {
-                    io::Error::new(kind, with_paths(&error, slot))
-                }
-                _ => error,
-            });
+            let mut opened = try_open().map_err(cure::for_host);
             // The records that the host has cached at its start are no longer needed.
             stream.table().cached = Default::default();
             if let Ok(replica) = &mut opened {

@@ -1,0 +1,92 @@
+//! Dry runs of a restore and of a recovery. They ask the old members as the start would.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use node_io::peer::{Lineage, Succession};
+use quorum::NodeId;
+use raft_core::GroupId;
+
+use super::Builder;
+use crate::data::Data;
+use crate::network::unlisted;
+use crate::protocol::Server;
+use crate::server::StateMachine;
+use crate::server::error::invalid_input;
+use crate::server::offline::with_directory;
+use crate::server::prelude::*;
+use crate::server::replica::dry_run::{decide_recovery, decide_restore};
+use crate::server::replica::open::{Decide, ReplayedJournal};
+use crate::server::storage::Storage;
+use crate::server::typed::Typed;
+
+impl<P: Server> Builder<P> {
+    /// A dry run of [`bootstrap_from`](Self::bootstrap_from) into an empty directory, or with no
+    /// `members` of [`restore`](Self::restore). It asks the old members, and returns what the new
+    /// cluster would be. It reads only the backup's header, and writes nothing.
+    ///
+    /// # Errors
+    ///
+    /// The start would be [refused](crate::server::Reason::Refused), or the list or the backup is
+    /// wrong.
+    #[doc(alias = "dry_run")]
+    pub fn check_restore<S: StateMachine>(
+        self,
+        backup: impl AsRef<Path>,
+        members: &[(u64, impl ToString)],
+    ) -> io::Result<Succession> {
+        let listed = self.list(members)?;
+        self.dry_run(P::engine().prefix, &listed, |decide| {
+            decide_restore(backup.as_ref(), Typed::<S>::FORMAT, decide)
+        })
+    }
+
+    /// A dry run of [`recover`](Self::recover). It asks the old members, and returns what the new
+    /// cluster would be. The node stays a member of `lost`, and its state is not opened.
+    ///
+    /// # Errors
+    ///
+    /// The recovery would be [refused](crate::server::Reason::Refused), or the directory is in use,
+    /// damaged or not this node's in that cluster.
+    #[doc(alias = "dry_run")]
+    pub fn check_recover<S: StateMachine>(self, lost: GroupId) -> io::Result<Succession> {
+        let settings = self.settings.clone();
+        settings.check()?;
+        let config = settings
+            .raft(self.id)
+            .frame_bytes_max(settings.frame_bytes());
+        let config = config.build().map_err(invalid_input)?;
+        let program = self.qualified_name(P::engine().prefix)?;
+
+        with_directory(&self.directory.clone(), |folder, _| {
+            let storage = Storage::new(Data::check(folder, &program, self.id)?.folder);
+            self.dry_run(P::engine().prefix, &BTreeMap::new(), |decide| {
+                let replayed = ReplayedJournal::read(P::engine(), &storage, &settings)?;
+                decide_recovery(lost, config, Typed::<S>::FORMAT, storage, replayed, decide)
+            })
+        })
+    }
+
+    /// Lets `propose` have a lineage decided with this node's addresses and transport. `prefix` is
+    /// that of the [qualified name](Self::qualified_name).
+    pub(in crate::server) fn dry_run(
+        mut self,
+        prefix: &str,
+        listed: &BTreeMap<NodeId, String>,
+        propose: impl FnOnce(Decide<'_>) -> io::Result<Lineage>,
+    ) -> io::Result<Succession> {
+        if !listed.is_empty() {
+            let own = listed
+                .get(&self.id)
+                .ok_or_else(|| unlisted(self.id.value()))?;
+            self.announce.get_or_insert_with(|| own.clone());
+        }
+        let program = self.qualified_name(prefix)?;
+        let mut setup = self.network(listed, &program, self.announced()?)?;
+        let data = Data::planned(&self.directory, &program, self.id)?;
+        let decided = propose(&mut |proposal, old| setup.decide(&data, proposal, old))?;
+        let postponed = || invalid_input("a dry run decides now; leave out `postpone_intent`");
+        decided.succession().ok_or_else(postponed)
+    }
+}
