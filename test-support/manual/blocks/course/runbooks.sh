@@ -11,12 +11,14 @@ eventually prints '"copy of' curl 127.0.0.1:9009/status
 prints hello eventually curl 127.0.0.1:8003/keys/greeting
 stop
 @run --inspect
-@run --recover
+@run $lost --dry-run
+@run $lost &
 @run before-recovery
 @run 9003/ok-to-stop
 eventually prints '"successor of' curl 127.0.0.1:9001/status
 prints hello eventually curl 127.0.0.1:8001/keys/greeting
 stop
+@run $members --dry-run
 @run before-restore
 @run 9001/ok-to-stop
 prints hello eventually curl 127.0.0.1:8002/keys/greeting
@@ -34,6 +36,7 @@ for n in 1 2; do eventually curl 127.0.0.1:901$n/ok-to-stop; done
 prints '"copy of' curl 127.0.0.1:9019/status
 stop
 @run --salvage
+@run --dry-run
 @run before-restore
 @run 9011/ok-to-stop
 prints '"successor of' curl 127.0.0.1:9012/status
