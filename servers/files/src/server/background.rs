@@ -61,7 +61,7 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
         }
         node.ok_or_log(
             "follow its contact",
-            super::inferred::follow_contact(node).await,
+            super::inferred::follow_contact(node, &contacts).await,
         );
         sleep(TICK).await;
     }

@@ -16,6 +16,7 @@ use node_io::peer::{Answer, Inquiry as _, Intent, Lineage, Succession, TcpInquir
 use node_io::{ClusterId, Identity};
 use raft_driver::server::Status;
 
+use super::directory::{self, Contacts, SERVERS};
 use super::succession::{copy_id, copy_lineage};
 use super::{Node, blocking, has_raft_group};
 
@@ -53,7 +54,7 @@ pub(super) async fn follow_group(node: &Node, status: &Status) -> Result<()> {
 
 /// For a server that has not reached a cluster since its start. One that has metadata knows its
 /// cluster, and stays there.
-pub(super) async fn follow_contact(node: &Node) -> Result<()> {
+pub(super) async fn follow_contact(node: &Node, contacts: &Contacts) -> Result<()> {
     let Some((contact, address)) = node.options.contact.clone() else {
         return Ok(());
     };
@@ -73,6 +74,10 @@ pub(super) async fn follow_contact(node: &Node) -> Result<()> {
                 .cluster
                 .is_some_and(|own| theirs.ancestors().contains(&own))
         {
+            // With the old addresses, a restart without flags would join the original's Raft group.
+            let mut folder = node.folder.clone();
+            let contacts = contacts.clone();
+            blocking(move || directory::store(&mut folder, SERVERS, &contacts)).await?;
             return adopt(node, theirs.clone()).await;
         }
     }

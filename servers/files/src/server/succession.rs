@@ -147,13 +147,9 @@ pub(super) fn review(
         decide_among(identity, &original, |_| false, &claim)?;
         contacts.forget_former();
 
-        // A restart without these flags must not dial the original either.
+        // A restart without these flags must not dial the original, or take its addresses.
         let mut folder = Folder::unlocked(&options.dir);
-        directory::store(
-            &mut folder,
-            SERVERS,
-            &Contacts::new(recorded.own.clone(), contacts.all.clone()),
-        )?;
+        directory::store(&mut folder, SERVERS, contacts)?;
         mark_copy(&mut folder, identity, cluster)?;
     }
     Ok(())
