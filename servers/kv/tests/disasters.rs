@@ -184,12 +184,13 @@ fn a_recovered_copy_announces_no_address_of_the_original(protocol: &str) {
     drill.start();
     assert_says(drill.last_words(), "its own --announce");
     drill.options.push(format!("--announce={}", drill.client));
-    drill.start_and_lead();
-    assert!(
-        !drill
-            .call(&["CLUSTER", "NODES"])
-            .contains(&original.client.to_string())
-    );
+    drill.start();
+    wait_until("its own address", || {
+        let nodes = drill.call(&["CLUSTER", "NODES"]);
+        assert!(!nodes.contains(&original.client.to_string()), "{nodes}");
+        nodes.contains(&drill.client.to_string())
+    });
+    drill.wait_to_lead();
     assert_says(drill.call(&["RAFT.STATUS"]), "copy of cluster");
     assert_says(drill.call(&["RAFT.STATUS"]), "(inferred");
     set_at_leader(&[original], "key", "value");

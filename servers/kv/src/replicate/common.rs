@@ -340,7 +340,12 @@ impl Common {
     /// A member as clients see it, or `None` if its address is not in the map yet.
     pub(super) fn node(&self, member: NodeId) -> Option<Node> {
         let id = member.value();
-        let (host, port) = self.store.address(id)?.client_host_and_port();
+        let mut address = self.store.address(id)?.clone();
+        // Until the move is committed, the map of a recovered copy has the original's address.
+        if id == self.settings.id && self.settings.is_moved {
+            address.client = self.settings.client().into();
+        }
+        let (host, port) = address.client_host_and_port();
         Some(Node {
             id,
             host: host.to_owned(),
