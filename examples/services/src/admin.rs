@@ -87,13 +87,25 @@ async fn members<S: StateMachine>(node: State<Handle<S>>) -> Json<Value> {
     Json(node.status().members.into_iter().map(describe).collect())
 }
 
+#[derive(Deserialize)]
+struct Addition {
+    /// The new member is a read replica, without a vote.
+    #[serde(default)]
+    learner: bool,
+}
+
 /// The body is the address at which peers reach the new member.
 async fn add<S: StateMachine>(
     node: State<Handle<S>>,
     Path(id): Path<u64>,
+    Query(Addition { learner }): Query<Addition>,
     address: String,
 ) -> Reply {
-    node.add(id, address.trim()).await?;
+    if learner {
+        node.add_learner(id, address.trim()).await?;
+    } else {
+        node.add(id, address.trim()).await?;
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -20,6 +20,7 @@ on_both_protocols! {
     a_restarted_leader_whose_state_is_ahead_of_its_commit_index_sends_a_snapshot,
     redb_refuses_a_damaged_or_missing_file,
     a_directory_of_the_other_protocol_is_refused_and_stays_whole,
+    a_read_replica_serves_reads_and_no_write_waits_for_it,
 }
 
 fn certify(nodes: &mut [Node]) {
@@ -246,4 +247,19 @@ fn a_directory_of_the_other_protocol_is_refused_and_stays_whole(protocol: Protoc
     node.protocol = protocol;
     node.start("--bootstrap", &members);
     assert_eq!(node.call("GET /keys/a", "").body, "kept");
+}
+
+fn a_read_replica_serves_reads_and_no_write_waits_for_it(protocol: Protocol) {
+    let [voter, mut replica] = nodes(KV, protocol, &[]);
+    let mut voters = [voter];
+    let members = bootstrap(&mut voters);
+    let [voter] = &voters;
+    voter.call("PUT /keys/a", "before").text().unwrap();
+
+    replica.start("--join", &members);
+    let added = voter.operate("PUT /members/2?learner=true", &replica.peer.to_string());
+    assert_eq!(added.status, 204);
+    assert_eq!(replica.call("GET /keys/a", "").body, "before");
+    drop(replica);
+    voter.call("PUT /keys/a", "after").text().unwrap();
 }
