@@ -97,8 +97,7 @@ impl Health {
             return Err(Objection::Unknown);
         }
 
-        let unsound = self.voters.iter().filter(|(_, is_sound)| !is_sound);
-        let unsound: Vec<NodeId> = unsound.map(|(voter, _)| *voter).collect();
+        let unsound: Vec<NodeId> = self.unsound().collect();
         // If all voters are sound and the others are still no majority, there are only one or two.
         match small_groups {
             _ if !unsound.is_empty() => Err(Objection::Unsound(unsound)),
@@ -126,6 +125,11 @@ impl Health {
         let sound = self.voters.iter().filter(|(_, is_sound)| *is_sound);
         sound.map(|(voter, _)| *voter)
     }
+
+    fn unsound(&self) -> impl Iterator<Item = NodeId> {
+        let unsound = self.voters.iter().filter(|(_, is_sound)| !is_sound);
+        unsound.map(|(voter, _)| *voter)
+    }
 }
 
 impl fmt::Display for Health {
@@ -141,7 +145,12 @@ impl fmt::Display for Health {
             0 => f.write_str("commits, but can take no further failure"),
             1 => f.write_str("commits, and can take one failure"),
             failures => write!(f, "commits, and can take {failures} failures"),
+        }?;
+        if 0 < sound && sound < voters {
+            let ids: Vec<u64> = self.unsound().map(NodeId::value).collect();
+            write!(f, "; check the voters {ids:?}")?;
         }
+        Ok(())
     }
 }
 
@@ -222,6 +231,16 @@ mod tests {
     /// A group in which voter `id` is sound if bit `id` of `sound_mask` is set.
     fn health(voters: u64, sound_mask: u64) -> Health {
         Health::new((0..voters).map(|id| (NodeId::new(id), sound_mask & (1 << id) != 0)))
+    }
+
+    #[test]
+    fn the_text_names_the_voters_that_are_not_sound() {
+        assert!(
+            health(3, 0b011)
+                .to_string()
+                .ends_with("check the voters [2]")
+        );
+        assert!(health(3, 0b111).to_string().ends_with("one failure"));
     }
 
     #[test]

@@ -9,8 +9,8 @@ use loopback::proxy::{Link, Proxy};
 
 use crate::disasters::wait_for_latest_version;
 use crate::support::{
-    Node, assert_says, expect, form_group, free_addresses, leader, remove, run, set_at_leader,
-    wait_for, wait_until, with_one_leader,
+    Node, assert_says, expect, form_group, free_addresses, leader, refusal, remove, run,
+    set_at_leader, wait_for, wait_until, with_one_leader,
 };
 
 /// Sends bytes and returns everything that comes back.
@@ -225,6 +225,23 @@ fn a_node_is_not_sound_while_its_directory_is_gone() {
     });
     std::fs::rename(&moved, &lock).unwrap();
     await_readiness(metrics, "ok\n");
+}
+
+#[test]
+fn a_backup_without_the_directory_is_refused_with_advice_that_works() {
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("backup").display().to_string();
+    let node = Node::alone("raft");
+    set_at_leader(std::slice::from_ref(&node), "key", "the only copy");
+    std::fs::rename(&node.directory, root.path().join("gone")).unwrap();
+
+    let member = node.client.to_string();
+    let refused = refusal(&["backup", "--member", &member, "--to", &file]);
+    assert_says(refused, "create it again");
+    std::fs::create_dir(&node.directory).unwrap();
+    node.back_up(&file);
+    let saved = std::fs::read(&file).unwrap();
+    assert_says(String::from_utf8_lossy(&saved), "the only copy");
 }
 
 #[slow]

@@ -69,10 +69,11 @@ impl Connection {
         };
         let connecting = timeout(CONNECT_TIME_MAX, Stream::connect(remote, secure));
         let connected = connecting.await.map_err(|_| {
-            io::Error::new(
-                io::ErrorKind::TimedOut,
-                format!("{address} does not answer"),
-            )
+            let text = match address.as_str().parse::<std::net::SocketAddr>() {
+                Ok(_) => format!("{address} does not answer"),
+                Err(_) => format!("{address} does not answer, or the name server does not"),
+            };
+            io::Error::new(io::ErrorKind::TimedOut, text)
         })?;
         let stream = connected.map_err(|error| {
             let text = format!("{address}: {}", explain(&error));

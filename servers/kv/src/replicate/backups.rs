@@ -51,6 +51,7 @@ impl Common {
         match request {
             Backup::Begin => {
                 *wanted = LogIndex::new(applied);
+                self.log.save_failure = None;
                 encoder.text(&applied.to_string());
             }
             Backup::Find { place } if place > applied => {
@@ -58,6 +59,13 @@ impl Common {
             }
             // The index is applied, but no snapshot contains it yet. Ask for one; the client polls.
             Backup::Find { place } if place > snapshot.last.index.value() => {
+                if let Some(failure) = &self.log.save_failure {
+                    *wanted = LogIndex::ZERO;
+                    return encoder.error(&format!(
+                        "ERR the map cannot be saved: {failure}; make room in the data directory, \
+                         or create it again if it was deleted, and repeat the backup"
+                    ));
+                }
                 *wanted = LogIndex::new(place).max(*wanted);
                 encoder.error("TRYAGAIN the map is being saved");
             }

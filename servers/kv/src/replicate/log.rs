@@ -72,6 +72,8 @@ pub(super) struct Log {
     /// Whether pruning is up to date with `first` and `latest`.
     is_pruned: bool,
     saving: Saving,
+    /// Why a save has failed since the latest backup began.
+    pub(super) save_failure: Option<String>,
     /// The [`map_size`] of the map when it was last saved or loaded.
     map_size: u64,
     /// The entries up to this index are not sent from the journal, for example because they could
@@ -103,6 +105,7 @@ impl Log {
             latest: snapshot,
             is_pruned: false,
             saving: Saving::Idle,
+            save_failure: None,
             map_size: 0,
             withheld: 0,
             // About half a window. It varies with the node's id, so that the nodes do not all save
@@ -192,6 +195,7 @@ impl Log {
             }
             error!("cannot save the map: {failure}");
             self.metrics.snapshots_failed.inc();
+            self.save_failure = Some(failure.to_string());
             Saving::Paused(Instant::now() + RETRY_DELAY + start.elapsed())
         });
     }
