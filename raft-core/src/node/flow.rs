@@ -51,10 +51,7 @@ impl Progress {
     /// Starts the heartbeat of `round`. A follower that has been silent since `cutoff`, or has not
     /// answered a probe, is treated as having no room until it responds.
     pub(super) fn on_heartbeat(&mut self, round: Round, cutoff: Instant) {
-        self.last_ack = match self.last_ack {
-            AckAge::Current => AckAge::Previous,
-            AckAge::Previous | AckAge::Older => AckAge::Older,
-        };
+        self.last_ack.advance();
         let is_silent = self.is_silent(cutoff);
         let is_probe_lost = match &mut self.flow {
             Flow::Probe { sent } => take(sent),
@@ -81,7 +78,7 @@ impl Progress {
     /// `heard_at` is the start of a round, so over a long round trip it is always old. A response
     /// in this or the previous heartbeat interval therefore counts too, however late it was.
     pub(super) fn is_silent(&self, cutoff: Instant) -> bool {
-        self.last_ack == AckAge::Older
+        self.last_ack == AckAge::OLDER
             && self.heard_at < cutoff
             && self.round_acked < self.round_sent
     }
