@@ -252,6 +252,12 @@ fn a_restore_is_refused_while_an_old_host_answers_and_is_awaited_until_it_has_su
     };
     assert_says(ask().unwrap_err(), "is still running");
     assert!(!root.join("2").exists());
+    let mut files = fs::read_dir(root).unwrap().map(|it| it.unwrap().path());
+    let file = files.find(|it| it.is_file()).unwrap();
+    let whole = fs::read(&file).unwrap();
+    fs::write(&file, &whole[..whole.len() - 5]).unwrap();
+    assert_says(ask().unwrap_err(), file.to_str().unwrap());
+    fs::write(&file, whole).unwrap();
     let refused = start();
     assert_says(
         refused.restore(root, &alone).wait().unwrap_err(),

@@ -127,10 +127,16 @@ impl Lineage {
             .chain(&claim.listed)
             .chain(listed)
             .collect();
-        let old = self
+        let places = self
             .proposal
             .as_ref()
             .map_or(&self.addresses, |proposal| &proposal.places);
+        let neighbours = self
+            .federation
+            .neighbours
+            .iter()
+            .map(|(_, address)| address);
+        let old = &Vec::from_iter(places.iter().chain(neighbours).cloned());
         let mut intent = match stated {
             Some(Intent::Copy) if self.is_proposal() => match shared_address(&new, old, inquiry) {
                 Some(address) => return Err(Objection::OriginalAddress { address }),

@@ -78,6 +78,13 @@ fn an_added_shard_is_stopped_only_by_a_successor_of_its_own_federation() {
 }
 
 #[test]
+fn a_copy_cannot_begin_at_the_address_of_another_old_shard() {
+    let claim = Claim::new(Some(Intent::Copy), ["host-5:1".into()]);
+    let decided = restore().decide(&claim, &mut Reachable(&[]));
+    assert!(matches!(decided, Err(Objection::OriginalAddress { .. })));
+}
+
+#[test]
 fn another_old_shard_prevents_the_first_start_and_a_promotion() {
     let claim = Claim::new(Some(Intent::Successor), []);
     for lineage in [restore(), decide(&restore(), None, "host-9:1")] {

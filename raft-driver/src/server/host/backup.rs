@@ -21,7 +21,7 @@ use crate::server::applier::StateAccess;
 use crate::server::call::{Reply, Slot};
 use crate::server::handle::failed;
 use crate::server::prelude::*;
-use crate::server::replica::backup::inspect;
+use crate::server::replica::backup::{self, inspect};
 use crate::server::roster::Roster;
 use crate::server::shared::{Mail, Request, Shared};
 use crate::server::storage::backup::Backup;
@@ -189,6 +189,25 @@ pub(super) fn survey(
     Ok((found, predecessor))
 }
 
+/// Reads each backup to its end, and fails for the first that a restore could not use.
+pub(super) fn verify(found: &Backups, kinds: &[Kind]) -> Result<(), String> {
+    for (name, kind, file) in found {
+        let format = kind_of(name, kind, kinds)?.format;
+        let path = path_of(file);
+        backup::read(&path, format, |_| Ok(())).map_err(|error| format!("{path:?}: {error}"))?;
+    }
+    Ok(())
+}
+
+fn kind_of<'a>(name: &str, kind: &str, kinds: &'a [Kind]) -> Result<&'a Kind, String> {
+    kinds
+        .iter()
+        .find(|known| known.name == kind)
+        .ok_or_else(|| {
+            format!("the backup of {name:?} is of the kind {kind:?}, which this host does not have")
+        })
+}
+
 impl Host {
     /// Writes a [backup](crate::server::Handle::backup) of each group that has a member here into
     /// an existing directory, as `GROUP.KIND.backup`, and returns their names. If one fails, the
@@ -271,14 +290,8 @@ impl Host {
         let (tally, call) = Tally::new();
         *lock(&tally.on_success) = on_success;
         for (name, kind, backup) in found {
-            let has_kind = self.setup.kinds.iter().any(|known| known.name == kind);
-            let command = if has_kind {
-                self.creation(&name, &kind, placement.clone(), Some(backup))
-            } else {
-                Err(format!(
-                    "the backup of {name:?} is of the kind {kind:?}, which this host does not have"
-                ))
-            };
+            let command = kind_of(&name, &kind, &self.setup.kinds)
+                .and_then(|_| self.creation(&name, &kind, placement.clone(), Some(backup)));
             self.post(command.map(HostCall::Change), tally.reply(name, || {}));
         }
         call

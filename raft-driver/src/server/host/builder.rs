@@ -207,7 +207,7 @@ impl Builder {
     /// # Errors
     ///
     /// The restore would be [refused](server::Reason::Refused), the list is wrong, or `directory`
-    /// has no backups.
+    /// has no backups, or a damaged one.
     #[doc(alias = "dry_run")]
     pub fn check_restore(
         self,
@@ -215,8 +215,9 @@ impl Builder {
         hosts: &[(u64, impl ToString)],
     ) -> io::Result<Succession> {
         let listed = self.node.addresses(hosts)?;
-        let (_, predecessor) =
+        let (found, predecessor) =
             backup::survey(directory.as_ref(), &self.kinds).map_err(invalid_input)?;
+        backup::verify(&found, &self.kinds).map_err(invalid_input)?;
         self.node.dry_run("hosts", &listed, |decide| {
             decide(Lineage::propose(predecessor), &BTreeMap::new())
         })

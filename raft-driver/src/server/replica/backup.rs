@@ -41,7 +41,7 @@ pub(crate) fn inspect(path: &Path, format: Format) -> io::Result<Loaded> {
 
 /// Passes all bytes of a backup to `on_block`, block by block. Returns the description that the
 /// backup has as a snapshot: its last entry, size and checksum.
-pub(super) fn read(
+pub(crate) fn read(
     path: &Path,
     format: Format,
     mut on_block: impl FnMut(&[u8]) -> io::Result<()>,
