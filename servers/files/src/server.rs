@@ -16,6 +16,7 @@ mod http;
 mod inferred;
 mod io;
 mod leader;
+pub(crate) mod mark;
 mod metrics;
 mod network;
 mod ok_to_stop;
@@ -232,6 +233,8 @@ fn has_raft_group(options: &Options) -> anyhow::Result<bool> {
 /// are known.
 fn start_raft(
     options: &Options,
+    identity: &Identity,
+    cluster: u64,
     own: &Profile,
     servers: &[Profile],
 ) -> anyhow::Result<Option<Handle<Metadata>>> {
@@ -258,6 +261,9 @@ fn start_raft(
         .map(|(address, id)| (id, address))
         .collect();
     if !others.is_empty() {
+        if !has_raft_group(options)? {
+            mark::give_to_names(&options.dir, &path, identity, cluster)?;
+        }
         return Ok(Some(builder.join(&others, Metadata::default())?));
     }
 
@@ -376,7 +382,11 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
 
     let buffers = Buffers::new();
     let servers = contacts.to_dial();
-    let raft = start_raft(&options, &contacts.own, &servers);
+    // A server that may yet follow its contact to another cluster must not join a Raft group first.
+    let is_undecided =
+        options.contact.is_some() && mark::may_move(&options.dir) && !has_raft_group(&options)?;
+    let members = if is_undecided { &[] } else { &servers[..] };
+    let raft = start_raft(&options, &peers.identity(), cluster, &contacts.own, members);
     let raft = raft.map_err(|error| split::explain(&options, error))?;
     let io = Arc::new(Io {
         id,

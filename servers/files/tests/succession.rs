@@ -441,6 +441,106 @@ async fn a_server_that_became_an_inferred_copy_by_mistake_follows_the_original_a
     holds(get(&cluster.servers[&1], "a").await? == "bytes")
 }
 
+/// The flags for the present addresses of a server that holds the names, and the flag to contact it.
+async fn flags_of(cluster: &Cluster, id: u64) -> Result<(String, String)> {
+    let profile = cluster.status().await?.servers[&id].profile.clone();
+    let raft = profile.raft.context("it holds no names")?;
+    let peer = profile.peer;
+    Ok((
+        format!("--peer {peer} --raft {raft}"),
+        format!("--contact {id}={peer}"),
+    ))
+}
+
+async fn follow(cluster: &mut Cluster, id: u64, flags: &str) -> Result<()> {
+    cluster.run(&format!("restore --dir {id} --follow")).await?;
+    cluster.serve_with(id, flags)?;
+    await_write(cluster, id, "followed").await
+}
+
+/// Stops all servers, and makes two of them an inferred copy. Returns the flag to contact `first`.
+async fn infer_copy(cluster: &mut Cluster, first: u64, second: u64) -> Result<String> {
+    stop_all(cluster).await?;
+    let peer = free_address()?;
+    let raft = free_address()?;
+    cluster
+        .run(&format!(
+            "recover --dir {first} --peer {peer} --raft {raft}"
+        ))
+        .await?;
+    cluster.serve(first)?;
+    let contact = format!("--contact {first}={peer}");
+    follow(cluster, second, &contact).await?;
+    Ok(contact)
+}
+
+fn is_marked(cluster: &Cluster, id: u64) -> bool {
+    cluster.servers[&id].directory.join("lineage").exists()
+}
+
+#[tokio::test]
+async fn an_inferred_copy_is_undone_by_bringing_back_the_old_names_or_by_following() -> Result<()> {
+    let mut cluster = start(3, "").await?;
+    let (addresses, contact) = flags_of(&cluster, 1).await?;
+    infer_copy(&mut cluster, 1, 2).await?;
+    stop_all(&mut cluster).await?;
+
+    let names = cluster.servers[&1].directory.join("names");
+    std::fs::rename(&names, names.with_extension("copy"))?;
+    std::fs::rename(names.with_extension("old-1"), &names)?;
+    cluster.serve_with(1, &addresses)?;
+    cluster.serve(3)?;
+    await_write(&cluster, 1, "original").await?;
+    has(&cluster.run("restore --dir 2 --follow").await?, "--contact");
+    follow(&mut cluster, 2, &contact).await?;
+    assert_eq!(get(&cluster.servers[&2], "original").await?, "bytes");
+    holds(!is_marked(&cluster, 1) && !is_marked(&cluster, 2))
+}
+
+#[tokio::test]
+async fn a_recovery_at_new_addresses_can_start_over_elsewhere_or_from_a_backup() -> Result<()> {
+    let mut cluster = filled(4).await?;
+    let (addresses, original) = flags_of(&cluster, 1).await?;
+    infer_copy(&mut cluster, 1, 4).await?;
+    infer_copy(&mut cluster, 3, 1).await?;
+
+    stop_all(&mut cluster).await?;
+    cluster
+        .run(&format!("recover --dir 1 --from saved {addresses}"))
+        .await?;
+    cluster.serve(1)?;
+    follow(&mut cluster, 2, "").await?;
+
+    // A contact alone may be outdated. Server 4 has only chunks, and has used up its `--follow`.
+    cluster.serve_with(4, &original)?;
+    let advises = async || {
+        holds(
+            cluster.servers[&4]
+                .log()
+                .contains("restore --dir 4 --follow"),
+        )
+    };
+    cluster.until(advises).await?;
+    cluster.kill(4).await?;
+    assert!(is_marked(&cluster, 4));
+    follow(&mut cluster, 4, &original).await
+}
+
+#[tokio::test]
+async fn an_inferred_copy_keeps_its_identity_through_its_own_recoveries() -> Result<()> {
+    let mut cluster = start(2, "").await?;
+    infer_copy(&mut cluster, 1, 2).await?;
+    run(&cluster, "backup saved").await?;
+    for line in ["recover --dir 1", "recover --dir 1 --from saved"] {
+        stop_all(&mut cluster).await?;
+        cluster.run(line).await?;
+        cluster.serve(1)?;
+        follow(&mut cluster, 2, "").await?;
+        assert!(is_marked(&cluster, 1) && is_marked(&cluster, 2));
+    }
+    Ok(())
+}
+
 /// The Raft group alone would take both for copies, because its addresses are new.
 #[tokio::test]
 async fn a_cluster_that_keeps_only_its_address_for_chunks_is_a_successor() -> Result<()> {

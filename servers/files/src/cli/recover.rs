@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::Args;
-use node_io::{Directory as _, Folder, peer};
+use node_io::{ClusterId, Directory as _, Folder, peer};
 use raft_driver::server::{Handle, InMemory as _, Intent, Reason, Survivor, inspect, resume};
 use tempfile::TempDir;
 
@@ -27,6 +27,7 @@ use crate::client::Client;
 use crate::metadata::{Command, Metadata, Name, Profile, Recovery, Rights, VOTERS_MAX};
 use crate::server::directory::{self, Directory, METADATA_FOLDER, NEW_METADATA_FOLDER, SERVERS};
 use crate::server::disk::{Disk, FOLDERS};
+use crate::server::mark;
 use crate::server::options::{address, contact};
 use crate::server::restore::{BACKUP, PLAN, Plan};
 use crate::server::succession::mark_copy;
@@ -37,6 +38,9 @@ const FOLLOW_OTHERS: &str =
 const FOLLOW_UNLISTED: &str = "\
 Do the same at the other listed servers. They need no --follow or --contact.
 Run `files restore --follow` at every unlisted server that holds the names, then start all.";
+const STILL_IN_COPY: &str = "\
+This server belongs to a cluster that began as a copy. To leave that for the original, or for
+another recovery, start it with `--contact ID=HOST:PORT` of a server there.";
 const NEXT_STEPS: &str = "\
 If this server has a new --peer, start the others with `--contact ID=HOST:PORT` of this one.
 Drain the servers that are lost, and only those. Then `files lost` lists the objects that are gone.
@@ -70,6 +74,9 @@ impl Recover {
                 .decide(&directory, &directory.contacts.to_dial(), &[])?;
         }
         let new = prepare(&directory, self.from.as_deref(), &[]).await?;
+        if self.from.is_some() {
+            take_identity_of_backup(&mut directory, new.folder.path(), &self.succession, &[])?;
+        }
         let decided = self.succession.decide(&directory, &new.old_servers, &[])?;
         self.succession
             .postpone(new.folder.path(), &new.old_servers)?;
@@ -126,7 +133,7 @@ impl Restore {
         self.succession.apply(&mut directory, raft)?;
         let (new, decided) = match &self.from {
             Some(backup) => {
-                let (new, decided) = self.prepare(&directory, backup).await?;
+                let (new, decided) = self.prepare(&mut directory, backup).await?;
                 (new, Some(decided))
             }
             // With `--follow`, an empty folder makes the server fetch the others' metadata.
@@ -142,6 +149,8 @@ impl Restore {
             say!("{FOLLOW_UNLISTED}\n{NEXT_STEPS}");
         } else if !self.follow {
             say!("{FOLLOW_OTHERS}\n{NEXT_STEPS}");
+        } else if mark::is_inferred(&directory.identity, directory.cluster) {
+            say!("{STILL_IN_COPY}");
         }
         Ok(())
     }
@@ -165,7 +174,7 @@ impl Restore {
     /// the returned folder has the backup and a `Plan`, from which the members bootstrap together.
     async fn prepare(
         &self,
-        directory: &Directory,
+        directory: &mut Directory,
         backup: &Path,
     ) -> Result<(TempDir, peer::Succession)> {
         let Prepared {
@@ -174,6 +183,7 @@ impl Restore {
             recovery,
             old_servers,
         } = prepare(directory, Some(backup), &self.members).await?;
+        take_identity_of_backup(directory, trial.path(), &self.succession, &self.members)?;
         let decided = self
             .succession
             .decide(directory, &old_servers, &self.members)?;
@@ -284,6 +294,24 @@ fn scratch_folder(directory: &Directory) -> Result<TempDir> {
     Ok(folder.tempdir_in(directory.folder.path())?)
 }
 
+/// Leaves an inferred copy if the metadata in `new` is from a backup of the original. Nothing is
+/// stored yet.
+fn take_identity_of_backup(
+    directory: &mut Directory,
+    new: &Path,
+    succession: &Succession,
+    members: &[(ServerId, String)],
+) -> Result<()> {
+    if mark::is_inferred(&directory.identity, directory.cluster)
+        && mark::is_of_original(directory.folder.path(), new)?
+    {
+        // The copy's running servers object only under the copy's identity.
+        succession.decide(directory, &directory.contacts.to_dial(), members)?;
+        directory.identity.cluster = Some(ClusterId::new(directory.cluster));
+    }
+    Ok(())
+}
+
 /// Says what the new cluster is, and stores the file `servers` without the other servers' addresses.
 /// Only a successor keeps those as former ones, because a copy must not dial the original.
 fn leave_old_cluster(directory: &mut Directory, decided: peer::Succession) -> Result<()> {
@@ -317,6 +345,11 @@ fn install(
     let ready = directory.folder.path().join(NEW_METADATA_FOLDER);
     if ready.exists() {
         fs::remove_dir_all(&ready)?;
+    }
+    let path = directory.folder.path();
+    mark::set_may_move(path, decided.is_none())?;
+    if decided.is_some() {
+        mark::give_to_names(path, new.path(), &directory.identity, directory.cluster)?;
     }
     fs::rename(new.keep(), &ready)?;
     directory.folder.sync_names()?;

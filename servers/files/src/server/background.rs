@@ -66,6 +66,12 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
         sleep(TICK).await;
     }
 
+    let path = node.options.dir.clone();
+    node.ok_or_log(
+        "write to the directory",
+        blocking(move || super::mark::set_may_move(&path, false)).await,
+    );
+
     // Only `follow_view` ever returns, when this server has been drained.
     tokio::select! {
         () = follow_view(node, contacts) => {}

@@ -5,7 +5,8 @@
 //! - `identity`: the ids of the server and of its cluster.
 //! - `servers`: the [`Contacts`], with which the server finds its cluster.
 //! - `peers`: the records that `node-io` keeps about the other servers.
-//! - `lineage`: present in a server of a copy; see [`succession`](super::succession).
+//! - `lineage`: present in a server of a copy; see [`succession`](super::succession) and [`mark`].
+//! - `follow`: present from `restore --follow` until the server has found its cluster.
 //! - `creating`: the incarnation of a server whose `init` or `join` has not finished.
 //! - `scrub`: the progress of verifying the server's chunks.
 //! - `names`: the folder of the Raft node, if the server holds the metadata.
@@ -31,6 +32,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::io::METADATA_TIMEOUT;
+use super::mark;
 use super::succession::{become_copy, copy_id, copy_lineage};
 use crate::chunk::ServerId;
 use crate::metadata::Profile;
@@ -229,7 +231,7 @@ impl Directory {
     }
 
     /// Takes back an inferred copy that no other server has followed, so that this server can
-    /// return to the original.
+    /// return to the original without a contact.
     pub(crate) fn leave_lone_copy(&mut self) -> Result<()> {
         let Contacts { own, all, .. } = &self.contacts;
         let is_alone = all
@@ -243,6 +245,7 @@ impl Directory {
             .and_then(|names| names.cluster);
         if is_alone && group == self.identity.cluster {
             self.folder.remove("lineage")?;
+            self.identity.cluster = Some(ClusterId::new(self.cluster));
         }
         Ok(())
     }
@@ -268,6 +271,11 @@ impl Directory {
                 .cluster
                 .context("its identity names no cluster")?
                 .value();
+            if path.join(NEW_METADATA_FOLDER).exists() && !path.join(METADATA_FOLDER).exists() {
+                fs::rename(path.join(NEW_METADATA_FOLDER), path.join(METADATA_FOLDER))?;
+                folder.sync_names()?;
+            }
+            mark::take_from_names(&mut folder, cluster)?;
             match Lineage::load(&mut folder)?.map(|lineage| lineage.cluster()) {
                 Some(id) if id == copy_id(cluster) => become_copy(&mut identity, cluster),
                 Some(id) => identity.cluster = Some(id),
@@ -276,10 +284,6 @@ impl Directory {
             // A crash may have left this file, which must not outlive a lost identity.
             if folder.len(CREATING)?.is_some() {
                 folder.remove(CREATING)?;
-            }
-            if path.join(NEW_METADATA_FOLDER).exists() && !path.join(METADATA_FOLDER).exists() {
-                fs::rename(path.join(NEW_METADATA_FOLDER), path.join(METADATA_FOLDER))?;
-                folder.sync_names()?;
             }
             let contacts = load(&mut folder, SERVERS)?;
             let contacts = contacts.ok_or(node_io::Error::damaged(SERVERS, 0, "it is missing"))?;

@@ -108,6 +108,8 @@ async fn rejoin(node: &Node, own: &Profile) -> anyhow::Result<()> {
         };
         blocking(discard).await?;
     }
-    *crate::lock(&node.io.raft) = start_raft(&node.options, own, &staying)?;
+    let identity = node.io.network.peers.identity();
+    *crate::lock(&node.io.raft) =
+        start_raft(&node.options, &identity, node.cluster, own, &staying)?;
     Ok(())
 }

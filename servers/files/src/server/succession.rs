@@ -12,7 +12,7 @@ use node_io::peer::{
 use node_io::{ClusterId, Folder, Identity};
 
 use super::directory::{self, Contacts, METADATA_FOLDER, NEW_METADATA_FOLDER, SERVERS};
-use super::{Options, inferred, restore, split};
+use super::{Options, inferred, mark, restore, split};
 use crate::metadata::Profile;
 
 /// The id that a stated copy of `cluster` has on the port for chunks.
@@ -125,9 +125,9 @@ pub(super) fn review(
                 // A copy that has run with an earlier release keeps the identity that its servers share.
                 if recorded.is_recovered()
                     && let Some(lineage) =
-                        inferred::lineage_for(identity, cluster, group, succession)?
+                        inferred::lineage_for(&options.dir, identity, cluster, group, succession)?
                 {
-                    lineage.store(&mut Folder::unlocked(&options.dir))?;
+                    mark::store(&options.dir, Some(lineage))?;
                     identity.cluster = Some(group);
                 }
             }
