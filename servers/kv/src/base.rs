@@ -13,7 +13,11 @@ pub mod outbox;
 pub mod port;
 pub mod protection;
 pub mod protocol;
+pub(crate) mod random;
+#[cfg(test)]
+pub(crate) mod simulated;
 pub mod stream;
+pub(crate) mod threads;
 pub mod timestamp;
 pub mod tls;
 pub mod version;

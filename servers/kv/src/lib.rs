@@ -27,8 +27,10 @@
 
 #![forbid(unsafe_code)]
 
+#[allow(clippy::disallowed_methods, reason = "no server runs this layer")]
 pub mod admin;
 pub mod base;
+#[allow(clippy::disallowed_methods, reason = "no server runs this layer")]
 pub mod chaos;
 pub mod io;
 pub mod replicate;

@@ -11,7 +11,7 @@ pub mod connection;
 mod forward;
 pub mod http;
 pub mod node;
-mod routing;
+pub(crate) mod routing;
 mod sentinel;
 mod serve;
 pub mod server;

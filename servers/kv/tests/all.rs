@@ -1,5 +1,7 @@
 //! All tests of the server, in one program.
 
+#![allow(clippy::disallowed_methods, reason = "these tests run in real time")]
+
 #[macro_use]
 extern crate test_tiers;
 

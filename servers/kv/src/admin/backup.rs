@@ -12,7 +12,6 @@ use core::time::Duration;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
-use std::time::Instant;
 
 use anyhow::{Context, anyhow, bail};
 use crc32fast::Hasher;
@@ -21,6 +20,7 @@ use tokio::time::sleep;
 use super::cluster::shard::Shard;
 use super::cluster::status::Status;
 use crate::base::endpoint::Endpoint;
+use crate::base::watch::Instant;
 use crate::io::access::Access;
 use crate::io::client::Connection;
 use crate::state::archive::{MAGIC, Origin};

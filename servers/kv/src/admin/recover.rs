@@ -22,7 +22,8 @@ use node_io::{ClusterId, file};
 use raft_core::{EntryId, EntryKind, GroupId, LogIndex, Raft, Snapshot, Term};
 
 use super::restore::forget_members;
-use crate::io::settings::{Changes, Kind, Timing, seed};
+use crate::base::random::seed;
+use crate::io::settings::{Changes, Kind, Timing};
 use crate::io::storage::history::{self, COPYING};
 use crate::io::storage::{self, AMNESIA, Failure, Index};
 use crate::replicate::engine::machine::Machine;
@@ -321,6 +322,14 @@ pub fn finish_copy(options: &Options) -> anyhow::Result<()> {
 
     claim.intent = history::deferred_intent(&mut stopped.node.directory.snapshots().folder())?;
     proposal.postpone(&claim);
+    begin_group(directory, stopped, proposal).map(drop)
+}
+
+/// Like [`recover`], without asking the old members, which needs sockets.
+#[cfg(test)]
+pub(crate) fn recover_unasked(directory: &Path, window_len: usize) -> anyhow::Result<()> {
+    let stopped = StoppedNode::read(directory, window_len)?;
+    let proposal = stopped.propose(&stopped.whole_map()?);
     begin_group(directory, stopped, proposal).map(drop)
 }
 

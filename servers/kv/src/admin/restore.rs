@@ -20,7 +20,8 @@ use raft_core::{EntryId, LogIndex, Raft, Term};
 
 use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
-use crate::io::settings::{Settings, Timing, seed};
+use crate::base::random::seed;
+use crate::io::settings::{Settings, Timing};
 use crate::io::storage::NewDirectory;
 use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
 use crate::replicate::founding::Founding;
@@ -225,6 +226,23 @@ pub(super) fn bootstrap(
     };
     // After a failure, remove the files that were created.
     create().inspect_err(|_| directory.undo()).map(|()| outcome)
+}
+
+/// Like [`restore`], without asking the old members, which needs sockets.
+#[cfg(test)]
+pub(crate) fn restore_unasked(
+    directory: &Path,
+    settings: &Settings,
+    protocol: Protocol,
+    mut store: Store,
+) -> anyhow::Result<()> {
+    forget_members(&mut store);
+    let directory = NewDirectory::open(directory)?;
+    let proposal = Lineage::propose(None);
+    match protocol {
+        Protocol::Raft => bootstrap_raft(&directory, settings, proposal, &mut store),
+        Protocol::Paxos => bootstrap_paxos(&directory, settings, proposal, &mut store),
+    }
 }
 
 /// Removes the old group's member addresses from the map, since they mean nothing to the new group.

@@ -6,7 +6,6 @@
 
 use core::net::SocketAddr;
 use std::rc::Rc;
-use std::time::Instant;
 
 use node_io::Complaints;
 use node_io::tls::Tls;
@@ -14,6 +13,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::base::stream::Stream;
 use crate::base::tls::explain;
+use crate::base::watch::Instant;
 
 pub use server_kit::port::Ticket;
 
@@ -73,7 +73,7 @@ impl Port {
                     Err(error) => {
                         // A failed handshake ends only this connection.
                         let text = format!("on the port for {audience}, {}", explain(&error));
-                        complaints.warn(Instant::now(), address.ip(), &text);
+                        complaints.warn(Instant::now().into_std(), address.ip(), &text);
                     }
                 }
             }

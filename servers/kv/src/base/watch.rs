@@ -3,12 +3,15 @@
 //!
 //! Lease reads need a clock that never goes back and keeps running while the machine is suspended.
 //! On Linux the time since boot is such a clock. `std::time::Instant` stops during suspend.
+//!
+//! A server reads no other clocks, so the simulation can replace them. `clippy.toml` enforces that.
 
 use core::sync::atomic::{AtomicI64, Ordering};
 use core::time::Duration;
-use std::time::{Instant as Clock, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use clocks::Instant;
+/// The time of timers and timeouts. It is the standard library's, unless a test has paused tokio's.
+pub use tokio::time::Instant;
 
 /// A stopwatch on the monotonic clock.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +24,11 @@ static WALL_CLOCK_AHEAD: AtomicI64 = AtomicI64::new(0);
 
 /// The wall clock's time since 1970, including any injected offset.
 pub fn wall_clock() -> Duration {
+    #[cfg(test)]
+    if let Some(machine) = super::simulated::current() {
+        return machine.wall_clock();
+    }
+    #[expect(clippy::disallowed_methods, reason = "this is the one wall clock")]
     let time = SystemTime::now().duration_since(UNIX_EPOCH);
     let time = time.unwrap_or_default();
     let ahead = WALL_CLOCK_AHEAD.load(Ordering::Relaxed);
@@ -41,7 +49,7 @@ pub fn set_wall_clock_ahead(millis: i64) {
 pub const IS_FIT_FOR_LEASES: bool = cfg!(target_os = "linux");
 
 #[cfg(target_os = "linux")]
-fn monotonic_time() -> Duration {
+fn system_uptime() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
     // The clock counts from boot, so neither part is negative.
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
@@ -49,9 +57,17 @@ fn monotonic_time() -> Duration {
 }
 
 #[cfg(not(target_os = "linux"))]
+fn system_uptime() -> Duration {
+    static FIRST: std::sync::OnceLock<Instant> = std::sync::OnceLock::new();
+    FIRST.get_or_init(Instant::now).elapsed()
+}
+
 fn monotonic_time() -> Duration {
-    static FIRST: std::sync::OnceLock<Clock> = std::sync::OnceLock::new();
-    FIRST.get_or_init(Clock::now).elapsed()
+    #[cfg(test)]
+    if let Some(machine) = super::simulated::current() {
+        return machine.uptime();
+    }
+    system_uptime()
 }
 
 impl Watch {
@@ -68,16 +84,16 @@ impl Watch {
     }
 
     /// The time since the watch was started, in the type that the consensus libraries take.
-    pub fn now(&self) -> Instant {
+    pub fn now(&self) -> clocks::Instant {
         let micros = self.elapsed().as_micros();
-        Instant::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
+        clocks::Instant::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
-    /// Converts `at`, a time on this watch, to the `std::time::Instant` that timers take. A time in
+    /// Converts `at`, a time on this watch, to the [`Instant`] that timers take. A time in
     /// the past becomes the present.
-    pub fn when(&self, at: Instant) -> Clock {
+    pub fn when(&self, at: clocks::Instant) -> Instant {
         let micros = at.as_micros().saturating_sub(self.now().as_micros());
-        Clock::now() + Duration::from_micros(micros)
+        Instant::now() + Duration::from_micros(micros)
     }
 
     /// Moves the start back, as if `by` more time had passed.

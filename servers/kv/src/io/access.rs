@@ -6,8 +6,6 @@
 
 use std::fmt;
 use std::io;
-use std::process;
-use std::time::Instant as Clock;
 
 use anyhow::bail;
 use resilience_core::client::{Client, Rules};
@@ -18,7 +16,9 @@ use tokio_rustls::TlsConnector;
 
 use crate::base::endpoint::Endpoint;
 use crate::base::protection::{Password, Protection, Trust};
+use crate::base::random::seed;
 use crate::base::tls::explain;
+use crate::base::watch::Instant as Clock;
 use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
@@ -154,10 +154,10 @@ impl Access {
         parse: impl Fn(&Reply<'_>) -> T,
     ) -> anyhow::Result<T> {
         // `resilience_core` does no I/O: it only schedules the attempts and their backoff, on a
-        // clock that starts here. The process id seeds its jitter.
+        // clock that starts here.
         let start = Clock::now();
         let now = || Instant::ZERO.saturating_add(start.elapsed().into());
-        let mut client = Client::<1>::new(QUERY_RULES, process::id().into());
+        let mut client = Client::<1>::new(QUERY_RULES, seed());
         let mut call = client.call(now(), Deadline::after(now(), QUERY_TIME_MAX))?;
 
         let mut last_error = None;

@@ -63,6 +63,11 @@ impl Connection {
         tls: Option<&TlsConnector>,
         explain: fn(&io::Error) -> String,
     ) -> io::Result<Self> {
+        #[cfg(test)]
+        if let Some(machine) = crate::base::simulated::current() {
+            let stream = Stream::Simulated(machine.ports.connect(address.as_str())?);
+            return Ok(Self(client::Connection::new(stream)));
+        }
         let secure = match tls {
             Some(connector) => Some((connector, address.server_name()?)),
             None => None,

@@ -12,9 +12,9 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Instant;
 
 use crate::base::outbox::Outbox;
+use crate::base::watch::Instant;
 use crate::io::pubsub::{Place, Subscriber};
 use crate::io::session::ClientSession;
 use crate::state::command::Selection;

@@ -16,7 +16,6 @@
 //! addresses override the first line's, and `-` stands for no announced address.
 
 use core::net::SocketAddr;
-use std::hash::{BuildHasher, RandomState};
 
 use anyhow::bail;
 use clocks::Duration;
@@ -256,11 +255,6 @@ impl Timing {
         }
         Ok(())
     }
-}
-
-/// A random number, which differs at every call and every start.
-pub(crate) fn seed() -> u64 {
-    RandomState::new().hash_one(std::process::id())
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@
 #[cfg(test)]
 mod contract;
 mod data;
+mod disk;
 #[cfg(test)]
 mod full_disk;
 pub mod history;
@@ -41,18 +42,19 @@ mod watched;
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicBool, AtomicU64};
 use std::io;
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, Weak};
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use node_io::journal::Position;
 use raft_core::{EntryId, Snapshot};
 use tokio::sync::mpsc as channel;
 
 use crate::base::lock;
+use crate::base::threads::{Queue, Thread};
+use crate::base::watch::Instant;
 use crate::state::store::{Frozen, Store};
 pub use data::{DataDirectory, NewDirectory, Opened, identity};
+pub use disk::Disk;
 pub use index::{Base, CUT_SIZE, Format, Index, Plan};
 pub use journal::{Failure, Journal};
 pub(crate) use layout::{AMNESIA, JOINING};
@@ -125,18 +127,16 @@ pub enum Done {
 #[derive(Debug)]
 pub struct Storage {
     /// The queue of the thread that appends to the journal.
-    records: mpsc::Sender<Vec<u8>>,
+    records: Queue<Vec<u8>>,
     /// The queue of the thread that runs jobs.
-    jobs: mpsc::Sender<Job>,
+    jobs: Queue<Job>,
     done: channel::UnboundedSender<Done>,
     snapshots: Snapshots,
     /// Weak, because the two threads own the journal, which is closed when they end.
     journal: Weak<Mutex<Journal>>,
     usage: Arc<Usage>,
-    /// The journal's thread and the jobs' thread.
-    threads: [JoinHandle<()>; 2],
     /// The thread that last saved a snapshot, which may still hold the frozen (point-in-time) map.
-    saver: Option<JoinHandle<()>>,
+    saver: Option<Thread>,
 }
 
 /// The state of the disk. It is kept in atomics because the engine must not wait for the journal's
@@ -162,10 +162,6 @@ impl Usage {
     }
 }
 
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
-    thread::Builder::new().name(name.into()).spawn(work)
-}
-
 impl Storage {
     /// Starts the threads. The receiver yields their completions.
     ///
@@ -176,8 +172,6 @@ impl Storage {
         snapshots: Snapshots,
         index: &Index,
     ) -> io::Result<(Self, channel::UnboundedReceiver<Done>)> {
-        let (records, record_queue) = mpsc::channel();
-        let (jobs, job_queue) = mpsc::channel();
         let (done, reports) = channel::unbounded_channel();
 
         let usage = Arc::new(Usage::default());
@@ -185,7 +179,7 @@ impl Storage {
         usage.update_from(&journal);
         usage.free_bytes.store(snapshots.free_bytes(), Relaxed);
 
-        let reader = journal.reader(index.format);
+        let mut reader = journal.reader(index.format);
         let writer = Worker {
             journal: Arc::new(Mutex::new(journal)),
             snapshots: snapshots.clone(),
@@ -194,10 +188,22 @@ impl Storage {
         };
         let journal = Arc::downgrade(&writer.journal);
         let job_runner = writer.clone();
-        let threads = [
-            spawn("storage", move || writer.append_records(&record_queue))?,
-            spawn("files", move || job_runner.run_jobs(job_queue, reader))?,
-        ];
+        let mut checked = Instant::now();
+        let records = Queue::spawn("storage", RESERVE_INTERVAL, move |record| {
+            if let Some(record) = record {
+                writer.append(record);
+            }
+            if checked.elapsed() >= RESERVE_INTERVAL {
+                writer.check_reserve();
+                checked = Instant::now();
+            }
+        })?;
+        let mut incoming = Incoming::default();
+        let jobs = Queue::spawn("files", Duration::MAX, move |job| {
+            if let Some(job) = job {
+                job_runner.run(job, &mut reader, &mut incoming);
+            }
+        })?;
 
         let storage = Self {
             records,
@@ -206,7 +212,6 @@ impl Storage {
             snapshots,
             journal,
             usage,
-            threads,
             saver: None,
         };
         Ok((storage, reports))
@@ -214,14 +219,12 @@ impl Storage {
 
     /// Queues a record for the journal. [`Done::Appended`] reports the result.
     pub fn append(&self, record: Vec<u8>) {
-        // The thread runs until this sender is dropped.
-        let _ = self.records.send(record);
+        self.records.send(record);
     }
 
     /// Queues a job. A [`Job::ReadEntries`] or a [`Job::Chunk`] reports its result as a [`Done`].
     pub fn submit(&self, job: Job) {
-        // The thread runs until this sender is dropped.
-        let _ = self.jobs.send(job);
+        self.jobs.send(job);
     }
 
     /// Starts to save a snapshot of a map that is applied up to `last`. [`Done::Saved`] reports the
@@ -260,7 +263,7 @@ impl Storage {
             drop(frozen);
             let _ = done.send(Done::Saved(saved));
         };
-        self.saver = Some(spawn("snapshot", save)?);
+        self.saver = Some(Thread::spawn("snapshot", None, save)?);
         Ok(())
     }
 
@@ -275,13 +278,12 @@ impl Storage {
         let saver = self.saver.take();
         let usage = Arc::clone(&self.usage);
         let load = move || {
-            // A save in progress shares the old map's memory, so wait for it to end.
-            drop(saver.map(JoinHandle::join));
             drop(old);
             usage.is_save_stuck.store(false, Relaxed);
             let _ = done.send(Done::Loaded(source.load().map(Box::new)));
         };
-        spawn("load", load).map(drop)
+        // A save in progress shares the old map's memory, so wait for it to end.
+        Thread::spawn("load", saver, load).map(drop)
     }
 
     /// Whether the disk is full, and a snapshot would free the journal's segments.
@@ -318,10 +320,8 @@ impl Storage {
 
     /// Waits for the queued records and jobs, and closes the journal.
     pub fn close(self) {
-        // Each thread ends when its queue is closed and empty.
-        drop(self.records);
-        drop(self.jobs);
-        let _ = self.threads.map(JoinHandle::join);
+        self.records.close();
+        self.jobs.close();
     }
 }
 
@@ -340,25 +340,11 @@ impl Worker {
         let _ = self.done.send(done);
     }
 
-    /// The loop of the thread that appends to the journal. It also checks the reserve periodically.
-    fn append_records(self, queue: &mpsc::Receiver<Vec<u8>>) {
-        let mut checked = Instant::now();
-        loop {
-            match queue.recv_timeout(RESERVE_INTERVAL) {
-                Ok(record) => {
-                    let mut journal = lock(&self.journal);
-                    let stored = journal.append(&record);
-                    self.usage.update_from(&journal);
-                    self.report(Done::Appended(record, stored));
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
-            }
-            if checked.elapsed() >= RESERVE_INTERVAL {
-                self.check_reserve();
-                checked = Instant::now();
-            }
-        }
+    fn append(&self, record: Vec<u8>) {
+        let mut journal = lock(&self.journal);
+        let stored = journal.append(&record);
+        self.usage.update_from(&journal);
+        self.report(Done::Appended(record, stored));
     }
 
     /// Measures the free space, and tries to restore a missing reserve. If there is no room for it,
@@ -376,59 +362,52 @@ impl Worker {
         self.usage.update_from(&journal);
     }
 
-    /// The loop of the thread that runs jobs.
-    fn run_jobs(self, queue: mpsc::Receiver<Job>, mut reader: Reader) {
-        let mut incoming = Incoming::default();
-        for job in queue {
-            match job {
-                Job::ReadEntries {
-                    plan,
-                    after,
-                    bytes_max,
-                } => self.report(Done::EntriesRead(
-                    reader.read_entries(&plan, after, bytes_max),
-                )),
-                Job::Prune {
-                    first,
-                    position,
-                    latest,
-                } => {
-                    self.snapshots.delete_older(&latest, &first);
+    fn run(&self, job: Job, reader: &mut Reader, incoming: &mut Incoming) {
+        match job {
+            Job::ReadEntries {
+                plan,
+                after,
+                bytes_max,
+            } => self.report(Done::EntriesRead(
+                reader.read_entries(&plan, after, bytes_max),
+            )),
+            Job::Prune {
+                first,
+                position,
+                latest,
+            } => {
+                self.snapshots.delete_older(&latest, &first);
 
-                    // Dropped segments are kept for reuse, but only if they leave room for the next
-                    // snapshot.
-                    let has_room = self.snapshots.free_bytes() / 2 > latest.size;
-                    let reusable_bytes = if has_room { latest.size } else { 0 };
+                // Dropped segments are kept for reuse, but only if they leave room for the next
+                // snapshot.
+                let has_room = self.snapshots.free_bytes() / 2 > latest.size;
+                let reusable_bytes = if has_room { latest.size } else { 0 };
+                let mut journal = lock(&self.journal);
+                if let Err(error) = journal.drop_before(position, reusable_bytes) {
+                    tracing::warn!("the old log stays until the next snapshot: {error}");
+                }
+                journal.restore_reserve();
+                self.usage.update_from(&journal);
+            }
+            Job::Chunk {
+                snapshot,
+                offset,
+                data,
+            } => {
+                let stored = self.snapshots.receive(incoming, &snapshot, offset, &data);
+                let failure = stored.as_ref().err().and_then(anyhow::Error::downcast_ref);
+                if failure.is_some_and(node_io::Error::is_full) {
+                    // The transfer will start again, so give it the spare segments' space.
                     let mut journal = lock(&self.journal);
-                    if let Err(error) = journal.drop_before(position, reusable_bytes) {
-                        tracing::warn!("the old log stays until the next snapshot: {error}");
-                    }
+                    journal.release_space();
                     journal.restore_reserve();
-                    self.usage.update_from(&journal);
                 }
-                Job::Chunk {
-                    snapshot,
-                    offset,
-                    data,
-                } => {
-                    let stored = self
-                        .snapshots
-                        .receive(&mut incoming, &snapshot, offset, &data);
-                    let failure = stored.as_ref().err().and_then(anyhow::Error::downcast_ref);
-                    if failure.is_some_and(node_io::Error::is_full) {
-                        // The transfer will start again, so give it the spare segments' space.
-                        let mut journal = lock(&self.journal);
-                        journal.release_space();
-                        journal.restore_reserve();
-                    }
-                    self.report(Done::Stored(stored));
-                }
-                Job::StoreDecided(bytes) => {
-                    let mut folder = self.snapshots.folder();
-                    if let Err(error) = node_io::file::store(&mut folder, history::DECIDED, &bytes)
-                    {
-                        tracing::warn!("cannot store the terms of the older entries: {error}");
-                    }
+                self.report(Done::Stored(stored));
+            }
+            Job::StoreDecided(bytes) => {
+                let mut folder = self.snapshots.folder();
+                if let Err(error) = node_io::file::store(&mut folder, history::DECIDED, &bytes) {
+                    tracing::warn!("cannot store the terms of the older entries: {error}");
                 }
             }
         }

@@ -20,7 +20,6 @@ use core::task::{Poll, Waker};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Instant;
 
 use node_io::peer::{Contact, push_frame};
 use quorum::NodeId;
@@ -28,6 +27,7 @@ use raft_core::{Identity, wire};
 use tokio::sync::Notify;
 
 use crate::base::version::Version;
+use crate::base::watch::Instant;
 use handshake::Hello;
 
 /// The longest frame, not counting its length prefix.

@@ -5,12 +5,11 @@
 //! snapshot, and when to *cut* (compact) the *window*, the tail of the log in memory. A *turn* is
 //! one pass of an engine over all work that is due.
 //!
-//! `Instant` is a time on the protocol's own clock, and `Clock` is the standard library's
-//! `Instant`.
+//! `Instant` is a time on the protocol's own clock, and `Clock` is a time for timers.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
-use std::time::{Duration, Instant as Clock};
+use std::time::Duration;
 
 use anyhow::Context;
 use clocks::Instant;
@@ -35,7 +34,7 @@ use super::log::Log;
 use super::long::LongWrites;
 use super::metrics::Metrics;
 use super::pacing::Pacing;
-use crate::base::watch::Watch;
+use crate::base::watch::{Instant as Clock, Watch};
 use crate::io::settings::Settings;
 use crate::io::slots::Node;
 use crate::io::storage::{Done, Failure, Opened, Storage, Trouble};

@@ -9,9 +9,11 @@
 //! while they outnumber the entries that it frees. It also waits for followers that still need the
 //! entries that it drops.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_core::EntryId;
+
+use crate::base::watch::Instant;
 
 /// How long a cut waits for followers that lag slightly, and would afterwards have to be served
 /// from the disk.

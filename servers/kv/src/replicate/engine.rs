@@ -8,8 +8,7 @@
 //!
 //! The *map* is the replicated key-value state, the *journal* is the write-ahead log, and the
 //! *window* is the log's tail in memory. A leader is *established* once it has committed an entry
-//! of its own term. `Instant` is a time on the Raft node's clock, and `Clock` is the standard
-//! library's `Instant`.
+//! of its own term. `Instant` is a time on the Raft node's clock, and `Clock` is a time for timers.
 //!
 //! - `input`: peer frames and storage completions.
 //! - `pending`: writes that wait for their entry to be applied.
@@ -43,8 +42,6 @@ pub(crate) mod status;
 mod thrift;
 mod transmit;
 
-use std::time::Instant as Clock;
-
 use anyhow::{Context, bail};
 use clocks::Instant;
 use node_io::Complaints;
@@ -52,6 +49,7 @@ use quorum::NodeId;
 use raft_core::{Committed, LogIndex, Role, Term, Ticket};
 use tracing::{debug, info};
 
+use crate::base::watch::Instant as Clock;
 use crate::io::storage::CUT_SIZE;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::{APPLY_MAX, Common, LOADING};

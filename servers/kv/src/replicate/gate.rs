@@ -16,7 +16,6 @@
 use core::cell::{Cell, RefCell};
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use hashring::handoff::{Access, Route, Slots};
 use hashring::interop::redis::SLOTS;
@@ -25,6 +24,7 @@ use super::common::Common;
 use super::replica::Replica;
 use crate::base::budget::ITEM;
 use crate::base::version::Version;
+use crate::base::watch::Instant;
 use crate::io::slots::{Health, Map, Node, Topology};
 use crate::state::store::{Peer, Shard, View, slot_of};
 

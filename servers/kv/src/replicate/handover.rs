@@ -8,9 +8,11 @@
 //! after another. It pauses between attempts: if all disks are full, clients need a leader that
 //! tells them so and accepts their deletions.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorum::NodeId;
+
+use crate::base::watch::Instant;
 
 /// The shortest time between two attempts of one node.
 const INTERVAL: Duration = Duration::from_secs(10);

@@ -22,7 +22,6 @@
 use core::cell::RefCell;
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use quorum::NodeId;
 
@@ -31,6 +30,7 @@ use super::info::RaftFacts;
 use super::replica::Replica;
 use super::soundness::Soundness;
 use crate::base::version::Version;
+use crate::base::watch::Instant;
 use crate::io::slots::Health;
 use crate::state::operation::{Layout, layout};
 

@@ -14,13 +14,14 @@
 use std::collections::VecDeque;
 use std::io;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use node_io::journal::Position;
 use raft_core::{EntryId, Snapshot};
 use tracing::{error, info};
 
 use super::metrics::Metrics;
+use crate::base::watch::Instant;
 use crate::io::storage::{CUT_SIZE, Index, Job, Source, Storage, StoredEntries};
 use crate::state::store::Store;
 

@@ -3,12 +3,13 @@
 //! `Replica::operate` turns a `RAFT.*` command into an [`Order`]. Each engine carries it out in its
 //! own way, over several turns, and meanwhile keeps the operator in a `Waiting`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorum::NodeId;
 
 use super::engine::newcomer::Newcomer;
 use crate::base::outbox::ReplyHandle;
+use crate::base::watch::Instant;
 
 /// How long an operator waits for an answer. It exceeds a Raft node's own timeout for a transfer.
 const TIMEOUT: Duration = Duration::from_secs(10);

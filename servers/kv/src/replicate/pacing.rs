@@ -4,7 +4,9 @@
 //! With a single client, this saves each follower one wake-up per write. Both engines ask
 //! `Pacing::holds` in each turn of the event loop, before they send.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use crate::base::watch::Instant;
 
 /// The longest that a commit index is held back.
 const COMMIT_DELAY: Duration = Duration::from_millis(2);

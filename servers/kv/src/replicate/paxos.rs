@@ -23,7 +23,7 @@
 //! is that ballot's round if the ballot is this node's, and otherwise zero. The index is its
 //! position among all writes.
 //!
-//! `Instant` is a time on the machine's clock, and `Clock` is the standard library's `Instant`.
+//! `Instant` is a time on the machine's clock, and `Clock` is a time for timers.
 
 mod admin;
 mod amnesia;
@@ -43,7 +43,7 @@ mod transfer;
 mod turn;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant as Clock};
+use std::time::Duration;
 
 use clocks::Instant;
 use paxos_core::multi::{ReadTicket, Role, Slot};
@@ -52,6 +52,7 @@ use quorum::NodeId;
 use raft_core::{EntryId, GroupId, Identity, Term};
 use tracing::{info, warn};
 
+use crate::base::watch::Instant as Clock;
 use crate::io::settings::Timing;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::Common;

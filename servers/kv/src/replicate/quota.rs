@@ -19,13 +19,13 @@ use core::cell::{Cell, RefCell};
 use core::num::NonZeroUsize;
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Instant;
 
 use raft_core::LogIndex;
 
 use super::replica::{Outlook, Replica};
 use crate::base::budget::STEPS_MAX;
 use crate::base::memory;
+use crate::base::watch::Instant;
 use crate::state::store::{Cost, Shard};
 
 /// Redis's own text, by which client libraries recognise the error.

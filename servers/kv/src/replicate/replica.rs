@@ -11,7 +11,6 @@
 
 use core::fmt::Debug;
 use std::rc::Rc;
-use std::time::Instant as Clock;
 
 use quorum::NodeId;
 use raft_core::{GroupId, Identity, Incarnation, LogIndex, Term};
@@ -22,6 +21,7 @@ use super::orders::{Order, Request};
 use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::timestamp::Now;
 use crate::base::version::Version;
+use crate::base::watch::Instant as Clock;
 use crate::io::pubsub::Hub;
 use crate::io::script::Horizon;
 use crate::io::settings::Settings;

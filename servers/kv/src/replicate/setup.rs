@@ -17,16 +17,19 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow, bail};
 use clocks::Instant;
+use node_io::Identity;
 use node_io::peer::{Intent, Security};
-use node_io::{Folder, Identity};
 use raft_core::error::RestoreError;
 use raft_core::{GroupId, RECORD_HEADER_BYTES_MAX, Raft, Recovered, Snapshot};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::info;
 
 use crate::base::protocol::Protocol;
-use crate::io::settings::{Changes, Kind, Settings, Timing, seed};
-use crate::io::storage::{self, DataDirectory, Done, Format as _, Index, NewDirectory, Opened};
+use crate::base::random::seed;
+use crate::io::settings::{Changes, Kind, Settings, Timing};
+use crate::io::storage::{
+    self, DataDirectory, Disk, Done, Format as _, Index, NewDirectory, Opened,
+};
 use crate::replicate::common::Common;
 use crate::replicate::engine::Engine;
 use crate::replicate::engine::format::Records;
@@ -139,7 +142,7 @@ enum Restored {
 
 impl RestoredNode {
     /// A handle to the node's locked directory.
-    pub fn folder(&self) -> Folder {
+    pub fn folder(&self) -> Disk {
         self.stored.0.snapshots.folder()
     }
 
@@ -286,7 +289,7 @@ impl Located {
     pub fn review(&mut self, intent: Option<Intent>, security: &Security) -> anyhow::Result<()> {
         self.directory.check_not_retired()?;
         succession::review(
-            self.directory.snapshots().folder(),
+            self.directory.snapshots().folder().real().clone(),
             &self.settings,
             intent,
             security,

@@ -74,7 +74,7 @@ pub(crate) async fn run(
     routing: Rc<Routing>,
     stream: Stream,
     address: SocketAddr,
-    ticket: Ticket,
+    ticket: Option<Ticket>,
 ) {
     let id = node.next_client_id();
     let session = ClientSession::new(id, node.password.as_ref());
@@ -91,7 +91,7 @@ pub(crate) async fn run(
         .add(id, [address, own_address], &connection.outbox);
     // While the connection holds its ticket, the port may close it to make room for another.
     // Without a password there is no authentication to wait for.
-    connection.ticket = connection.auth_timeout.is_some().then_some(ticket);
+    connection.ticket = ticket.filter(|_| connection.auth_timeout.is_some());
     connection.share = node.backlog.share();
     connection.outbox.join(&node.backlog);
     node.with_engine(|engine| {

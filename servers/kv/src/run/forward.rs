@@ -21,7 +21,6 @@ use core::pin::Pin;
 use core::task::{Context, Poll};
 use core::time::Duration;
 use std::rc::Rc;
-use std::time::Instant;
 
 use anyhow::ensure;
 use tokio::time::{Sleep, sleep};
@@ -29,6 +28,7 @@ use tracing::debug;
 
 use crate::base::backlog::{KEPT_BYTES_MAX, Share};
 use crate::base::outbox::Outbox;
+use crate::base::watch::Instant;
 use crate::run::node::Node;
 use crate::run::routing::{Routing, live_leader};
 use link::{Dial, Link};
@@ -166,7 +166,7 @@ impl Forwarder {
                 Upstream::None | Upstream::Dialing(..) => SEARCH_INTERVAL,
                 Upstream::Open(_) => CHECK_INTERVAL,
             };
-            let next = tokio::time::Instant::now() + interval;
+            let next = Instant::now() + interval;
             if self.alarm.is_elapsed() || next < self.alarm.deadline() {
                 self.alarm.as_mut().reset(next);
             }
@@ -230,7 +230,9 @@ impl Forwarder {
         {
             node.reach.note_outcome(dialed.as_ref().err());
             self.upstream = dialed.map(Upstream::Open).unwrap_or_else(|error| {
-                self.routing.complaints.report(now, &format!("{error:#}"));
+                self.routing
+                    .complaints
+                    .report(now.into_std(), &format!("{error:#}"));
                 Upstream::None
             });
         }

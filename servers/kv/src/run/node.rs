@@ -32,7 +32,6 @@ use quorum::NodeId;
 use raft_core::GroupId;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
@@ -102,7 +101,9 @@ pub struct Node {
     /// The state of the tasks that talk to other shards.
     pub(super) sharding: Sharding,
     /// Set when the shutdown begins.
-    is_ending: watch::Sender<bool>,
+    is_ending: Cell<bool>,
+    /// Notified at that moment.
+    shutdown: Notify,
     /// Notified when this node has been removed from its group.
     removal: Notify,
 }
@@ -141,7 +142,8 @@ impl Node {
             demands: Demands::default(),
             quota: Rc::default(),
             sharding: Sharding::default(),
-            is_ending: watch::Sender::new(false),
+            is_ending: Cell::new(false),
+            shutdown: Notify::new(),
             removal: Notify::new(),
         })
     }
@@ -202,7 +204,7 @@ impl Node {
 
     /// The reason why clients should not be sent to this node now, if there is one.
     pub fn obstacle(&self) -> Option<String> {
-        if *self.is_ending.borrow() {
+        if self.is_ending.get() {
             Some("this node is ending".into())
         } else {
             self.look(|engine| health::obstacle(engine).or_else(|| self.reach.obstacle(engine)))
@@ -211,17 +213,15 @@ impl Node {
 
     /// Stops accepting requests.
     pub fn end(&self) {
-        self.is_ending.send_replace(true);
+        self.is_ending.set(true);
+        self.shutdown.notify_waiters();
     }
 
     /// Waits until [`end`](Self::end) has been called.
     pub async fn ending(&self) {
-        // The sender lives as long as this node.
-        let _ = self
-            .is_ending
-            .subscribe()
-            .wait_for(|is_ending| *is_ending)
-            .await;
+        if !self.is_ending.get() {
+            self.shutdown.notified().await;
+        }
     }
 
     /// Waits until this node has been removed from the group.
@@ -261,7 +261,7 @@ impl Node {
     }
 
     /// If `result` is an error, makes the event loop end with it. The first error wins.
-    fn record_failure(&self, result: anyhow::Result<()>) {
+    pub(crate) fn record_failure(&self, result: anyhow::Result<()>) {
         if let Err(failure) = result {
             self.failure.borrow_mut().get_or_insert(failure);
             self.notify();
@@ -279,7 +279,7 @@ impl Node {
         let mut had_caught_up = false;
         let mut turns = Turns::new(self.look(|engine| engine.metrics().longest_turn.clone()));
         loop {
-            let deadline = self.look(|engine| engine.deadline()).map(Instant::from_std);
+            let deadline = self.look(|engine| engine.deadline());
             let deadline = deadline.unwrap_or_else(|| Instant::now() + IDLE_TIME);
             // Resetting the timer costs more than waking too early, so a later deadline leaves it.
             if deadline < alarm.deadline() || alarm.is_elapsed() {

@@ -9,12 +9,12 @@
 
 use core::time::Duration;
 use std::rc::Rc;
-use std::time::Instant;
 
 use node_io::Complaints;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use crate::base::watch::Instant;
 use crate::io::access::Access;
 use crate::io::clients::Client;
 use crate::io::pubsub::Place;
@@ -66,7 +66,7 @@ pub(super) fn live_leader(engine: &dyn Replica) -> Option<u64> {
 }
 
 impl Routing {
-    pub(super) fn new(forward: Option<Access>, sentinel_name: String) -> Rc<Self> {
+    pub(crate) fn new(forward: Option<Access>, sentinel_name: String) -> Rc<Self> {
         Rc::new(Self {
             forward,
             sentinel_name,
@@ -75,7 +75,7 @@ impl Routing {
     }
 
     /// Checks the leadership and the health of the group at every tick, as long as the node runs.
-    pub(super) async fn follow(self: Rc<Self>, node: Rc<Node>) {
+    pub(crate) async fn follow(self: Rc<Self>, node: Rc<Node>) {
         // The last known leader, which Sentinel calls the master.
         let mut master = None;
         // When this node was last seen leading.

@@ -52,7 +52,7 @@ const OTHERS_MAX: usize = PEERS_MAX + MEMBERS_MAX + NON_MEMBERS_MAX + http::CONN
 
 /// How long a removed node keeps running, so that its last messages arrive and its clients are
 /// redirected.
-const REMOVAL_GRACE_TIME: Duration = Duration::from_secs(1);
+pub(crate) const REMOVAL_GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// How to run a node.
 #[derive(Debug)]
@@ -154,7 +154,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     }
 
     // Start the engine and the tasks for peers.
-    let directory = DirectoryWatch::start(&restored.folder())?;
+    let directory = DirectoryWatch::start(restored.folder().real())?;
     let (mut engine, reports) = restored.start(options.window_len)?;
     engine.common().directory.get_or_init(|| directory);
     engine.common().health.limit_clients(ports.clients_max);
@@ -234,7 +234,7 @@ async fn run_engine(
             Rc::clone(&routing),
             stream,
             address,
-            ticket,
+            Some(ticket),
         )
     });
     spawn_local(async {

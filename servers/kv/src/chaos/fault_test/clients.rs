@@ -13,7 +13,6 @@ use core::time::Duration;
 use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::available_parallelism;
-use std::time::Instant;
 
 use proof_kit::Random;
 use proof_kit::linear::Timed;
@@ -30,6 +29,7 @@ use super::requests::Command;
 use super::shards::TAGS;
 use super::verdict::{Verdict, check_history};
 use crate::base::lock;
+use crate::base::watch::Instant;
 use crate::chaos::demo::group::NODES;
 use crate::io::client::{Connection, Lost};
 
@@ -199,7 +199,7 @@ impl Clients {
 
     /// Sends an operation to the presumed leader, and returns its record for the history. Returns
     /// `None` if it certainly had no effect.
-    async fn execute(
+    pub(crate) async fn execute(
         &self,
         operation: &Operation,
         leader: &AtomicUsize,

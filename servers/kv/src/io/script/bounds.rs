@@ -7,9 +7,10 @@
 use core::cell::Cell;
 use core::fmt;
 use core::time::Duration;
-use std::time::Instant;
 
 use rustix::time::{ClockId, clock_gettime};
+
+use crate::base::watch::Instant;
 
 /// The CPU time of one run. The node does nothing else meanwhile, so this is well below an election
 /// timeout.

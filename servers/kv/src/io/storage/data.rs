@@ -14,10 +14,11 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use node_io::journal::Options;
-use node_io::{ClusterId, Directory, Error, Folder, Identity, file};
+use node_io::{ClusterId, Directory, Error, Identity, file};
 use raft_core::{GroupId, Snapshot};
 use tracing::info;
 
+use super::disk::Disk;
 use super::index::{CUT_SIZE, Format, Index};
 use super::layout::{self, ADDRESSES, AMNESIA, JOINING, Layout, SETTINGS};
 use super::released::{self, LegacyDatabase};
@@ -41,7 +42,7 @@ pub fn identity(group: GroupId, member: raft_core::Identity) -> Identity {
 /// A directory of an earlier release is only read until [`into_journal`](Self::into_journal)
 /// migrates it, so that release can still run on it if the node turns out to be unable to start.
 #[derive(Debug)]
-pub struct DataDirectory<D: Directory = Folder> {
+pub struct DataDirectory<D: Directory = Disk> {
     directory: D,
     /// The directory's path, for messages.
     shown: String,
@@ -74,9 +75,7 @@ pub struct Opened {
 
 /// The names of the files in a directory, or `None` if it does not exist.
 fn names(path: &Path) -> anyhow::Result<Option<Vec<String>>> {
-    let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
-    let names = fs::read_dir(path).and_then(|all| all.map(|entry| entry.map(name)).collect());
-    match names {
+    match Disk::unlocked(path).names() {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         names => {
             Ok(Some(names.with_context(|| {
@@ -87,8 +86,8 @@ fn names(path: &Path) -> anyhow::Result<Option<Vec<String>>> {
 }
 
 /// Opens a directory and takes its lock.
-fn lock(path: &Path) -> anyhow::Result<Folder> {
-    Folder::open(path).map_err(|error| match error.kind() {
+fn lock(path: &Path) -> anyhow::Result<Disk> {
+    Disk::open(path).map_err(|error| match error.kind() {
         ErrorKind::ResourceBusy => anyhow!(error),
         _ => anyhow!(Error::io(&path.display().to_string())(error)),
     })
@@ -150,7 +149,7 @@ impl DataDirectory {
         let released_lock = lock_released(path)?;
         Ok(Self {
             released_lock,
-            ..Self::load(folder, shown, Options::new())?
+            ..Self::load(folder, shown, Disk::journal_options())?
         })
     }
 
@@ -378,7 +377,7 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
 /// A directory in which a node is being created.
 #[derive(Debug)]
 pub struct NewDirectory {
-    folder: Folder,
+    folder: Disk,
     /// The directory itself was created too, so `undo` removes it.
     was_missing: bool,
 }
@@ -464,7 +463,12 @@ impl NewDirectory {
         record: &[u8],
     ) -> anyhow::Result<()> {
         let folder = self.folder.clone();
-        let journal = layout::create(folder, Options::new(), (identity, settings), record);
+        let journal = layout::create(
+            folder,
+            Disk::journal_options(),
+            (identity, settings),
+            record,
+        );
         let closed = journal.and_then(|mut journal| Ok(journal.close()?));
         closed.with_context(|| self.error_context())
     }

@@ -7,10 +7,11 @@
 //! *segments*.
 
 use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
-use node_io::{Directory, Error, Folder, Identity, file};
+use node_io::{Directory, Error, Identity, file};
 use prometheus::Histogram;
 use tracing::{error, info, warn};
 
+use super::disk::Disk;
 use super::index::Format;
 use super::reader::Reader;
 use super::watched::Watched;
@@ -49,7 +50,7 @@ pub(super) fn is_full(error: &std::io::Error) -> bool {
 
 /// The journal and the identity of a node. Dropping it closes the journal cleanly.
 #[derive(Debug)]
-pub struct Journal<D: Directory = Folder> {
+pub struct Journal<D: Directory = Disk> {
     journal: node_io::Journal<Watched<D>>,
     identity: Identity,
     /// The batch that is being written. Its buffer is reused.

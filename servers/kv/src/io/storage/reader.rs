@@ -8,9 +8,10 @@
 use core::ops::ControlFlow;
 
 use anyhow::{Context, ensure};
+use node_io::Directory;
 use node_io::journal::{Batch, Position};
-use node_io::{Directory, Folder};
 
+use super::disk::Disk;
 use super::index::{Format, Index, Plan};
 use super::watched::Watched;
 use crate::state::operation::Operation;
@@ -29,7 +30,7 @@ pub struct StoredEntries {
 
 /// A second handle to the journal, which reads without taking the writer's lock.
 #[derive(Debug)]
-pub(super) struct Reader<D = Folder> {
+pub(super) struct Reader<D = Disk> {
     journal: node_io::Journal<Watched<D>>,
     format: &'static dyn Format,
     /// The batch in which the last read stopped early. The next read is likely to continue there.

@@ -16,9 +16,10 @@ use std::io::{self, Write};
 
 use anyhow::{Context, anyhow};
 use node_io::snapshot::{Reader, Writer, is_snapshot};
-use node_io::{Directory, Error, Folder, file};
+use node_io::{Directory, Error, file};
 use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
+use super::disk::Disk;
 use super::index::{CUT_SIZE, Index};
 use super::source::Source;
 use crate::state::store::{Frozen, Store};
@@ -34,13 +35,13 @@ const TEMPORARY: [&str; 3] = [OUTGOING, INCOMING, RECEIVED];
 /// The snapshots in one data directory.
 #[derive(Clone, Debug)]
 pub struct Snapshots {
-    folder: Folder,
+    folder: Disk,
 }
 
 /// The snapshot that is being received, if any, with the writer of its file and the directory that
 /// the writer uses.
 #[derive(Debug, Default)]
-pub(super) struct Incoming(Option<(Snapshot, Writer, Folder)>);
+pub(super) struct Incoming(Option<(Snapshot, Writer, Disk)>);
 
 /// The file name of a complete snapshot.
 fn name(snapshot: &Snapshot) -> String {
@@ -69,12 +70,12 @@ pub(super) fn is_own(name: &str) -> bool {
 }
 
 impl Snapshots {
-    pub(super) fn new(folder: Folder) -> Self {
+    pub(super) fn new(folder: Disk) -> Self {
         Self { folder }
     }
 
     /// A handle to the locked directory.
-    pub fn folder(&self) -> Folder {
+    pub fn folder(&self) -> Disk {
         self.folder.clone()
     }
 
@@ -89,11 +90,7 @@ impl Snapshots {
 
     /// The free space of the disk, or `u64::MAX` if the system does not report it.
     pub(super) fn free_bytes(&self) -> u64 {
-        // A file system that reports no blocks at all does not know its size.
-        let disk = rustix::fs::statvfs(self.folder.path())
-            .ok()
-            .filter(|disk| disk.f_blocks > 0);
-        disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+        self.folder.free_bytes()
     }
 
     /// Saves a map that contains the entries up to `last`. The file is durable when this returns.
@@ -300,7 +297,7 @@ mod tests {
     fn a_saved_snapshot_is_sent_received_and_loaded_and_damage_is_found() {
         let [here, there] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let [ours, theirs] =
-            [&here, &there].map(|dir| Snapshots::new(Folder::open(dir.path()).unwrap()));
+            [&here, &there].map(|dir| Snapshots::new(Disk::open(dir.path()).unwrap()));
         let mut store = Store::default();
         for number in 0..1000_u32 {
             let key = &number.to_string().into_bytes()[..];

@@ -4,15 +4,14 @@
 //! or as a whole to load or verify the saved *map*, the replicated key-value state.
 
 use core::fmt;
-use std::fs::File;
-use std::io::{ErrorKind, Read, Result};
-use std::os::unix::fs::FileExt;
+use std::io::{ErrorKind, Read, Result, SeekFrom};
 
 use anyhow::{anyhow, ensure};
 use node_io::snapshot::Reader;
 use node_io::{Directory, Error};
 use raft_core::Snapshot;
 
+use super::disk::Contents;
 use crate::state::store::{LoadError, Store, discard};
 
 /// [`Store::read`] or [`Store::check`], which take a stream and its length. The outer error is an
@@ -31,7 +30,12 @@ pub struct Source {
 }
 
 impl Source {
-    pub(super) fn new(snapshot: Snapshot, name: &str, file: File, reader: Option<Reader>) -> Self {
+    pub(super) fn new(
+        snapshot: Snapshot,
+        name: &str,
+        file: Box<dyn Contents>,
+        reader: Option<Reader>,
+    ) -> Self {
         Self {
             snapshot,
             name: name.to_owned(),
@@ -54,8 +58,7 @@ impl Source {
             Some(reader) => reader.read_at(&mut self.file, offset, data),
             None => self
                 .file
-                .0
-                .read_exact_at(data, offset)
+                .read(&self.name, offset, data)
                 .map_err(Error::io(&self.name)),
         }
     }
@@ -84,7 +87,10 @@ impl Source {
 
         let parsed = match &mut self.reader {
             Some(reader) => parse(&mut reader.stream(&mut self.file), size)?,
-            None => parse(&mut self.file.0, size).map_err(Error::io(&name))?,
+            None => {
+                self.file.0.rewind().map_err(Error::io(&name))?;
+                parse(&mut self.file.0, size).map_err(Error::io(&name))?
+            }
         };
         parsed.map_err(|error| match error {
             LoadError::Version(_) | LoadError::Operations(_) => {
@@ -109,15 +115,16 @@ impl fmt::Debug for Source {
 
 /// A read-only directory in which every name refers to one open file. [`Reader`] reads by name, and
 /// the real name may have been deleted.
-struct OpenFile(File);
+struct OpenFile(Box<dyn Contents>);
 
 impl Directory for OpenFile {
     fn len(&mut self, _: &str) -> Result<Option<u64>> {
-        Ok(Some(self.0.metadata()?.len()))
+        Ok(Some(self.0.seek(SeekFrom::End(0))?))
     }
 
     fn read(&mut self, _: &str, offset: u64, into: &mut [u8]) -> Result<()> {
-        self.0.read_exact_at(into, offset)
+        self.0.seek(SeekFrom::Start(offset))?;
+        self.0.read_exact(into)
     }
 
     fn names(&mut self) -> Result<Vec<String>> {

@@ -5,12 +5,13 @@
 //! also refuse all writes but deletions while the node is [on reserve](Storage::is_on_reserve): the
 //! disk is full, except for space that was set aside.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::bail;
 use tracing::{error, info};
 
 use super::{Failure, ON_RESERVE, Storage};
+use crate::base::watch::Instant;
 use crate::state::command::Write;
 
 /// How long to wait before a failed write is tried again.

@@ -5,10 +5,11 @@
 //! before it retries a write that found the disk full.
 
 use std::io::Result;
-use std::time::Instant;
 
 use node_io::Directory;
 use prometheus::Histogram;
+
+use crate::base::watch::Instant;
 
 /// A directory whose file syncs are observed. All other calls pass through.
 #[derive(Clone, Debug)]

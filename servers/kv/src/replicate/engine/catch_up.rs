@@ -10,7 +10,7 @@
 //! module also stores the chunks that arrive.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorum::NodeId;
 use raft_core::error::LendError;
@@ -18,6 +18,7 @@ use raft_core::{Body, Entries, Fetch, Piece, Receipt, Snapshot, wire};
 use tracing::{error, info};
 
 use super::machine::Machine;
+use crate::base::watch::Instant;
 use crate::io::storage::{Job, Storage, StoredEntries};
 use crate::replicate::common::Common;
 

@@ -9,6 +9,7 @@ use tracing::{debug, error, info, warn};
 
 use super::Engine;
 use super::leadership::{candidates, successor};
+use crate::base::watch::Instant;
 use crate::replicate::amnesia;
 
 impl Engine {
@@ -61,7 +62,7 @@ impl Engine {
                         return Err(amnesia::stop_contradicted(&self.common.storage, own, from));
                     }
                     let text = format!("drops messages of node {from}: {reason:?}");
-                    self.complaints.report(std::time::Instant::now(), &text);
+                    self.complaints.report(Instant::now().into_std(), &text);
                 }
                 Event::NoRoomToCampaign => info!("the election waits for room in the log window"),
                 Event::TermsExhausted => {
@@ -116,10 +117,7 @@ impl Engine {
         let best = successor(&self.raft, &self.common.links);
         let voters = candidates(&self.raft, &self.common.links);
         // `Handover` spaces the attempts, and picks another voter each time.
-        if let Some(to) = self
-            .common
-            .handover
-            .poll(std::time::Instant::now(), best, voters)
+        if let Some(to) = self.common.handover.poll(Instant::now(), best, voters)
             && let Err(refused) = self.raft.transfer(now, to)
         {
             warn!("cannot transfer leadership to node {to}: {refused}");

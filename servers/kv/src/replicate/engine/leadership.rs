@@ -7,17 +7,14 @@
 //! This module also starts the first election of a node that is its group's only voter.
 //!
 //! The engine owns one `Leadership`, and calls it in each turn. `Machine` is the Raft node, a
-//! `Standing` is a member's role in the configuration, and `Clock` is the standard library's
-//! `Instant`.
-
-use std::time::Instant as Clock;
+//! `Standing` is a member's role in the configuration, and `Clock` is a time for timers.
 
 use core::time::Duration;
 use quorum::NodeId;
 use raft_core::{LogIndex, Standing};
 
 use super::machine::Machine;
-use crate::base::watch::Watch;
+use crate::base::watch::{Instant as Clock, Watch};
 use crate::io::transport::Links;
 use crate::replicate::orders::{Step, Waiting};
 

@@ -11,13 +11,14 @@
 
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use prometheus::Histogram;
 use prometheus::local::LocalHistogram;
 use raft_core::{EntryId, LogIndex, Term};
 
 use crate::base::outbox::{Cause, ReplyHandle};
+use crate::base::watch::Instant;
 use crate::io::pubsub::Hub;
 use crate::io::slow_log::SlowLog;
 use crate::state::answer::{AppliedReply, Reply};

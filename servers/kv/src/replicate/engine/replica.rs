@@ -8,7 +8,6 @@
 //! precedence.
 
 use std::rc::Rc;
-use std::time::Instant as Clock;
 
 use quorum::NodeId;
 use raft_core::error::ProposeError;
@@ -19,6 +18,7 @@ use super::leadership::successor;
 use super::readiness::{Conditions, Readiness};
 use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::protocol;
+use crate::base::watch::Instant as Clock;
 use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};

@@ -10,9 +10,11 @@
 //! `transmit` calls `Thrift::update` in each turn of the engine, and then skips the members that
 //! `Thrift::defers` names.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorum::NodeId;
+
+use crate::base::watch::Instant;
 
 /// The longest that a member's messages are deferred. Nothing is deferred if commits take longer
 /// than this.

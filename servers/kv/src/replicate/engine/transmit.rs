@@ -4,14 +4,13 @@
 //! peers whose send queue has room. Two optimisations hold frames back briefly: `pacing` delays a
 //! bare commit index, and `thrift` batches the messages to members that the quorum does not need.
 //!
-//! `Instant` is a time on the Raft node's clock, and `Clock` is the standard library's `Instant`.
-
-use std::time::Instant as Clock;
+//! `Instant` is a time on the Raft node's clock, and `Clock` is a time for timers.
 
 use clocks::Instant;
 use raft_core::Ready;
 
 use super::Engine;
+use crate::base::watch::Instant as Clock;
 use crate::replicate::common::Common;
 
 impl Engine {

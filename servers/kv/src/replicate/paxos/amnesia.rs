@@ -10,9 +10,11 @@
 //! good.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant as Clock};
+use std::time::Duration;
 
 use quorum::NodeId;
+
+use crate::base::watch::Instant as Clock;
 
 /// How long a member must make no progress before it is sent a notice. A member of an earlier
 /// release logs the notice as damaged, so a healthy one should get none.

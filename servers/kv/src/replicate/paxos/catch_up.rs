@@ -9,7 +9,7 @@
 //! `finish_log_read`. A member that the journal cannot serve gets a snapshot instead (`transfer`).
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant as Clock};
+use std::time::Duration;
 
 use paxos_core::Ballot;
 use paxos_core::multi::Slot;
@@ -19,6 +19,7 @@ use super::Engine;
 use super::batch::BATCH_BYTES_MAX;
 use super::message::Body;
 use super::send::send;
+use crate::base::watch::Instant as Clock;
 use crate::io::storage::StoredEntries;
 
 /// How long to wait for progress before the same slots are read and sent again.

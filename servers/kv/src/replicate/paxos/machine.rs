@@ -18,7 +18,8 @@ use raft_core::LogIndex;
 
 use super::batch::Batch;
 use super::state::{ELECTION_TIMEOUT, Members, Rule};
-use crate::io::settings::{Timing, seed};
+use crate::base::random::seed;
+use crate::io::settings::Timing;
 use crate::replicate::engine::machine::MEMBERS_MAX;
 
 /// The capacity of the window, in slots. A slot holds many writes.

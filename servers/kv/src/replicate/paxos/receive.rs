@@ -8,8 +8,6 @@
 //! machine, and `enter` switches to the next. The *map* is the replicated key-value state, the
 //! *journal* is the write-ahead log, and the *window* is the log's tail in memory.
 
-use std::time::Instant as Clock;
-
 use anyhow::anyhow;
 use paxos_core::multi::{Entry, FrameError, Slot};
 use quorum::NodeId;
@@ -19,6 +17,7 @@ use super::Engine;
 use super::batch::{WITHOUT_BALLOT, first_ballot};
 use super::machine::{self, write_index};
 use super::message::{self, Body, PIECE_BYTES_MAX, Progress};
+use crate::base::watch::Instant as Clock;
 
 use super::state::{Members, State};
 use crate::io::storage::Done;

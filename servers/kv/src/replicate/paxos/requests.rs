@@ -13,7 +13,7 @@
 //! and the term combines the *epoch* (the number of the membership) with the ballot's round.
 
 use std::rc::Rc;
-use std::time::{Duration, Instant as Clock};
+use std::time::Duration;
 
 use paxos_core::multi::Role;
 use quorum::NodeId;
@@ -26,6 +26,7 @@ use super::state::{MemberInfo, Standing};
 use super::{Engine, VACANCY_TIME_MAX};
 use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::protocol;
+use crate::base::watch::Instant as Clock;
 use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};

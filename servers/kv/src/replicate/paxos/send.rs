@@ -9,8 +9,6 @@
 //! network. The machine identifies a member by its *rank* in id order. The *window* is the log's
 //! tail in memory, and an *epoch* is a period of fixed membership.
 
-use std::time::Instant as Clock;
-
 use anyhow::anyhow;
 use paxos_core::multi::may_overtake;
 use quorum::{MemberSet, NodeId};
@@ -19,6 +17,7 @@ use super::Engine;
 use super::message::{self, Body, Progress};
 use super::state::State;
 use crate::base::version::Version;
+use crate::base::watch::Instant as Clock;
 use crate::io::transport::Links;
 
 impl Engine {

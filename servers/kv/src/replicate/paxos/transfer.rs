@@ -8,7 +8,7 @@
 //! engine sends it. The *source* is the node whose offer was accepted. A chunk is called a `Piece`
 //! in messages.
 
-use std::time::{Duration, Instant as Clock};
+use std::time::Duration;
 
 use quorum::NodeId;
 use raft_core::Snapshot;
@@ -16,6 +16,7 @@ use tracing::{error, info};
 
 use super::message::Body;
 use super::state::State;
+use crate::base::watch::Instant as Clock;
 use crate::io::storage::{Job, Storage};
 
 /// How often offers and requests for offers are repeated.

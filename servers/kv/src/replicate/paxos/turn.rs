@@ -7,8 +7,6 @@
 //! in memory, and a *cut* compacts the window. An *epoch* is a period of fixed membership, which a
 //! *stop* entry ends.
 
-use std::time::Instant as Clock;
-
 use anyhow::{Context, anyhow};
 use paxos_core::multi::{Chosen, Entry, ProposeError, ReadState, Slot};
 use raft_core::{EntryId, LogIndex, Term};
@@ -19,6 +17,7 @@ use super::machine::{SLOTS, write_index};
 use super::message::Body;
 use super::state::Members;
 use super::{Engine, STOP_DELAY_MAX, UNDECIDED_MAX};
+use crate::base::watch::Instant as Clock;
 use crate::replicate::common::APPLY_MAX;
 use crate::replicate::cuts::Window;
 use crate::replicate::engine::readiness::Readiness;

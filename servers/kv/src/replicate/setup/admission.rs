@@ -10,7 +10,6 @@
 
 use core::time::Duration;
 use std::io;
-use std::time::Instant as Clock;
 
 use anyhow::{Context, anyhow};
 use raft_core::GroupId;
@@ -19,6 +18,7 @@ use tracing::info;
 
 use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
+use crate::base::watch::Instant as Clock;
 use crate::io::access::Access;
 use crate::io::settings::Settings;
 use crate::io::status::Status;

@@ -20,7 +20,7 @@ use core::time::Duration;
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
-use node_io::{ClusterId, Directory, Folder, Identity, file};
+use node_io::{ClusterId, Directory, Identity, file};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -29,7 +29,7 @@ use super::{create_newcomer, locate};
 use crate::base::endpoint::Endpoint;
 use crate::io::access::Access;
 use crate::io::settings::{Changes, Kind, Settings};
-use crate::io::storage::{JOINING, NewDirectory};
+use crate::io::storage::{Disk, JOINING, NewDirectory};
 use crate::replicate::founding::Founding;
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -58,7 +58,7 @@ pub async fn join(
         .is_some_and(is_same_node)
         && incarnation_in(directory).is_some()
     {
-        let identity = Identity::load(&mut Folder::unlocked(directory))?;
+        let identity = Identity::load(&mut Disk::unlocked(directory))?;
         let own = identity.and_then(|identity| identity.cluster);
         let asked = ask_group(member, access).await?.id;
         ensure!(
@@ -78,7 +78,7 @@ pub async fn join(
     let incarnation = create_newcomer(&new_directory, settings, &group).inspect_err(undo)?;
 
     match ask_admission(member, settings, incarnation, access).await {
-        Ok(()) => finish(Folder::unlocked(directory)),
+        Ok(()) => finish(Disk::unlocked(directory)),
         Err(Denied::Refused(text)) => {
             new_directory.undo();
             bail!("the group refuses to add this node: {text}")
@@ -99,7 +99,7 @@ fn incarnation_in(directory: &Path) -> Option<u32> {
 }
 
 /// The node is a member now, so later starts must not join again.
-fn finish(mut folder: Folder) -> anyhow::Result<()> {
+fn finish(mut folder: Disk) -> anyhow::Result<()> {
     folder.remove(JOINING)?;
     Ok(folder.sync_names()?)
 }
@@ -132,10 +132,10 @@ impl Joining {
     /// # Errors
     /// The file is damaged.
     pub fn load(directory: &Path) -> anyhow::Result<Option<Self>> {
-        if !directory.join(JOINING).exists() {
+        if !matches!(Disk::unlocked(directory).len(JOINING), Ok(Some(_))) {
             return Ok(None);
         }
-        let bytes = file::load(&mut Folder::unlocked(directory), JOINING);
+        let bytes = file::load(&mut Disk::unlocked(directory), JOINING);
         let joining = bytes.ok().flatten().and_then(|bytes| Self::decode(&bytes));
         let shown = directory.display();
         let damaged = || {
@@ -180,7 +180,7 @@ impl Joining {
             }
         }
 
-        finish(Folder::open(directory)?)
+        finish(Disk::open(directory)?)
     }
 
     /// Like [`join`](Self::join), for `kv serve`. The group may have added the node before `kv join`

@@ -5,13 +5,12 @@
 //! buffer, and the returned `Pause` says when to try again. The *backlog* is the memory budget that
 //! all clients share for their buffers.
 
-use std::time::Instant;
-
 use resp::decode::{Limits, ProtocolError};
 use resp::encode::Encoder;
 use server_kit::http;
 
 use super::{Connection, Pause, State, limits};
+use crate::base::watch::Instant;
 use crate::io::clients::Client;
 use crate::io::session::Next;
 use crate::run::node::Node;

@@ -7,7 +7,6 @@
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use std::rc::Rc;
-use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use node_io::net::{Addresses, Keepalive};
@@ -16,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::queue::Queue;
 use crate::base::endpoint::Endpoint;
 use crate::base::stream::Stream;
+use crate::base::watch::Instant;
 use crate::io::access::{Access, TooManyClients};
 use crate::io::client::{Connection, Lost};
 use crate::io::frame::Framer;

@@ -10,12 +10,12 @@
 
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::time::Instant;
 
 use resp::Protocol;
 use resp::reply::ReplyError;
 
 use crate::base::outbox::{Outbox, ReplyHandle};
+use crate::base::watch::Instant;
 
 /// The last line from a node that shuts down: it has taken none of the unanswered requests.
 pub(crate) const FAREWELL: &[u8] = b"-CLOSING no further request was taken\r\n";

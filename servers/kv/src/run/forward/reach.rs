@@ -6,12 +6,12 @@
 use core::cell::Cell;
 use core::time::Duration;
 use std::rc::Rc;
-use std::time::Instant;
 
 use quorum::NodeId;
 use tokio::time::sleep;
 
 use super::link::Link;
+use crate::base::watch::Instant;
 use crate::io::access::{Access, TooManyClients};
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;

@@ -49,7 +49,7 @@ impl Node {
 
             let count = self.look(entries_needed);
             // The entries of the previous interval may still be in flight.
-            if count == 0 || outbox.waiting() > 0 || *self.is_ending.borrow() {
+            if count == 0 || outbox.waiting() > 0 || self.is_ending.get() {
                 continue;
             }
             outbox = Rc::default();

@@ -10,13 +10,14 @@
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
+use node_io::Identity;
 use node_io::peer::{self, History, Peers, Security, Stop};
-use node_io::{Folder, Identity};
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use crate::base::threads::unblock;
 use crate::io::settings::Settings;
+use crate::io::storage::Disk;
 use crate::io::storage::history::{self, Start};
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::io::transport::released::LegacyHandshake;
@@ -33,9 +34,12 @@ pub struct Network {
     /// The handshake of earlier releases.
     legacy_handshake: Arc<LegacyHandshake>,
     /// The node's data directory.
-    folder: Folder,
+    folder: Disk,
     /// Whether this is the first start on the directory, and which command created it.
     start: Start,
+    /// In a simulation, takes each new link in place of a task that dials.
+    #[cfg(test)]
+    pub(super) simulated_dials: Option<Dials>,
 }
 
 impl Network {
@@ -45,7 +49,7 @@ impl Network {
     /// # Errors
     /// The records are damaged, or cannot be migrated.
     pub fn open(
-        mut folder: Folder,
+        mut folder: Disk,
         identity: Identity,
         announce: &str,
         security: Security,
@@ -88,6 +92,8 @@ impl Network {
             legacy_handshake,
             folder,
             start,
+            #[cfg(test)]
+            simulated_dials: None,
         })
     }
 
@@ -115,7 +121,7 @@ impl Network {
         self.legacy_handshake.presume_met_at(None);
         self.peers.end_bootstrap();
         let mut folder = self.folder.clone();
-        if let Ok(Err(error)) = spawn_blocking(move || history::end_bootstrap(&mut folder)).await {
+        if let Ok(Err(error)) = unblock(move || history::end_bootstrap(&mut folder)).await {
             warn!("the next start will wait again: {error}");
         }
     }
@@ -123,7 +129,7 @@ impl Network {
     /// Stores the phase of the group's bootstrap. A failure is only logged.
     pub(super) async fn store_phase(&self, phase: Founding) {
         let mut folder = self.folder.clone();
-        if let Ok(Err(error)) = spawn_blocking(move || phase.store(&mut folder)).await {
+        if let Ok(Err(error)) = unblock(move || phase.store(&mut folder)).await {
             warn!("the next start will learn the group's phase from its peers: {error}");
         }
     }
@@ -181,5 +187,29 @@ impl Network {
             ),
             _ => anyhow!("{stop}. To do so, {rejoin}"),
         }
+    }
+}
+
+#[cfg(test)]
+type Dials =
+    tokio::sync::mpsc::UnboundedSender<(quorum::NodeId, std::rc::Rc<crate::io::transport::Link>)>;
+
+#[cfg(test)]
+impl Network {
+    /// A network without sockets, threads or handshakes.
+    pub(crate) fn simulated(
+        folder: Disk,
+        identity: Identity,
+        announce: &str,
+        dials: Dials,
+    ) -> anyhow::Result<Self> {
+        let settings = peer::Settings::new(announce);
+        Ok(Self {
+            peers: Peers::new(identity, settings, peer::History::default(), 0)?,
+            legacy_handshake: Arc::default(),
+            folder,
+            start: Start::Later,
+            simulated_dials: Some(dials),
+        })
     }
 }

@@ -43,6 +43,10 @@ impl Node {
 
 /// Dials `peer` and sends its frames, and redials after each failure, until the link is removed.
 pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
+    #[cfg(test)]
+    if let Some(dials) = &node.network.simulated_dials {
+        return drop(dials.send((peer, link)));
+    }
     let mut dialer = Dialer::new(&node.network.peers, Some(peer));
     let mut last_connected = Instant::now();
     let mut attempt = 0;

@@ -58,7 +58,7 @@ impl Node {
     }
 
     /// The links to all peers. Drop the guard before the next await.
-    pub(super) fn links(&self) -> RefMut<'_, Links> {
+    pub(crate) fn links(&self) -> RefMut<'_, Links> {
         RefMut::map(self.engine.borrow_mut(), |engine| engine.links())
     }
 

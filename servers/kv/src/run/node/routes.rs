@@ -9,13 +9,13 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::rc::Rc;
-use std::time::Instant;
 
 use node_io::net::tokio::{connect, resolve};
 use node_io::net::{Addresses, Resolver};
 use tokio::net::TcpStream;
 
 use crate::base::endpoint::Endpoint;
+use crate::base::watch::Instant;
 use crate::io::access::Access;
 use crate::io::transport::Link;
 

@@ -5,10 +5,12 @@
 //! heartbeats. CPU time leaves out the pauses that the operating system causes. The event loop
 //! calls `Turns::end` after each turn.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use prometheus::Gauge;
 use rustix::time::{ClockId, clock_gettime};
+
+use crate::base::watch::Instant;
 
 /// Reading the CPU time is a system call, so turns within this time count as one.
 const RESOLUTION: Duration = Duration::from_millis(1);

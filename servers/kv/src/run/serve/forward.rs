@@ -9,9 +9,8 @@
 //! opened to forward for one of its clients. A client's consistency is `Local` after `READONLY`,
 //! and otherwise `Linearizable`.
 
-use std::time::Instant;
-
 use super::{PROCEED, Served, Service};
+use crate::base::watch::Instant;
 use crate::io::session::Consistency;
 use crate::run::forward::{Forwarder, Kind, Request, Watch};
 use crate::state::command::{Block, Command, Read, Script, Session, Transaction, Write};

@@ -7,14 +7,13 @@
 //! `Service::serve` calls `route` for each request. Transactions and scripts are routed again when
 //! they run, by their *draft*: the writes that they make, and the keys that they depend on.
 
-use std::time::Instant;
-
 use hashring::handoff::Access;
 use resp::decode::Args;
 use resp::encode::Encoder;
 
 use super::{Served, Service};
 use crate::base::budget::VISIT;
+use crate::base::watch::Instant;
 use crate::io::pubsub::Name;
 use crate::replicate::common::LOADING;
 use crate::replicate::gate::{self, MOVING, Verdict, WAITING_TIME_MAX};

@@ -11,7 +11,6 @@
 //! `io::script` executes the Lua.
 
 use std::rc::Rc;
-use std::time::Instant;
 
 use hashring::handoff::Access;
 use resp::Protocol;
@@ -20,6 +19,7 @@ use resp::encode::Encoder;
 use super::{Served, Service, served};
 use crate::base::budget::{EXCEEDED, STEPS_MAX};
 use crate::base::outbox::Job;
+use crate::base::watch::Instant;
 use crate::io::script::{Ahead, Attempt, Excess, Scripts};
 use crate::replicate::long::must_raise_bounds;
 use crate::replicate::replica::Outlook;

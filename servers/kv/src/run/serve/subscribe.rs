@@ -10,12 +10,12 @@
 
 use core::cell::RefMut;
 use core::time::Duration;
-use std::time::Instant;
 
 use resp::decode::Args;
 
 use super::{PROCEED, Served, Service};
 use crate::base::backlog::KEPT_BYTES_MAX;
+use crate::base::watch::Instant;
 use crate::io::pubsub::{Name, Place, SUBSCRIBED_BYTES_MAX, Subscriber};
 use crate::io::session::Next;
 use crate::run::routing::live_leader;

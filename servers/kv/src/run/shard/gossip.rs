@@ -13,7 +13,6 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Instant;
 
 use node_io::ClusterId;
 use tokio::task::{JoinHandle, spawn_local};
@@ -22,6 +21,7 @@ use tokio::time::{sleep, timeout};
 use super::caller::{Caller, Failure, contacts};
 use super::request::Request;
 use super::{Answer, TICK, is_in_charge, mover, propose, relay, view, with_shard};
+use crate::base::watch::Instant;
 use crate::io::clients::Client;
 use crate::io::slots::Health;
 use crate::run::node::Node;
@@ -136,7 +136,9 @@ async fn exchange_views(node: &Node, id: u16) {
                     let since = failing_since.insert(since.unwrap_or_else(Instant::now));
                     if since.elapsed() > QUIET_TIME {
                         let text = format!("no view of shard {id}: {why}; see `kv cluster status`");
-                        node.sharding.complaints.report(Instant::now(), &text);
+                        node.sharding
+                            .complaints
+                            .report(Instant::now().into_std(), &text);
                     }
                 }
             }

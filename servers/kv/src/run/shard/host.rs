@@ -9,7 +9,6 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::rc::Rc;
-use std::time::Instant;
 
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::Receiver;
@@ -20,6 +19,7 @@ use super::caller::with_timeout;
 use super::link::Link;
 use super::request::{Envelope, Request, Response, encode, unreadable};
 use super::{Answer, arrivals, barrier, gossip, is_in_charge, propose, relay, view, with_shard};
+use crate::base::watch::Instant;
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 use crate::state::operation::{Layout, ShardChange};
@@ -66,7 +66,7 @@ pub(super) async fn listen(node: Rc<Node>, mut streams: Receiver<TcpStream>) {
                     let text = format!("it says that it is a shard, but {why}");
                     node.sharding
                         .complaints
-                        .warn(Instant::now(), from.ip(), &text);
+                        .warn(Instant::now().into_std(), from.ip(), &text);
                 }
             }
         }));

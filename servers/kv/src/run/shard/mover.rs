@@ -15,7 +15,6 @@ mod copy;
 
 use core::time::Duration;
 use std::rc::Rc;
-use std::time::Instant;
 
 use hashring::handoff::{Move, Slots};
 use tokio::task::spawn_blocking;
@@ -27,6 +26,7 @@ use super::request::{Need, Request};
 use super::troubles::{Stage, Troubles};
 use super::{Answer, TICK, gossip, is_in_charge, propose, raise_version, view, with_shard};
 use crate::base::version::Version;
+use crate::base::watch::Instant;
 use crate::run::node::Node;
 use crate::state::operation::{Plan, ShardChange};
 use crate::state::store::{Cargo, Shard, Step};
@@ -117,7 +117,7 @@ fn report(node: &Node, at: (Option<u16>, Stage), why: String) {
     let now = Instant::now();
     let text = format!("a move is held up: {why}");
     if sharding.troubles.borrow_mut().fail(at, why, now) {
-        sharding.complaints.report(now, &text);
+        sharding.complaints.report(now.into_std(), &text);
     } else {
         tracing::debug!("{text}");
     }

@@ -15,7 +15,6 @@
 use core::cell::RefMut;
 use core::time::Duration;
 use std::rc::Rc;
-use std::time::Instant;
 
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
@@ -25,6 +24,7 @@ use super::request::{Request, UNREADABLE, encode, unreadable};
 use super::{Answer, TICK, outcome, propose, raise_version, submit, with_shard};
 use crate::base::outbox::Outbox;
 use crate::base::version::Version;
+use crate::base::watch::Instant;
 use crate::io::pubsub::{Cursor, Hub, Outgoing};
 use crate::run::node::Node;
 use crate::state::command::Write;
@@ -137,7 +137,7 @@ impl Sender<'_> {
             let sharding = &self.node.sharding;
             sharding.lost_messages.update(|lost| lost + count);
             let text = format!("shard {} misses published messages: {why}", self.id);
-            sharding.complaints.report(Instant::now(), &text);
+            sharding.complaints.report(Instant::now().into_std(), &text);
             self.has_gap = true;
         }
     }

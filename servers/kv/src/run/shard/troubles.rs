@@ -7,11 +7,11 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use hashring::handoff::Slots;
 
 use super::gossip::QUIET_TIME;
+use crate::base::watch::Instant;
 use crate::io::slots::format_range;
 
 /// Moves count as stuck once all attempts have failed for this long.

@@ -12,13 +12,14 @@
 //! A shard has one such table for each slot. It begins as a single part, and is split once it has
 //! many keys.
 
-use std::hash::{BuildHasher, RandomState};
+use std::hash::BuildHasher;
 use std::sync::LazyLock;
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry as TableEntry;
 
 use super::entry::Entry;
+use crate::base::random::KeyHasher;
 
 /// The number of parts of an unsharded map.
 pub(super) const PARTS: usize = 1024;
@@ -31,7 +32,7 @@ const SINGLE_LEN_MAX: usize = 1536;
 pub const FETCHED_MAX: usize = 16;
 
 /// Randomly keyed, because clients choose the keys and must not be able to choose collisions.
-static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+static HASHER: LazyLock<KeyHasher> = LazyLock::new(KeyHasher::default);
 
 type Part = HashTable<Entry>;
 

@@ -19,6 +19,10 @@ use super::slot::{ALL_SLOTS, slot_of};
 /// Drops a value on another thread. Freeing a million keys takes longer than a leader may go
 /// without sending heartbeats.
 pub(crate) fn discard<T: Send + 'static>(value: T) {
+    #[cfg(test)]
+    if crate::base::simulated::current().is_some() {
+        return drop(value);
+    }
     // If no thread can be spawned, the closure is dropped, which frees the value here.
     let _ = thread::Builder::new()
         .name("free".into())

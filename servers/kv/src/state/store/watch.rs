@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 
+use crate::base::random::KeyHasher;
+
 /// Keys that no client watches any more are purged once the number of keys has doubled since the
 /// last purge, and exceeds this.
 const PURGE_LEN_MIN: usize = 64;
@@ -44,7 +46,7 @@ impl Mark {
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     /// The marks of each key. They are weak, so a client stops watching by dropping its `Mark`.
-    keys: HashMap<Box<[u8]>, Vec<Weak<Flag>>>,
+    keys: HashMap<Box<[u8]>, Vec<Weak<Flag>>, KeyHasher>,
     /// The number of keys that the last purge left.
     len_after_purge: usize,
 }

@@ -9,7 +9,6 @@
 
 use core::time::Duration;
 use std::io;
-use std::time::Instant;
 
 use hashring::handoff::Move;
 use tokio::sync::mpsc;
@@ -17,6 +16,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::{DECODING_INTERVAL, Mover, need_of, unencodable};
+use crate::base::watch::Instant;
 use crate::replicate::gate::WAITING_TIME_MAX;
 use crate::run::shard::request::Request;
 use crate::run::shard::troubles::Stage;

@@ -4,10 +4,9 @@
 //! parser and summary. The arity includes the name, and a negative one is a minimum. The command
 //! table checks it, and then calls the parser with the arguments after the name (`Words`).
 
-use std::hash::{BuildHasher, RandomState};
-
 use super::Operator::{self, Difference, Intersection, Union};
 use super::{Set, SetChange, SetRead};
+use crate::base::random;
 use crate::state::answer::limited;
 use crate::state::command::table::{Specification, commands};
 use crate::state::command::{CommandError, Parsed, Scan, Words};
@@ -50,7 +49,7 @@ fn pop(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let count = words.pop_count()?;
     // The seed goes into the log, so that all replicas pop the same members.
-    let seed = RandomState::new().hash_one(());
+    let seed = random::seed();
     Set::write(key, SetChange::Pop { seed, count })
 }
 
