@@ -63,6 +63,8 @@ tests:
     interval: 1m
     input_series:
       - { series: 'kv_memory_used_bytes{instance="a"}', values: 95x10 }
+      - { series: 'kv_clock_skew_seconds{instance="a"}', values: -600x10 }
+      - { series: 'kv_clock_skew_seconds{instance="b"}', values: 1x10 }
       - { series: 'kv_memory_max_bytes{instance="a"}', values: 100x10 }
       - { series: 'kv_memory_used_bytes{instance="no quota"}', values: 95x10 }
       - { series: 'files_certificate_expiry_timestamp_seconds{instance="b"}', values: 86400x10 }
@@ -74,6 +76,7 @@ tests:
       - expr: *firing
         eval_time: 10m
         exp_samples:
+          - { labels: '{alertname="KvClockIsWrong"}', value: 1 }
           - { labels: '{alertname="KvNearQuota"}', value: 1 }
           - { labels: '{alertname="CertificateExpires"}', value: 1 }
           - { labels: '{alertname="FilesChunksAtRisk"}', value: 1 }

@@ -135,6 +135,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot store writes."
           action: Make room on its disk, or find why that hangs. The node then catches up by itself.
+      - alert: KvClockIsWrong
+        expr: abs(kv_clock_skew_seconds) > 2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The wall clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} from its group's."
+          action: Correct it while the node runs. After a full stop, the wall clocks decide which keys have expired.
       - alert: KvNearQuota
         expr: kv_memory_used_bytes / kv_memory_max_bytes > 0.9
         for: 5m

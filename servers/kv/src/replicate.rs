@@ -35,3 +35,4 @@ pub(crate) mod quota;
 pub mod replica;
 pub mod setup;
 mod soundness;
+pub mod timekeeping;

@@ -32,6 +32,21 @@ fn row(lines: &[String], id: u64) -> Option<Vec<&str>> {
     Some(row.by_ref().filter(|word| !word.is_empty()).collect())
 }
 
+#[slow]
+#[test]
+fn the_table_names_an_option_in_which_members_differ() {
+    let nodes = stable_trio("raft", &["--max-memory", "2mb"]);
+    let notes = || {
+        let lines = status(&nodes[0]).into_iter();
+        Vec::from_iter(lines.filter(|line| line.contains("differ")))
+    };
+    assert_eq!(notes(), [""; 0]);
+    nodes[1].call(&["CONFIG", "SET", "maxmemory", "3mb"]);
+    let values = "2097152 at node 1, 3145728 at node 2, 2097152 at node 3";
+    let expected = [format!("the members differ in --max-memory: {values}")];
+    wait_for("the note", || (notes() == expected).then_some(()));
+}
+
 fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     let mut nodes = stable_trio(protocol, &[]);
     set_at_leader(&nodes, "a", "1");

@@ -16,6 +16,7 @@ use crate::io::access::Access;
 use crate::io::status::Member;
 pub use crate::io::status::Status;
 use crate::replicate::founding::Founding;
+use crate::replicate::timekeeping::describe_skew;
 
 /// Queries all members of the group that `member` belongs to, and returns the table as text.
 ///
@@ -142,9 +143,55 @@ fn draw(first: &Status, answers: &Answers) -> String {
         rows.push(row(member, own));
     }
 
+    notes.extend(clock_notes(reference, answers));
+    notes.extend(differing_options(answers));
     out += &draw_rows(headers, rows);
     out.extend(notes.into_iter().map(|note| note + "\n"));
     out
+}
+
+/// A note on each wrong wall clock, and on an offset of the group's time.
+fn clock_notes(reference: &Status, answers: &Answers) -> Vec<String> {
+    let millis = |status: &Status, name| status.field(name)?.parse::<i64>().ok();
+    let mut notes = Vec::new();
+    for (id, status) in answers {
+        if let Ok(status) = status
+            && status.field("clock") == Some("wrong")
+            && let Some(skew) = millis(status, "clock-skew-ms")
+        {
+            notes.push(format!(
+                "alarm: the wall clock of node {id} is {}",
+                describe_skew(skew)
+            ));
+        }
+    }
+    if let Some(offset) = millis(reference, "clock-offset-ms").filter(|offset| *offset != 0) {
+        let seconds = offset as f64 / 1000.0;
+        notes.push(format!("the group's time differs from its wall clocks by {seconds:+.1} s, which matters to restores and exports"));
+    }
+    notes
+}
+
+/// A note on each option in which members differ. Earlier releases report no options.
+fn differing_options(answers: &Answers) -> Vec<String> {
+    let mut options = BTreeMap::<&str, Vec<(&str, &str)>>::new();
+    for (id, status) in answers {
+        let fields = status.iter().flat_map(|status| &status.fields);
+        for (name, value) in fields.filter(|(name, _)| name.starts_with("--")) {
+            options.entry(name).or_default().push((id, value));
+        }
+    }
+    options.retain(|_, values| values.iter().any(|(_, value)| *value != values[0].1));
+    let notes = options.into_iter().map(|(name, values)| {
+        let values = values
+            .iter()
+            .map(|(id, value)| format!("{value} at node {id}"));
+        format!(
+            "the members differ in {name}: {}",
+            Vec::from_iter(values).join(", ")
+        )
+    });
+    notes.collect()
 }
 
 /// One member's row. `member` is the leader's view of it, or the first node's if there is no

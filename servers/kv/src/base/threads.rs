@@ -7,8 +7,6 @@ use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{Builder, JoinHandle};
 
-use tokio::task::{JoinError, spawn_blocking};
-
 #[cfg(test)]
 use super::simulated;
 
@@ -100,16 +98,4 @@ impl Thread {
         };
         Builder::new().name(name.into()).spawn(run).map(Self::Real)
     }
-}
-
-/// Calls `work` on another thread, and waits for its result.
-pub(crate) async fn unblock<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, JoinError> {
-    #[cfg(test)]
-    if let Some(machine) = simulated::current() {
-        machine.wait_for_disk().await;
-        return Ok(work());
-    }
-    spawn_blocking(work).await
 }

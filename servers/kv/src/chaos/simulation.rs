@@ -20,6 +20,7 @@ mod monitor;
 mod network;
 mod operator;
 mod queues;
+mod scenarios;
 mod seeds;
 mod world;
 
@@ -38,7 +39,7 @@ use crate::base::simulated;
 use world::{Invariant, Outcome, Plan, World};
 
 /// How long faults are injected.
-const FAULT_TIME: Duration = Duration::from_secs(20);
+const FAULT_TIME: Duration = Duration::from_secs(15);
 /// How long each step may take while there is no fault.
 const RECOVERY_TIME_MAX: Duration = Duration::from_secs(60);
 

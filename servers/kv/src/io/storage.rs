@@ -30,6 +30,7 @@ mod journal;
 mod layout;
 #[cfg(test)]
 mod long_log;
+pub(crate) mod offset;
 mod reader;
 mod released;
 mod snapshots;
@@ -41,6 +42,7 @@ mod watched;
 
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicBool, AtomicU64};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -71,6 +73,9 @@ pub const ON_RESERVE: &str =
 
 /// How often the free space is measured, and a node on a full disk tries to restore its reserve.
 const RESERVE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often a failed [`Job::Store`] is tried again.
+const STORE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// File work other than a log write.
 #[derive(Debug)]
@@ -103,9 +108,8 @@ pub enum Job {
         /// The contents of the chunk.
         data: Vec<u8>,
     },
-    /// Replaces the contents of the file `decided`: the terms of the committed entries, which
-    /// members compare to detect divergence.
-    StoreDecided(Vec<u8>),
+    /// Replaces the contents of the small file with this name. After a failure it is tried again.
+    Store(&'static str, Vec<u8>),
 }
 
 /// A completion from the storage threads.
@@ -199,10 +203,10 @@ impl Storage {
             }
         })?;
         let mut incoming = Incoming::default();
-        let jobs = Queue::spawn("files", Duration::MAX, move |job| {
-            if let Some(job) = job {
-                job_runner.run(job, &mut reader, &mut incoming);
-            }
+        let mut unstored = BTreeMap::new();
+        let jobs = Queue::spawn("files", STORE_INTERVAL, move |job| match job {
+            Some(job) => job_runner.run(job, &mut reader, &mut incoming, &mut unstored),
+            None => unstored.retain(|name, bytes| job_runner.store(name, bytes).is_err()),
         })?;
 
         let storage = Self {
@@ -362,7 +366,13 @@ impl Worker {
         self.usage.update_from(&journal);
     }
 
-    fn run(&self, job: Job, reader: &mut Reader, incoming: &mut Incoming) {
+    fn run(
+        &self,
+        job: Job,
+        reader: &mut Reader,
+        incoming: &mut Incoming,
+        unstored: &mut BTreeMap<&'static str, Vec<u8>>,
+    ) {
         match job {
             Job::ReadEntries {
                 plan,
@@ -404,12 +414,17 @@ impl Worker {
                 }
                 self.report(Done::Stored(stored));
             }
-            Job::StoreDecided(bytes) => {
-                let mut folder = self.snapshots.folder();
-                if let Err(error) = node_io::file::store(&mut folder, history::DECIDED, &bytes) {
-                    tracing::warn!("cannot store the terms of the older entries: {error}");
+            Job::Store(name, bytes) => {
+                unstored.remove(name);
+                if let Err(error) = self.store(name, &bytes) {
+                    tracing::warn!("cannot store the file `{name}` yet: {error}");
+                    unstored.insert(name, bytes);
                 }
             }
         }
+    }
+
+    fn store(&self, name: &str, bytes: &[u8]) -> Result<(), node_io::Error> {
+        node_io::file::store(&mut self.snapshots.folder(), name, bytes)
     }
 }

@@ -7,7 +7,8 @@
 //!
 //! `Instant` is a time on the protocol's own clock, and `Clock` is a time for timers.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -34,10 +35,11 @@ use super::log::Log;
 use super::long::LongWrites;
 use super::metrics::Metrics;
 use super::pacing::Pacing;
+use super::timekeeping::Timekeeper;
 use crate::base::watch::{Instant as Clock, Watch};
 use crate::io::settings::Settings;
 use crate::io::slots::Node;
-use crate::io::storage::{Done, Failure, Opened, Storage, Trouble};
+use crate::io::storage::{Done, Failure, Opened, Storage, Trouble, offset};
 use crate::io::transport::Links;
 use crate::state::store::Store;
 
@@ -58,6 +60,10 @@ pub struct Common {
     pub(super) settings: Settings,
     /// The monotonic clock that the protocol runs on.
     pub(super) watch: Watch,
+    /// The time by which keys expire.
+    pub(super) time: Timekeeper,
+    /// The options that should be the same at all members, by name, for `kv status`.
+    pub(crate) shared_options: RefCell<BTreeMap<&'static str, String>>,
     pub(super) storage: Storage,
     /// The journal's index and the snapshots, and how much of them to retain.
     pub(super) log: Log,
@@ -120,6 +126,7 @@ impl Common {
         let metrics = Rc::new(Metrics::new()?);
         let mut folder = opened.snapshots.folder();
         let founding = Founding::load(&mut folder)?;
+        let time = Timekeeper::new(offset::load(&mut folder)?);
         let snapshot = opened.snapshot.last.index.value();
         let decided = Decided::load(&mut folder, snapshot, &opened.index)?;
         opened.journal.measure(metrics.sync_time.clone());
@@ -139,6 +146,8 @@ impl Common {
             is_loading: false,
             settings,
             watch: Watch::start(),
+            time,
+            shared_options: RefCell::default(),
             storage,
             log,
             cuts: Cuts::default(),
@@ -318,6 +327,7 @@ impl Common {
             bytes_on_disk: self.storage.snapshots().bytes_on_disk(),
             write_error: refusal.or_else(|| self.storage_trouble()),
             health: self.health.group(),
+            clock: self.time.facts(),
             is_loading: self.is_loading || self.may_lack_data(),
             raft,
         }

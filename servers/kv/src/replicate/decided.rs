@@ -140,7 +140,7 @@ impl Decided {
     pub(super) fn store(&self, storage: &Storage) {
         let mut bytes = Vec::new();
         self.runs.put(&mut bytes);
-        storage.submit(Job::StoreDecided(bytes));
+        storage.submit(Job::Store(DECIDED, bytes));
     }
 
     pub(super) fn end(&self) -> u64 {

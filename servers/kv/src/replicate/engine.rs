@@ -55,6 +55,7 @@ use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::{APPLY_MAX, Common, LOADING};
 use crate::replicate::cuts::Window;
 use crate::replicate::replica::{Replica as _, settle_writes};
+use crate::replicate::timekeeping;
 use crate::state::operation::{Change, Operation, version_of};
 use crate::state::store::FETCHED_MAX;
 use catch_up::CatchUp;
@@ -170,10 +171,12 @@ impl Engine {
         // Start the disk write first, so that it runs while the entries travel to the peers.
         self.persist();
         self.require_log_version();
+        timekeeping::announce(self);
         self.transmit(now)?;
 
         // Apply the committed entries, and answer the reads that waited for them.
         self.apply()?;
+        let has_taken_over = timekeeping::take_over(self);
         let committed = self.raft.is_established().then(|| self.raft.commit());
         let term = self.raft.term();
         self.common.readiness.tick(term, self.applied, committed);
@@ -197,7 +200,7 @@ impl Engine {
         let is_compacted = self.compact()?;
         let is_transfer_over = self.leadership.track_transfer(&self.raft);
         let is_redirecting = !self.raft.is_leader() && !self.leadership.is_vacant(&self.raft);
-        Ok(is_compacted || is_transfer_over || is_redirecting)
+        Ok(is_compacted || is_transfer_over || is_redirecting || has_taken_over)
     }
 
     /// Compacts the log window if that is due. Returns whether it did.

@@ -20,6 +20,7 @@ use node_io::{Directory, Error, file};
 use super::long;
 use super::replica::Replica;
 use crate::base::version::Version;
+use crate::io::storage::Job;
 use crate::io::storage::history::FOUNDING;
 
 /// A new group raises its version once it has this many members.
@@ -63,6 +64,14 @@ impl Founding {
 
     pub(crate) fn store(&self, directory: &mut dyn Directory) -> Result<(), Error> {
         file::store(directory, FOUNDING, self.to_string().as_bytes())
+    }
+
+    /// Stores the phase in the background. If that fails, the next start learns it from the peers.
+    pub(crate) fn store_soon(&self, engine: &dyn Replica) {
+        engine
+            .common()
+            .storage
+            .submit(Job::Store(FOUNDING, self.to_string().into_bytes()));
     }
 
     /// Returns the reason why the group takes no write yet, or `None` if it takes writes.

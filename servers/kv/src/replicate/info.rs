@@ -11,6 +11,7 @@ mod usage;
 use core::fmt::Display;
 use core::time::Duration;
 
+use super::timekeeping::ClockFacts;
 use crate::io::session::REDIS_VERSION;
 pub use raft::{PeerFacts, RaftFacts};
 use resp::decode::Args;
@@ -39,6 +40,8 @@ pub struct Facts {
     pub is_loading: bool,
     /// Whether the group can commit, and how many failures it can take.
     pub health: node_io::health::Health,
+    /// How the node's wall clock and the group's time differ from the majority's clocks.
+    pub clock: ClockFacts,
     /// The node's replication state, with either protocol.
     pub raft: RaftFacts,
 }
@@ -157,6 +160,7 @@ mod tests {
             ..RaftFacts::default()
         };
         Facts {
+            clock: Default::default(),
             keys: 2,
             write_error: Some("disk\nfull".into()),
             raft,

@@ -121,7 +121,11 @@ pub(super) fn write(
 ) -> Taken {
     // Most writes are far too short for parts, and are not encoded here.
     let string_bytes = write.string_bytes();
-    if string_bytes < ENTRY_BYTES_MAX / 2 || !engine.leads() || engine.common().long.is_busy() {
+    if string_bytes < ENTRY_BYTES_MAX / 2
+        || !engine.leads()
+        || engine.awaits_time()
+        || engine.common().long.is_busy()
+    {
         return engine.write(write, reply, outbox, protocol);
     }
 

@@ -23,6 +23,7 @@ use quorum::NodeId;
 
 use crate::io::slots::Health;
 use crate::replicate::info::{Facts, PeerFacts, RaftFacts, Usage};
+use crate::replicate::timekeeping::ClockFacts;
 
 /// The histograms' buckets in seconds: from the sync of a fast disk to the time when a client has
 /// given up.
@@ -132,6 +133,7 @@ impl Metrics {
     pub fn text(&self, facts: &Facts, usage: &Usage) -> prometheus::Result<String> {
         let mut families = Vec::new();
         server_gauges(facts, &mut families)?;
+        clock_gauges(facts.clock, &mut families)?;
         usage_metrics(usage, &mut families)?;
         raft_gauges(&facts.raft, &mut families)?;
         peer_gauges(&facts.raft, &mut families)?;
@@ -198,6 +200,29 @@ fn server_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Resu
         ),
     ] {
         gauge(out, name, help, &[], [([], value)])?;
+    }
+    Ok(())
+}
+
+/// Adds the gauges about the clocks, which may be negative.
+fn clock_gauges(clock: ClockFacts, out: &mut Vec<MetricFamily>) -> prometheus::Result<()> {
+    for (name, help, millis) in [
+        (
+            "kv_clock_skew_seconds",
+            "How far this node's wall clock is ahead of the majority's.",
+            clock.skew,
+        ),
+        (
+            "kv_clock_offset_seconds",
+            "How far the group's time is ahead of the majority's wall clocks.",
+            Some(clock.offset),
+        ),
+    ] {
+        if let Some(millis) = millis {
+            let gauge = prometheus::Gauge::new(name, help)?;
+            gauge.set(millis as f64 / 1000.0);
+            out.extend(gauge.collect());
+        }
     }
     Ok(())
 }

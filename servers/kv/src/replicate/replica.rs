@@ -222,9 +222,14 @@ pub trait Replica: Debug {
     /// A number that changes whenever another node has led.
     fn term_number(&self) -> u64;
 
+    /// Whether this node leads, and cannot stamp requests yet, so that they have to wait.
+    fn awaits_time(&self) -> bool {
+        self.leads() && !self.common().time.is_source_in(self.term_number())
+    }
+
     /// The time with which a write that is accepted now is stamped.
     fn time(&self) -> Now {
-        Now::read(self.store().clock())
+        self.common().time.read(self.store().clock())
     }
 
     /// Executes an operator's `RAFT.*` command. Any node answers queries, and the other commands

@@ -114,8 +114,6 @@ impl Node {
         let id = engine.identity().node;
         let group = engine.group();
 
-        // Read the clock once, so that a later jump of the wall clock is noticed.
-        engine.time();
         engine.common().health.begin(&engine.raft_facts());
         engine.hub().skip_to(engine.applied());
         engine.hub().update_shard(engine.applied(), engine.store());
@@ -183,6 +181,13 @@ impl Node {
             succession: self.network.peers.succession(),
             shard: status::figures(self, engine),
         }
+    }
+
+    /// Sets the limit on the map's memory, as [`Quota::configure`] does, and shows it in the status.
+    pub(crate) fn limit_memory(&self, engine: &dyn Replica, max: Option<usize>) {
+        self.quota.configure(max);
+        let mut options = engine.common().shared_options.borrow_mut();
+        options.insert("--max-memory", self.quota.max().to_string());
     }
 
     /// Allocates the id of a new client.

@@ -306,7 +306,7 @@ impl Service<'_> {
             Command::ConfigGet(names) => self.answer_settings(*names, encoder),
             Command::SlowLog(command) => engine.slow_log().answer(*command, encoder),
             Command::SetMaxMemory(bytes) => {
-                self.node.quota.configure(Some(*bytes));
+                self.node.limit_memory(engine, Some(*bytes));
                 encoder.ok();
             }
             // A queued `UNWATCH`.

@@ -162,8 +162,12 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
         engine.links().expect(NodeId::new(*peer), at.as_str());
     }
     engine.common_mut().handshakes = Some(network.peers.detached());
+    engine
+        .common()
+        .shared_options
+        .replace(options.shared().into());
     let node = Node::new(engine, options.password.clone(), network);
-    node.quota.configure(options.max_memory);
+    node.look(|engine| node.limit_memory(engine, options.max_memory));
     let clients = ports.serve(&node, options.access())?;
 
     // The handlers are installed only now, so that a signal still kills a slow startup.
@@ -258,6 +262,29 @@ impl Options {
         self.check(&joining.settings)?;
         let access = Access::of_node(&self.protection, self.password.clone())?;
         joining.join_at_start(&self.directory, &access).await
+    }
+
+    /// The options besides `--max-memory` that should be the same at all members.
+    fn shared(&self) -> [(&'static str, String); 4] {
+        let Timing {
+            drift,
+            election_timeout,
+        } = self.timing;
+        [
+            (
+                "--election-timeout",
+                Duration::from(election_timeout).as_millis().to_string(),
+            ),
+            (
+                "--forward",
+                if self.forwards { "on" } else { "off" }.to_owned(),
+            ),
+            (
+                "--lease-drift",
+                drift.map_or("off".to_owned(), |drift| drift.to_string()),
+            ),
+            ("--sentinel-name", self.sentinel_name.clone()),
+        ]
     }
 
     /// How the node reaches other members as a client.

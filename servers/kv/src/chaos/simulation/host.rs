@@ -38,8 +38,8 @@ use crate::run::server::REMOVAL_GRACE_TIME;
 use crate::run::{connection, shutdown};
 
 const RESTART_DELAY: Duration = Duration::from_millis(100);
-/// A process that is polled more often while no time passes is in a busy loop.
-const POLLS_AT_ONCE_MAX: u32 = 2000;
+/// A node that takes more turns while no time passes is in a busy loop.
+const TURNS_AT_ONCE_MAX: u64 = 5000;
 
 /// The path of every data directory. It appears only in messages.
 pub(super) fn directory() -> &'static Path {
@@ -71,6 +71,8 @@ pub(super) struct Host {
     pub(super) peer_port: RefCell<Option<UnboundedSender<Incoming>>>,
     /// The current process has been seen ready for clients.
     pub(super) has_been_ready: Cell<bool>,
+    /// If not, its links have the version of release 5, so it leads by its own wall clock.
+    pub(super) reports_time: Cell<bool>,
     node: RefCell<Weak<Node>>,
     killed: Notify,
     terminated: Notify,
@@ -91,6 +93,7 @@ impl Host {
             routes: Default::default(),
             peer_port: RefCell::default(),
             has_been_ready: Cell::new(false),
+            reports_time: Cell::new(true),
             node: RefCell::default(),
             killed: Notify::new(),
             terminated: Notify::new(),
@@ -177,7 +180,7 @@ async fn run_process(world: &Rc<World>, host: &Rc<Host>, tasks: &LocalSet) -> an
     let main = tasks.spawn_local(serve(Rc::clone(world), Rc::clone(host)));
     let mut main = pin!(tasks.run_until(main));
     let mut polled_at = Instant::now();
-    let mut polls = 0;
+    let mut earlier_turns = 0;
     loop {
         host.paused.wait_for_end().await;
         let until_pause = poll_fn(|context| {
@@ -185,9 +188,13 @@ async fn run_process(world: &Rc<World>, host: &Rc<Host>, tasks: &LocalSet) -> an
                 return Poll::Ready(None);
             }
             let now = Instant::now();
-            polls = if now == polled_at { polls + 1 } else { 0 };
-            polled_at = now;
-            if polls > POLLS_AT_ONCE_MAX {
+            let turns = host
+                .look(|engine| engine.metrics().turns.get())
+                .unwrap_or(0);
+            if core::mem::replace(&mut polled_at, now) != now {
+                earlier_turns = turns;
+            }
+            if turns - earlier_turns > TURNS_AT_ONCE_MAX {
                 world.fail(Invariant::NoCrash, format!("node {} spins", host.id()));
                 return Poll::Pending;
             }

@@ -12,7 +12,7 @@ use crate::base::protocol::Protocol;
 
 const USUAL_SEEDS: u64 = 60;
 /// A test ends after this many failed seeds.
-const FAILURES_MAX: usize = 10;
+const FAILURES_MAX: usize = 20;
 /// What the usual number of seeds must reach, besides every fault.
 const EVENTS: [&str; 16] = [
     "backups",

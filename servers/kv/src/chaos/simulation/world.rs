@@ -75,6 +75,7 @@ impl Plan {
             plan.window_bytes = DEFAULT_WINDOW_BYTES;
             plan.journal = Options::new();
         } else {
+            plan.window_bytes *= random.pick(&[1, 4, 4, 16]);
             plan.timing.drift = random.chance(300).then_some(1000);
             plan.timing.election_timeout =
                 clocks::Duration::from_millis(random.pick(&[500, 500, 500, 1000]));

@@ -67,13 +67,17 @@ impl Trouble {
         }
     }
 
-    /// When to retry the failed write.
+    /// When to retry the failed write, unless that time has come. A deadline in the past would make
+    /// the event loop spin until the retry ends.
     pub fn retry_at(&self) -> Option<Instant> {
-        self.0.as_ref().map(|(_, at)| *at)
+        self.0
+            .as_ref()
+            .map(|(_, at)| *at)
+            .filter(|at| Instant::now() < *at)
     }
 
     /// Whether it is too early to retry the failed write.
     pub fn is_pausing(&self) -> bool {
-        self.retry_at().is_some_and(|at| Instant::now() < at)
+        self.retry_at().is_some()
     }
 }

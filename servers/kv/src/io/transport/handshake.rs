@@ -75,7 +75,8 @@ impl Welcome {
         reads: Version::LATEST,
         frames: wire::VERSION_MAX,
         // Version 3 added the histories of committed terms (`replicate::decided`).
-        messages: 3,
+        // Version 4 added the reports of the time (`replicate::timekeeping`).
+        messages: 4,
     };
 
     /// Encodes kv's part of the answer.

@@ -19,7 +19,6 @@ use super::leadership;
 use super::machine::Machine;
 use super::newcomer::Newcomer;
 use crate::base::outbox::ReplyHandle;
-use crate::base::timestamp::Now;
 use crate::base::version::Version;
 use crate::io::settings::Settings;
 use crate::io::transport::Links;
@@ -355,7 +354,8 @@ fn forget(raft: &mut Machine, store: &Store, node: u64) {
 /// changes, so the members' versions need no check.
 fn propose(raft: &mut Machine, store: &Store, change: MapChange<'_>) -> Option<EntryId> {
     debug_assert_eq!(change.version(), Version::FIRST);
-    let stamp = Now::read(store.clock()).time;
+    // A new leader may not know the time yet, and these changes need none.
+    let stamp = store.clock();
     let mut payload = Vec::new();
     Operation { stamp, change }.encode(&mut payload);
     raft.propose(&payload).ok()

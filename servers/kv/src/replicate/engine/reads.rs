@@ -24,7 +24,7 @@ use clocks::Instant;
 use raft_core::{EntryId, LogIndex, ReadOutcome, ReadTicket, Term};
 
 use crate::base::outbox::{Cause, ReplyHandle};
-use crate::base::timestamp::{Now, Timestamp};
+use crate::base::timestamp::Now;
 use crate::state::answer::PendingRead;
 use crate::state::store::Store;
 
@@ -116,13 +116,13 @@ impl<T: PartialEq> Reads<T> {
         self.term
     }
 
-    /// Queues a read that arrived in `term`, when the log ended at `position`. `log_time` is the
-    /// latest timestamp among the applied entries.
+    /// Queues a read that arrived in `term`, when the log ended at `position`. `time` reads the
+    /// group's time.
     pub(crate) fn park(
         &mut self,
         position: LogIndex,
         term: Term,
-        log_time: Timestamp,
+        time: impl FnOnce() -> Now,
         pending_read: PendingRead,
         reply_to: ReplyHandle,
     ) {
@@ -135,7 +135,7 @@ impl<T: PartialEq> Reads<T> {
         // Read the clock only once for reads that arrive together.
         let now = match self.shared_time {
             Some((at, now)) if at == position => now,
-            _ => Now::read(log_time),
+            _ => time(),
         };
         self.shared_time = Some((position, now));
         self.waiting.push_back(Waiting {
@@ -248,6 +248,7 @@ impl<T: PartialEq> Reads<T> {
             reply_to.refuse(text);
         }
         self.tickets.clear();
+        self.shared_time = None;
     }
 }
 

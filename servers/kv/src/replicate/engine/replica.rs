@@ -101,6 +101,10 @@ impl Replica for Engine {
             return refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
         }
 
+        if self.awaits_time() {
+            return Taken::NoRoom;
+        }
+
         // A script's write keeps the time at which the script ran, so that the same keys count as
         // expired.
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
@@ -147,7 +151,7 @@ impl Replica for Engine {
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        if self.is_unsettled() {
+        if self.is_unsettled() || self.awaits_time() {
             return Taken::NoRoom;
         }
         if !self.raft.is_leader() {
@@ -157,15 +161,15 @@ impl Replica for Engine {
         let reply_to = ReplyHandle::reserve(outbox, pending_read.size(), protocol);
         // The read will see exactly the entries that are in the log now.
         let position = self.raft.last().index;
-        let log_time = self.common.store.clock();
+        let time = || self.common.time.read(self.common.store.clock());
         self.reads
-            .park(position, self.raft.term(), log_time, pending_read, reply_to);
+            .park(position, self.raft.term(), time, pending_read, reply_to);
         Taken::Yes
     }
 
     fn outlook(&mut self) -> Outlook {
         // A script needs a leader whose log and applied state can be read now.
-        if self.is_unsettled() {
+        if self.is_unsettled() || self.awaits_time() {
             return Outlook::Soon;
         }
         if !self.raft.is_leader() {

@@ -90,6 +90,19 @@ pub(crate) fn encode_status(engine: &(impl Replica + ?Sized), encoder: &mut Enco
         }
     }
 
+    let clock = common.time.facts();
+    fields.push(("clock-offset-ms", &clock.offset));
+    if let Some(skew) = &clock.skew {
+        fields.push(("clock-skew-ms", skew));
+        fields.push(("clock", if clock.is_wrong { &"wrong" } else { &"ok" }));
+    }
+    let options = common.shared_options.borrow();
+    fields.extend(
+        options
+            .iter()
+            .map(|(name, value)| (*name, value as &dyn Display)),
+    );
+
     // The additional field is the list of members.
     encoder.map(fields.len() + 1);
     for (name, value) in fields {

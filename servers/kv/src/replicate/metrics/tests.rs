@@ -22,6 +22,7 @@ fn facts() -> Facts {
         ..PeerFacts::default()
     };
     Facts {
+        clock: Default::default(),
         clients: 3,
         raft: RaftFacts {
             role: "leader",

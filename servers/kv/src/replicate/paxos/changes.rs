@@ -19,7 +19,6 @@ use super::state::{MemberInfo, Members, Standing};
 use crate::base::version::Version;
 use crate::replicate::engine::newcomer::{Newcomer, answers};
 use crate::replicate::orders::{LEADERSHIP_LOST, Order, Request, Step};
-use crate::replicate::replica::Replica as _;
 use crate::state::operation::{Change, Operation};
 
 impl Engine {
@@ -210,7 +209,8 @@ impl Engine {
             return;
         }
 
-        let stamp = self.time().time;
+        // A new leader may not know the time yet, and these changes need none.
+        let stamp = self.common.store.clock();
         // If the batch is full, a later turn tries again.
         if self.next_batch.add(&Operation { stamp, change }).is_ok() {
             // The batch that is being built will be proposed in the slot at the end of the log.

@@ -162,6 +162,10 @@ impl Replica for Engine {
             return self.redirect(write.first_key(), outbox, protocol);
         };
 
+        if self.awaits_time() {
+            return self.defer();
+        }
+
         // A transaction or a script has fixed its timestamp already. Other writes get the current
         // time.
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
@@ -192,7 +196,7 @@ impl Replica for Engine {
         protocol: Protocol,
     ) -> Taken {
         self.update_leadership();
-        if self.is_in_transition() || self.common.long.is_busy() {
+        if self.is_in_transition() || self.common.long.is_busy() || self.awaits_time() {
             return self.defer();
         }
         if self.leadership.is_none() {
@@ -202,9 +206,9 @@ impl Replica for Engine {
         // The read must see every write that was accepted before it, even those not proposed yet.
         let reply_to = ReplyHandle::reserve(outbox, question.size(), protocol);
         let position = write_index(self.machine.window().end, self.next_batch.len());
-        let latest_stamp = self.common.store.clock();
+        let time = || self.common.time.read(self.common.store.clock());
         self.reads
-            .park(position, self.term(), latest_stamp, question, reply_to);
+            .park(position, self.term(), time, question, reply_to);
         Taken::Yes
     }
 
@@ -212,7 +216,11 @@ impl Replica for Engine {
         self.update_leadership();
         let end = self.machine.window().end;
         // The slots of an earlier leader have to be applied first.
-        if self.is_in_transition() || self.common.long.is_busy() || self.is_taking_over() {
+        if self.is_in_transition()
+            || self.common.long.is_busy()
+            || self.is_taking_over()
+            || self.awaits_time()
+        {
             self.defer();
             return Outlook::Soon;
         }

@@ -23,6 +23,7 @@ use crate::replicate::cuts::Window;
 use crate::replicate::engine::readiness::Readiness;
 use crate::replicate::engine::reads::Proof;
 use crate::replicate::replica::{Replica as _, settle_writes};
+use crate::replicate::timekeeping;
 use crate::state::operation::Operation;
 use crate::state::store::FETCHED_MAX;
 
@@ -53,6 +54,8 @@ impl Engine {
 
         self.reject_stale_reads();
         self.apply()?;
+        timekeeping::announce(self);
+        timekeeping::take_over(self);
         self.answer_reads();
         self.compact();
 
@@ -93,7 +96,8 @@ impl Engine {
             self.ready_since.get_or_insert_with(Clock::now);
         }
 
-        let has_room = self.next_batch.is_empty() && !self.is_in_transition();
+        let has_room =
+            self.next_batch.is_empty() && !self.is_in_transition() && !self.awaits_time();
         Ok(has_room && core::mem::take(&mut self.has_deferred))
     }
 

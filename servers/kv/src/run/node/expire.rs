@@ -13,8 +13,8 @@ use tokio::time::sleep;
 
 use super::Node;
 use crate::base::outbox::Outbox;
-use crate::replicate::founding;
 use crate::replicate::replica::Replica;
+use crate::replicate::{founding, timekeeping};
 use crate::state::answer::Reply;
 use crate::state::command::Write;
 use crate::state::operation::Strings;
@@ -34,11 +34,12 @@ impl Node {
         let mut outbox = Rc::<Outbox>::default();
         loop {
             sleep(INTERVAL).await;
+            timekeeping::tick(&mut **self.engine.borrow_mut());
 
             // After a restore or recovery, the peer layer probes for a competing group. A probe can
             // stop this node, but has no connection task that would report the stop.
             self.check_stop();
-            self.advance_founding().await;
+            self.advance_founding();
 
             // Waiting subscriptions have a timeout, which they check only when woken.
             self.wake_postponed();
@@ -64,12 +65,12 @@ impl Node {
     }
 
     /// Advances the bootstrap of a new group, and stores each phase that it reaches.
-    async fn advance_founding(&self) {
+    fn advance_founding(&self) {
         if self.look(founding::is_over) {
             return;
         }
         if let Some(phase) = self.with_engine(founding::tick) {
-            self.network.store_phase(phase).await;
+            self.look(|engine| phase.store_soon(engine));
         }
     }
 }

@@ -12,16 +12,15 @@ use std::sync::Arc;
 use anyhow::{Context, anyhow};
 use node_io::Identity;
 use node_io::peer::{self, History, Peers, Security, Stop};
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::base::threads::unblock;
 use crate::io::settings::Settings;
 use crate::io::storage::Disk;
 use crate::io::storage::history::{self, Start};
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::io::transport::released::LegacyHandshake;
-use crate::replicate::founding::Founding;
 
 /// The number of sleeps for each redial interval in `wait_for_earlier_group`. With one long sleep,
 /// a process that was suspended would end the wait without having listened.
@@ -121,16 +120,8 @@ impl Network {
         self.legacy_handshake.presume_met_at(None);
         self.peers.end_bootstrap();
         let mut folder = self.folder.clone();
-        if let Ok(Err(error)) = unblock(move || history::end_bootstrap(&mut folder)).await {
+        if let Ok(Err(error)) = spawn_blocking(move || history::end_bootstrap(&mut folder)).await {
             warn!("the next start will wait again: {error}");
-        }
-    }
-
-    /// Stores the phase of the group's bootstrap. A failure is only logged.
-    pub(super) async fn store_phase(&self, phase: Founding) {
-        let mut folder = self.folder.clone();
-        if let Ok(Err(error)) = unblock(move || phase.store(&mut folder)).await {
-            warn!("the next start will learn the group's phase from its peers: {error}");
         }
     }
 
@@ -205,7 +196,7 @@ impl Network {
     ) -> anyhow::Result<Self> {
         let settings = peer::Settings::new(announce);
         Ok(Self {
-            peers: Peers::new(identity, settings, peer::History::default(), 0)?,
+            peers: Peers::new(identity, settings, History::default(), 0)?,
             legacy_handshake: Arc::default(),
             folder,
             start: Start::Later,

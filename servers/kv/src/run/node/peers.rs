@@ -15,7 +15,7 @@ use quorum::NodeId;
 use super::Node;
 use crate::io::transport::handshake::Hello;
 use crate::io::transport::{Link, Links};
-use crate::replicate::health;
+use crate::replicate::{health, timekeeping};
 
 impl Node {
     /// Passes complete frames from a peer to the engine. Each is prefixed with its length.
@@ -23,10 +23,13 @@ impl Node {
         let mut engine = self.engine.borrow_mut();
         let mut has_noted_contact = false;
 
-        // Health reports and histories (a peer's summary of its committed log) are handled here.
+        // Reports of health and time, and histories (summaries of a committed log), are handled here.
         // They do not count as contact, because they do not show that their sender still leads or
         // follows.
         for frame in peer::frames(frames) {
+            if timekeeping::receive(&mut **engine, peer, frame) {
+                continue;
+            }
             match engine.common_mut().receive_history(peer, frame) {
                 // The frame is neither a history nor a health report, so it is for the engine.
                 Ok(false) if !health::receive_report(&**engine, peer, frame) => {}

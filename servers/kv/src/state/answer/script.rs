@@ -165,9 +165,7 @@ impl TransactionReplies {
     ) -> Outcome {
         let mut now = Now::from(operation.stamp);
         // `EXPIRETIME` needs this node's offset from the wall clock, which the log does not hold.
-        if self.has_reads() {
-            now.ahead = Now::read(store.clock()).ahead;
-        }
+        now.ahead = self.time().map_or(0, |fixed| fixed.ahead);
 
         let mut writer = ReplyWriter::new(self, now, encoder);
         let outcome = store.apply_observed(operation, &mut writer);

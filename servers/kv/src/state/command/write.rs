@@ -15,7 +15,7 @@ use crate::state::operation::{
 };
 use crate::state::store::Dump;
 use crate::state::types::TypedChange;
-use crate::state::types::stream::GroupRead;
+use crate::state::types::stream::{GroupRead, StreamChange};
 
 /// A command that changes the map, with times as the client gave them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,6 +94,8 @@ pub enum When {
     In(i64),
     /// Since 1970, by the wall clock.
     At(i64),
+    /// Now, left as the wall clock shows it, for the id of a stream entry.
+    Date,
 }
 
 impl When {
@@ -101,6 +103,7 @@ impl When {
     pub fn since(self, now: Now) -> Timestamp {
         match self {
             Self::In(millis) => now.time.saturating_add(millis),
+            Self::Date => now.wall(),
             Self::At(millis) => {
                 // After a jump of the wall clock, the expiry clock is `now.ahead` ahead of it.
                 Timestamp::default().saturating_add(millis.saturating_add(now.ahead))
@@ -170,7 +173,7 @@ impl<'a> Write<'a> {
                 Change::Expire { key, at, condition }
             }
             Self::Typed(key, change) | Self::Blocking(key, change, _) => {
-                let time = change.is_timed().then_some(now.time);
+                let time = self.when().map(|when| when.since(now));
                 Change::Typed(key, time.unwrap_or_default(), change)
             }
             Self::ReadGroup(read, _) => Change::ReadGroup(now.time, read),
@@ -203,6 +206,7 @@ impl<'a> Write<'a> {
             } => Some(when),
             Self::Expire { at, .. } => Some(at),
             Self::GetAndExpire { at, .. } | Self::Restore(_, at, _) => at,
+            Self::Typed(_, TypedChange::Stream(StreamChange::Add { .. })) => Some(When::Date),
             Self::Typed(_, change) if change.is_timed() => Some(When::In(0)),
             Self::ReadGroup(..) => Some(When::In(0)),
             _ => None,

@@ -16,6 +16,7 @@ use resp::decode::{Decoder, Limits};
 struct Rig {
     reads: Reads,
     store: Store,
+    time: Timestamp,
     outbox: Rc<Outbox>,
     machine: Machine,
 }
@@ -31,6 +32,7 @@ impl Rig {
         machine.handle_persisted(Instant::ZERO, ticket).unwrap();
         assert!(machine.is_leader());
         Rig {
+            time: Timestamp(1000),
             reads: Reads::default(),
             store: Store::default(),
             outbox: Rc::default(),
@@ -54,9 +56,9 @@ impl Rig {
         };
         let pending_read = PendingRead::One(args);
         let position = LogIndex::new(position);
-        let log_time = self.store.clock();
+        let now = self.time.into();
         self.reads
-            .park(position, term, log_time, pending_read, reply_to);
+            .park(position, term, || now, pending_read, reply_to);
     }
 
     /// Takes a ticket for all reads that need one.
@@ -142,7 +144,7 @@ fn a_read_waits_for_its_proof_and_for_what_was_in_the_log() {
 #[test]
 fn a_read_sees_what_had_expired_when_it_came() {
     let mut rig = Rig::new();
-    let stamp = Now::read(Timestamp::default()).time;
+    let stamp = rig.time;
     let change = Change::Set {
         key: b"a",
         value: b"soon gone",
@@ -156,7 +158,7 @@ fn a_read_sees_what_had_expired_when_it_came() {
         let ticket = rig.ask();
 
         // The key expires meanwhile, but a write in flight might have extended its life.
-        std::thread::sleep(std::time::Duration::from_millis(250));
+        rig.time = rig.time.saturating_add(250);
         rig.ready(ticket, None);
         rig.answer(5, 0);
         rig.answers()

@@ -1,0 +1,183 @@
+//! Chosen events, with both protocols: the rule for time, and what random runs have found.
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use tokio::time::sleep;
+
+use super::clients::Client;
+use super::lease::Lease;
+use super::monitor::settle;
+use super::world::{Plan, World};
+use super::{expect, faults, operator, simulate};
+use crate::admin::overview;
+use crate::base::protocol::Protocol;
+use crate::io::access::Access;
+
+const HOUR_MILLIS: i64 = 3_600_000;
+const SECOND: Duration = Duration::from_secs(1);
+
+fn play(story: impl AsyncFn(&Rc<World>)) {
+    for protocol in [Protocol::Raft, Protocol::Paxos] {
+        let outcome = simulate(Plan::small(protocol), async |world| {
+            expect(world, "the story ends", story(world)).await;
+        });
+        assert_eq!(outcome.violation, None, "{protocol:?}");
+    }
+}
+
+async fn ask(world: &World, line: &str) -> String {
+    Client::new(world).insist(line).await
+}
+
+async fn lead(world: &World, id: u64) {
+    while world.leader() != Some(id) {
+        ask(world, &format!("RAFT.TRANSFER_LEADER {id}")).await;
+        settle(world).await;
+    }
+}
+
+fn set_clocks(world: &World, ids: &[u64], error: i64) {
+    for id in ids {
+        world.host(*id).machine.wall_error.set(error);
+    }
+}
+
+async fn reboot(world: &World, ids: &[u64], downtime: Duration) {
+    ids.iter()
+        .for_each(|id| world.host(*id).cut_power(downtime));
+    sleep(downtime).await;
+    settle(world).await;
+}
+
+/// Takes a lock, and returns a check that it still ends when it should, within 100 ms.
+async fn lock(world: &World) -> impl AsyncFn() {
+    let now = || world.workstation.uptime().as_millis() as i64;
+    let end = async move || ask(world, "PTTL lock").await[1..].parse::<i64>().unwrap() + now();
+    ask(world, "SET lock holder EX 600").await;
+    let first = end().await;
+    async move || {
+        let late = end().await - first;
+        assert!(late.abs() < 100, "the lock ends {late} ms late");
+    }
+}
+
+#[test]
+fn a_wrong_clock_at_a_start_changes_no_lock_of_an_idle_group() {
+    play(async |world| {
+        operator::found(world).await;
+        let lease = Lease::default();
+        lease.check(world).await;
+        for (id, error) in [(3, 2 * HOUR_MILLIS), (2, -HOUR_MILLIS), (1, 0)] {
+            set_clocks(world, &[id], error);
+            reboot(world, &[id], SECOND).await;
+            lead(world, id).await;
+            lease.check(world).await;
+            set_clocks(world, &[id], 0);
+        }
+    });
+}
+
+#[test]
+fn a_full_stop_counts_by_the_wall_clocks_of_a_majority() {
+    play(async |world| {
+        operator::found(world).await;
+        let check = lock(world).await;
+        for (id, error) in [(1, HOUR_MILLIS), (2, -HOUR_MILLIS), (3, HOUR_MILLIS)] {
+            set_clocks(world, &[id], error);
+            reboot(world, &[1, 2, 3], 3 * SECOND).await;
+            check().await;
+            set_clocks(world, &[id], 0);
+        }
+    });
+}
+
+#[test]
+fn a_group_that_began_with_wrong_clocks_keeps_locks_and_dates_through_a_full_stop() {
+    for error in [HOUR_MILLIS, -HOUR_MILLIS] {
+        play(async |world| {
+            set_clocks(world, &[1, 2, 3], error);
+            operator::found(world).await;
+            let check = lock(world).await;
+            set_clocks(world, &[1, 2, 3], 0);
+            sleep(SECOND).await;
+            reboot(world, &[1, 2, 3], 3 * SECOND).await;
+            check().await;
+
+            let date = world.workstation.wall_clock().as_millis() as u64;
+            let end = date + 60_000;
+            ask(world, &format!("SET dated value PXAT {end}")).await;
+            assert_eq!(ask(world, "PEXPIRETIME dated").await, format!(":{end}"));
+            assert_eq!(ask(world, "TTL dated").await, ":60");
+            let id = ask(world, "XADD events * field value").await;
+            let millis: u64 = id.trim_end_matches("-0").parse().unwrap();
+            assert!(millis.abs_diff(date) < 1000, "{id} at {date}");
+        });
+    }
+}
+
+#[test]
+fn a_node_that_has_missed_a_full_stop_does_not_bring_its_time_back() {
+    play(async |world| {
+        operator::found(world).await;
+        ask(world, "SET any value").await;
+        faults::isolate(world, world.host(3), 8 * SECOND);
+        // These two lose their downtime, so node 3 is ahead of them.
+        set_clocks(world, &[1, 2], -HOUR_MILLIS);
+        [1, 2]
+            .iter()
+            .for_each(|id| world.host(*id).cut_power(3 * SECOND));
+        sleep(3 * SECOND).await;
+        let check = lock(world).await;
+        settle(world).await;
+        lead(world, 3).await;
+        check().await;
+    });
+}
+
+#[test]
+fn a_leader_that_reports_no_time_makes_none_jump() {
+    play(async |world| {
+        world.host(1).reports_time.set(false);
+        operator::found(world).await;
+        let check = lock(world).await;
+        set_clocks(world, &[3], HOUR_MILLIS);
+        reboot(world, &[3], SECOND).await;
+        for id in [3, 1, 2] {
+            lead(world, id).await;
+            check().await;
+        }
+    });
+}
+
+#[test]
+fn a_wrong_clock_shows_in_the_status_and_the_metrics_until_it_is_corrected() {
+    play(async |world| {
+        operator::found(world).await;
+        let status = async || {
+            overview::table(&world.host(2).address(), &Access::default())
+                .await
+                .unwrap()
+        };
+        set_clocks(world, &[1], -HOUR_MILLIS - 500);
+        sleep(4 * SECOND).await;
+        let table = status().await;
+        assert!(
+            table.contains("alarm: the wall clock of node 1 is 3600.5 s behind"),
+            "{table}"
+        );
+        assert_eq!(table.matches("clock").count(), 1, "{table}");
+        let metrics = world
+            .host(1)
+            .with_node(|node| node.metrics().unwrap())
+            .unwrap();
+        assert!(
+            metrics.contains("\nkv_clock_skew_seconds -3600."),
+            "{metrics}"
+        );
+
+        set_clocks(world, &[1], 0);
+        sleep(SECOND).await;
+        assert!(!status().await.contains("clock"));
+    });
+}
