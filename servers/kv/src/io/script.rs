@@ -19,7 +19,7 @@
 //! # Submodules
 //! `ahead` and `attempt` execute a script's commands, and know nothing of Lua. `lua` sets up the
 //! sandbox, `bounds` enforces the limits, and `convert` translates between Lua values and RESP.
-//! `bit`, `json` and `msgpack` are the libraries that Redis offers to scripts. `pattern` and
+//! `bit`, `json`, `msgpack` and `structs` are Redis's libraries for scripts. `pattern` and
 //! `strings` replace Lua's pattern matching with a version that can be interrupted.
 
 mod ahead;
@@ -32,6 +32,7 @@ mod lua;
 mod msgpack;
 mod pattern;
 mod strings;
+mod structs;
 #[cfg(test)]
 mod tests;
 

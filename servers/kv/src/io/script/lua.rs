@@ -21,7 +21,7 @@ use resp::decode::Args;
 use resp::encode::Encoder;
 
 use super::bounds::{Bounds, Excess, MEMORY_BYTES_MAX, WRITTEN_BYTES_MAX};
-use super::{Attempt, bit, convert, json, msgpack, sha1, strings};
+use super::{Attempt, bit, convert, json, msgpack, sha1, strings, structs};
 use crate::state::answer::for_each_request;
 use crate::state::command::{self, Call, Command, CommandError, Session};
 
@@ -257,7 +257,7 @@ impl Interpreter {
             Ok(Command::Time) => {
                 // The expiry clock may be ahead after a clock jump; `TIME` reports wall time.
                 let now = attempt.now();
-                let millis = now.time.saturating_add(-now.ahead).0;
+                let millis = now.wall().0;
                 // The reply is the seconds, and the microseconds within the second.
                 encoder.array(2);
                 encoder.bulk((millis / 1000).to_string().as_bytes());
@@ -297,6 +297,7 @@ fn native(lua: &Lua, bounds: &Rc<Bounds>, run: &Rc<Run>) -> mlua::Result<Table> 
     native.set("bit", bit::library(lua)?)?;
     native.set("cjson", json::library(lua, bounds)?)?;
     native.set("cmsgpack", msgpack::library(lua, bounds)?)?;
+    native.set("struct", structs::library(lua, bounds)?)?;
 
     let sha1hex = |_: &Lua, text: Option<LuaString>| match text {
         Some(text) => Ok(sha1(&text.as_bytes())),

@@ -22,7 +22,7 @@ const PACKED_DEPTH_MAX: usize = 16;
 /// Input that nests deeper is refused, so that it cannot overflow the stack.
 const UNPACKED_DEPTH_MAX: usize = 100;
 /// The most results of one call that Lua's stack can hold.
-const VALUES_MAX: usize = 8000;
+pub(super) const VALUES_MAX: usize = 8000;
 
 /// Builds the table that scripts see as `cmsgpack`.
 pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {

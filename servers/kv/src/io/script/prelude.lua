@@ -146,6 +146,7 @@ local globals = {
   rawequal = rawequal, rawget = rawget, select = select, setmetatable = setmetatable, tonumber = tonumber, tostring = tostring,
   type = type,
   bit = seal(native.bit), cjson = seal(native.cjson), cmsgpack = seal(native.cmsgpack), math = seal(math), redis = seal(redis),
+  struct = seal(native.struct),
   string = seal(string), table = seal(lists),
 }
 -- Iterating over a view yields the contents of its library, but never the writable library itself.
