@@ -31,7 +31,7 @@ jobs:
           - name: lints
             command: cargo xtask clippy doc compat bench
           - name: faults
-            command: cargo xtask chaos upgrade
+            command: cargo xtask chaos kv-simulation upgrade
           - name: files
             command: cargo xtask files s3-clients mishaps deploy
           - name: machines

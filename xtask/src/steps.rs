@@ -83,6 +83,11 @@ pub(crate) const STEPS: &[Step] = &[
         run: storm,
     },
     Step {
+        word: "kv-simulation",
+        what: "deterministic simulation of kv, with Raft and with Paxos",
+        run: unit::kv_simulation,
+    },
+    Step {
         word: "files",
         what: "the tests of the file store",
         run: unit::files,

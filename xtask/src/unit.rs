@@ -78,6 +78,16 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     context.stream(cargo.env("ALL_CASES", "1"))
 }
 
+/// The arguments with which kv's unit tests run the seeds of its simulation.
+pub(crate) const KV_SEEDS: [&str; 3] = ["simulation::seeds::", "--ignored", "--nocapture"];
+
+/// Runs those seeds in the build of `cargo test`. With `-p kv`, cargo would build kv again.
+pub(crate) fn kv_simulation(context: &Context) -> Result<()> {
+    let is_kv = |artifact: &Value| artifact["target"]["name"] == "kv";
+    let program = test_programs(&mut context.cargo(&["test", "--lib"]), is_kv)?.pop();
+    context.stream(program.context("kv has no unit tests")?.args(KV_SEEDS))
+}
+
 /// The flags with which the alias `cargo test-core` selects its packages and features.
 pub(crate) fn core_selection(context: &Context) -> Result<Vec<String>> {
     let config: toml::Table = context.read(".cargo/config.toml")?.parse()?;

@@ -95,6 +95,7 @@ fn test(context: &Context, copy: &Copy, mutant: &Mutant) -> Result<String> {
         "--test=*",
         "--no-fail-fast",
         "--",
+        "--include-ignored",
     ]);
     let (_, output) = tools::capture(cargo.args(&mutant.expected))?;
     Ok(output)

@@ -44,6 +44,7 @@ pub(super) struct Slice {
 
 const FUZZ_SECONDS_PER_TARGET: u64 = 15;
 const FAULT_TEST_SECONDS: u64 = 60;
+const KV_SEEDS_PER_SLICE: u64 = 500;
 
 /// Models that are too large for CI: a package, and the name of its ignored test.
 const MODELS: [(&str, &str); 5] = [
@@ -65,6 +66,7 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
     let mut stations = vec![
         fault_test("storm", &["--protocol raft", "--protocol paxos"]),
         fault_test("shards", &["--shards 3"]),
+        Station::new("kv-simulation", kv_simulation),
     ];
     for package in workspace::packages(context)?.into_iter().filter(is_soaked) {
         let name = package.name.clone();
@@ -121,6 +123,23 @@ fn fault_test(name: &str, options: &'static [&str]) -> Station {
             commands: options.iter().map(command).collect(),
         }))
     })
+}
+
+/// New seeds of kv's simulation, optimised.
+fn kv_simulation(context: &Context, number: u64) -> Result<Option<Slice>> {
+    let words = ["test", "--profile=checked", "-p", "kv", "--lib"];
+    let first = (number + 1) * KV_SEEDS_PER_SLICE;
+    let mut commands = unit::test_programs(&mut context.cargo(&words), |_| true)?;
+    for command in &mut commands {
+        command.args(unit::KV_SEEDS).env("SEED", first.to_string());
+        command.env("SEEDS", KV_SEEDS_PER_SLICE.to_string());
+    }
+    let line = format!(
+        "SEED={first} SEEDS={KV_SEEDS_PER_SLICE} cargo {} -- {}",
+        words.join(" "),
+        unit::KV_SEEDS.join(" ")
+    );
+    Ok(Some(Slice { line, commands }))
 }
 
 /// A package's tests, with the seeds that `harness::soak` gives to this slice.
