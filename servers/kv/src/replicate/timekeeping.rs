@@ -305,12 +305,20 @@ impl Timekeeper {
         };
 
         self.set_rate((agreed - date).signum() * SLEW, now);
-        if (agreed - date).abs() <= TOLERANCE {
-            self.doubt_ticks = 0;
-        } else if (agreed - own).abs() > TOLERANCE && self.doubt_ticks < DOUBT_TICKS {
-            self.doubt_ticks += 1;
+        let agree = |one: i64, other: i64| (one - other).abs() <= TOLERANCE;
+        let difference = self.clock.get().at(now) - agreed;
+        // This node's own clock is never delayed, so it can confirm a change at once.
+        let is_confirmed = agree(own, agreed) && !agree(own, date);
+        self.doubt_ticks = if agree(agreed, date) {
+            0
         } else {
-            self.ahead = offset(self.clock.get().at(now) - agreed);
+            self.doubt_ticks + 1
+        };
+        if self.doubt_ticks > DOUBT_TICKS
+            || (self.doubt_ticks > 0 && is_confirmed)
+            || difference.abs() < TOLERANCE / 2
+        {
+            self.ahead = offset(difference);
         }
         if is_empty && self.ahead < 0 {
             self.clock.set(Clock::new(self.date(now), now, 0));

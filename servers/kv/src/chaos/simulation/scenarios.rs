@@ -12,6 +12,7 @@ use super::world::{Plan, World};
 use super::{expect, faults, operator, simulate};
 use crate::admin::overview;
 use crate::base::protocol::Protocol;
+use crate::base::watch::Instant;
 use crate::io::access::Access;
 
 const HOUR_MILLIS: i64 = 3_600_000;
@@ -179,5 +180,38 @@ fn a_wrong_clock_shows_in_the_status_and_the_metrics_until_it_is_corrected() {
         set_clocks(world, &[1], 0);
         sleep(SECOND).await;
         assert!(!status().await.contains("clock"));
+    });
+}
+
+#[test]
+fn a_read_behind_unconfirmed_reads_sees_no_expired_key() {
+    play(async |world| {
+        operator::found(world).await;
+        lead(world, 1).await;
+        ask(world, "SET brief value PX 150").await;
+        faults::isolate(world, world.host(1), SECOND / 4);
+        let read_after = async |millis| {
+            sleep(Duration::from_millis(millis)).await;
+            let mut client = Client::new(world);
+            client.node = 1;
+            client.insist("GET brief").await
+        };
+        let (_, early, late) = tokio::join!(read_after(10), read_after(50), read_after(200));
+        assert_eq!([early, late], ["value", "null"]);
+    });
+}
+
+#[test]
+fn a_node_does_not_spin_while_it_retries_a_failed_write() {
+    play(async |world| {
+        operator::found(world).await;
+        let machine = &world.host(3).machine;
+        machine.set_capacity(Some(0));
+        while world.host(3).is_ready() {
+            ask(world, &format!("SET long {}", "x".repeat(9000))).await;
+        }
+        machine.disk_hangs_until.set(Instant::now() + SECOND);
+        machine.set_capacity(None);
+        settle(world).await;
     });
 }

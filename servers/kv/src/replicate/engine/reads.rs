@@ -146,6 +146,11 @@ impl<T: PartialEq> Reads<T> {
         });
     }
 
+    /// Makes the next read take the time again.
+    pub(crate) fn end_turn(&mut self) {
+        self.shared_time = None;
+    }
+
     /// Whether any waiting read is not covered by a ticket.
     pub(crate) fn want_ticket(&self) -> bool {
         self.ticketed < self.end()

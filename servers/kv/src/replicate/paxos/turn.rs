@@ -246,7 +246,7 @@ impl Engine {
     fn answer_reads(&mut self) {
         if let Some(ticket) = self.read_ticket {
             let proof = match self.machine.read_state(&ticket) {
-                ReadState::Pending => return,
+                ReadState::Pending => return self.reads.end_turn(),
                 ReadState::Ready => Proof::Given(None),
                 // The round could not confirm the leadership, so it proves none of its reads.
                 ReadState::Lost => Proof::None,
