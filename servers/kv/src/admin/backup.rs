@@ -71,7 +71,11 @@ async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
 /// must just have answered a linearizable read, so that it has every acknowledged write.
 pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Result<String> {
     let shown = path.display();
-    let origin = request_snapshot(&mut leader).await?;
+    let mut origin = request_snapshot(&mut leader).await?;
+    let status = leader
+        .call(&[b"RAFT.STATUS"], crate::io::status::Status::parse)
+        .await??;
+    origin.offset = status.field("clock-offset-ms").map_or(Ok(0), str::parse)?;
 
     // Download under a temporary name, so that `path` never holds an incomplete backup.
     let mut name = path.as_os_str().to_owned();
@@ -88,7 +92,9 @@ pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Re
         .and_then(|folder| folder.sync_all())
         .with_context(|| format!("{shown} is written, but its folder cannot be synced"))?;
 
-    let Origin { group, snapshot } = origin;
+    let Origin {
+        group, snapshot, ..
+    } = origin;
     Ok(format!(
         "{shown} holds a snapshot of group {group:016x} as of entry {}, {} bytes",
         snapshot.last.index, snapshot.size

@@ -167,7 +167,7 @@ fn clock_notes(reference: &Status, answers: &Answers) -> Vec<String> {
     }
     if let Some(offset) = millis(reference, "clock-offset-ms").filter(|offset| *offset != 0) {
         let seconds = offset as f64 / 1000.0;
-        notes.push(format!("the group's time differs from its wall clocks by {seconds:+.1} s, which matters to restores and exports"));
+        notes.push(format!("the group's time differs from its wall clocks by {seconds:+.1} s, and approaches them slowly"));
     }
     notes
 }

@@ -196,7 +196,14 @@ pub fn salvage(directory: &Path, window_len: usize, path: &Path) -> anyhow::Resu
     let (term, index) = stopped.survivor.last;
     let term = Term::new(u32::try_from(term).unwrap_or(u32::MAX));
     let last = EntryId::new(LogIndex::new(index), term);
-    archive::write(path, stopped.survivor.group.value(), last, &mut store)?;
+    let offset = storage::offset::load(&mut stopped.node.directory.snapshots().folder())?;
+    archive::write(
+        path,
+        stopped.survivor.group.value(),
+        last,
+        offset,
+        &mut store,
+    )?;
     Ok(format!(
         "{} holds the {} keys of this node; `kv export` prints them, and `kv restore` serves them",
         path.display(),

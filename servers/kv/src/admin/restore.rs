@@ -22,7 +22,7 @@ use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
 use crate::base::random::seed;
 use crate::io::settings::{Settings, Timing};
-use crate::io::storage::NewDirectory;
+use crate::io::storage::{NewDirectory, offset};
 use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
 use crate::replicate::founding::Founding;
 use crate::replicate::paxos;
@@ -219,6 +219,7 @@ pub(super) fn bootstrap(
     let create = || {
         directory.begin_bootstrap()?;
         directory.store(|folder| phase.store(folder))?;
+        directory.store(|folder| offset::create(folder, origin.offset))?;
         match target.protocol {
             Protocol::Raft => bootstrap_raft(&directory, settings, proposal, store),
             Protocol::Paxos => bootstrap_paxos(&directory, settings, proposal, store),
@@ -234,10 +235,11 @@ pub(crate) fn restore_unasked(
     directory: &Path,
     settings: &Settings,
     protocol: Protocol,
-    mut store: Store,
+    (origin, mut store): (Origin, Store),
 ) -> anyhow::Result<()> {
     forget_members(&mut store);
     let directory = NewDirectory::open(directory)?;
+    directory.store(|folder| offset::create(folder, origin.offset))?;
     let proposal = Lineage::propose(None);
     match protocol {
         Protocol::Raft => bootstrap_raft(&directory, settings, proposal, &mut store),

@@ -67,6 +67,8 @@ pub(crate) struct Machine {
     pub(crate) wall_drift: Cell<i64>,
     /// How many milliseconds the wall clock is ahead, besides its drift.
     pub(crate) wall_error: Cell<i64>,
+    /// How far the clock that keeps the group's time has jumped.
+    pub(crate) steady_error: Cell<Duration>,
     /// The one directory, which every path names.
     pub(crate) directory: RefCell<SimulatedDirectory>,
     pub(crate) journal: Options,
@@ -95,6 +97,7 @@ impl Machine {
             drift: 0,
             wall_drift: Cell::new(0),
             wall_error: Cell::new(0),
+            steady_error: Cell::default(),
             directory: RefCell::default(),
             journal: Options::new(),
             disk_millis_max: 0,

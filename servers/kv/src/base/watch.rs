@@ -6,10 +6,13 @@
 //!
 //! A server reads no other clocks, so the simulation can replace them. `clippy.toml` enforces that.
 
+use core::cell::Cell;
 use core::sync::atomic::{AtomicI64, Ordering};
 use core::time::Duration;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+#[cfg(target_os = "linux")]
+use rustix::time::ClockId;
 /// The time of timers and timeouts. It is the standard library's, unless a test has paused tokio's.
 pub use tokio::time::Instant;
 
@@ -49,11 +52,16 @@ pub fn set_wall_clock_ahead(millis: i64) {
 pub const IS_FIT_FOR_LEASES: bool = cfg!(target_os = "linux");
 
 #[cfg(target_os = "linux")]
-fn system_uptime() -> Duration {
-    let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+fn read(clock: ClockId) -> Duration {
+    let time = rustix::time::clock_gettime(clock);
     // The clock counts from boot, so neither part is negative.
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or(0))
+}
+
+#[cfg(target_os = "linux")]
+fn system_uptime() -> Duration {
+    read(ClockId::Boottime)
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -100,5 +108,42 @@ impl Watch {
     #[cfg(test)]
     pub fn age(&mut self, by: Duration) {
         self.origin = self.origin.saturating_sub(by);
+    }
+}
+
+/// A monotonic clock that NTP does not adjust, and that counts suspensions.
+///
+/// To correct the wall clock gradually, NTP also changes the rate of a [`Watch`], by up to a tenth.
+#[derive(Debug, Default)]
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+pub(crate) struct SteadyClock {
+    /// For how long the machine has been suspended.
+    suspended: Cell<Duration>,
+    /// When to measure that again. A suspension takes longer, and most readings need only one clock.
+    next_check: Cell<Duration>,
+}
+
+impl SteadyClock {
+    /// The time since some moment in the past.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn now(&self) -> Duration {
+        #[cfg(test)]
+        if let Some(machine) = super::simulated::current() {
+            return machine.uptime() + machine.steady_error.get();
+        }
+        let raw = read(ClockId::MonotonicRaw);
+        if raw >= self.next_check.get() {
+            self.next_check.set(raw + Duration::from_millis(1));
+            // In this order, a pause between the readings can only make the difference too small.
+            let suspended = read(ClockId::Boottime).saturating_sub(read(ClockId::Monotonic));
+            self.suspended.update(|known| known.max(suspended));
+        }
+        raw + self.suspended.get()
+    }
+
+    /// The time since some moment in the past.
+    #[cfg(not(target_os = "linux"))]
+    pub(crate) fn now(&self) -> Duration {
+        monotonic_time()
     }
 }

@@ -129,6 +129,9 @@ async fn start(
         return Ok((networks, None));
     }
 
+    for (number, group) in (1..).zip(groups.iter_mut()) {
+        faults::skew_clocks(group, number).await?;
+    }
     let shards = Shards::form(groups).await?;
     screen.say(&format!(
         "{} shards of three processes share the slots",
@@ -155,7 +158,7 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
         let mut faults = Faults::new(group, network, Arc::clone(&clients), &screen);
         faults.choose(&options.faults);
         if shards.is_some() {
-            faults.set_shard(index + 1)?;
+            faults.set_shard(index + 1);
         }
         nemesis.groups.push(faults);
     }

@@ -36,6 +36,7 @@ use tokio::time::{sleep, timeout};
 use tracing_subscriber::fmt::format::Writer;
 
 use crate::base::simulated;
+use operator::Remedy;
 use world::{Invariant, Outcome, Plan, World};
 
 /// How long faults are injected.
@@ -107,7 +108,7 @@ async fn random_story(world: &Rc<World>) {
         expect(
             world,
             "a new group takes over",
-            operator::survive_disaster(world),
+            operator::survive_disaster(world, world.pick(&[Remedy::Recover, Remedy::Restore])),
         )
         .await;
     }

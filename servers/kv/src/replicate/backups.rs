@@ -66,7 +66,15 @@ impl Common {
                     if let Some(previous) = source.replace(opened) {
                         previous.close();
                     }
-                    encoder.text(&Origin { group, snapshot }.to_string());
+                    // Earlier clients read no offset here, so `kv backup` takes it from the status.
+                    encoder.text(
+                        &Origin {
+                            group,
+                            snapshot,
+                            offset: 0,
+                        }
+                        .to_string(),
+                    );
                 }
                 Err(failure) => encoder.error(&format!("ERR the map cannot be read: {failure}")),
             },

@@ -25,14 +25,14 @@
 mod report;
 
 use core::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use quorum::NodeId;
 use tracing::{info, warn};
 
 use super::replica::Replica;
 use crate::base::timestamp::{Now, Timestamp};
-use crate::base::watch::{Watch, wall_clock};
+use crate::base::watch::{SteadyClock, wall_clock};
 use crate::io::storage;
 use crate::io::transport::Links;
 use report::{MICROS_MAX, Report, Source, keeps_time};
@@ -55,6 +55,11 @@ const REPORT_AGE_MAX: i64 = 3 * SECOND;
 const REPORT_TICKS: u32 = 5;
 /// A delayed report looks like a wrong clock, so a difference must outlast `REPORT_AGE_MAX`.
 const DOUBT_TICKS: u32 = 35;
+/// A node waits longer before it blames its own clock, because the leader may yet agree with it.
+const ALARM_TICKS: u32 = 2 * DOUBT_TICKS;
+/// This many reports of the source replace all other bounds. So the error of a monotonic clock that
+/// has jumped neither lasts nor spreads.
+const SAMPLES: usize = 8;
 
 /// A time that advances with the monotonic clock.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,10 +96,12 @@ pub struct ClockFacts {
 /// One node's knowledge of the group's time.
 #[derive(Debug)]
 pub(crate) struct Timekeeper {
-    watch: Watch,
+    steady: SteadyClock,
     /// Without a source, this is only the lower bound that the log gives.
     clock: Cell<Clock>,
     source: Option<Source>,
+    /// The latest reports of the source itself, oldest first.
+    samples: VecDeque<Clock>,
     /// The offset from the wall clocks, in whole milliseconds.
     ahead: i64,
     stored_ahead: i64,
@@ -128,6 +135,18 @@ const fn offset(difference: i64) -> i64 {
     }
 }
 
+/// The group's time by a wall clock and a stored offset. `logged` is the log's lower bound.
+///
+/// The clock may have been corrected since a positive offset was stored, and adding that would then
+/// expire keys. So it counts only while the clock is provably behind.
+const fn estimate(wall: i64, ahead: i64, logged: i64) -> i64 {
+    if ahead > 0 && wall >= logged {
+        wall
+    } else {
+        wall + ahead * MILLISECOND
+    }
+}
+
 /// The times of which a majority of `voters` says that it is at least, and at most, that late. If
 /// fewer have given `times`, all of those must say so.
 fn agreed_range(mut times: Vec<i64>, voters: usize) -> (i64, i64) {
@@ -149,9 +168,11 @@ impl Timekeeper {
     /// The state at a start. `ahead` is the stored offset.
     pub(super) fn new(ahead: i64) -> Self {
         let ahead = ahead.clamp(-MICROS_MAX / MILLISECOND, MICROS_MAX / MILLISECOND);
+        let steady = SteadyClock::default();
         Self {
-            watch: Watch::start(),
-            clock: Cell::new(Clock::new(0, 0, LAGGING)),
+            clock: Cell::new(Clock::new(0, steady.now().as_micros() as i64, LAGGING)),
+            steady,
+            samples: VecDeque::new(),
             source: None,
             ahead,
             stored_ahead: ahead,
@@ -178,7 +199,7 @@ impl Timekeeper {
         // A guess is good enough for the stale reads of a node that has only just started.
         if self.source.is_none() {
             let wall = wall();
-            time = time.max(wall + ahead * MILLISECOND);
+            time = time.max(estimate(wall, ahead, time));
             ahead = offset(time - wall);
         }
         let time = Timestamp((time / MILLISECOND).cast_unsigned()).max(log_time);
@@ -188,13 +209,13 @@ impl Timekeeper {
     pub(super) fn facts(&self) -> ClockFacts {
         ClockFacts {
             skew: self.skew(self.now()).map(|skew| skew / MILLISECOND),
-            is_wrong: self.skewed_ticks >= DOUBT_TICKS,
+            is_wrong: self.skewed_ticks >= ALARM_TICKS,
             offset: self.ahead,
         }
     }
 
     fn now(&self) -> i64 {
-        self.watch.now().as_micros().cast_signed()
+        self.steady.now().as_micros() as i64
     }
 
     /// Advances the clock to `log_time` if it is behind, and returns its time.
@@ -250,21 +271,47 @@ impl Timekeeper {
                 self.ahead = report.ahead;
             }
             let reported = Clock::new(report.time, *arrival, LAGGING);
-            if (report.source, reported.at(now)) > (self.source, self.clock.get().at(now)) {
+            if report.source > self.source {
                 self.source = report.source;
+                self.samples.clear();
+                self.clock.set(reported);
+            } else if report.source == self.source
+                && reported.at(now) > self.clock.get().at(now)
+                && !self.follows_source(now)
+            {
                 self.clock.set(reported);
             }
+        }
+    }
+
+    fn follows_source(&self, now: i64) -> bool {
+        self.samples
+            .get(SAMPLES - 1)
+            .is_some_and(|latest| now - latest.since < REPORT_AGE_MAX)
+    }
+
+    /// Takes a report of the source itself.
+    fn sample(&mut self, time: i64, now: i64) {
+        if self.samples.len() == SAMPLES {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(Clock::new(time, now, LAGGING));
+        if let Some(best) = self.samples.iter().max_by_key(|sample| sample.at(now))
+            && self.follows_source(now)
+        {
+            self.clock.set(*best);
         }
     }
 
     /// Sets the time from the wall clocks, after a full stop. Returns `false` to wait for more.
     fn start_from_wall_clocks(&mut self, others: &[u64], now: i64) -> bool {
         let mut walls = vec![wall()];
-        let mut times = vec![walls[0] + self.ahead * MILLISECOND];
+        let logged = self.clock.get().at(now);
+        let mut times = vec![estimate(walls[0], self.ahead, logged)];
         for (report, arrival) in others.iter().filter_map(|node| self.reports.get(node)) {
             let wall = report.wall + now - arrival;
             walls.push(wall);
-            times.push(wall + report.ahead * MILLISECOND);
+            times.push(estimate(wall, report.ahead, logged));
         }
         let voters = others.len() + 1;
         let (earliest, latest) = agreed_range(times, voters);
@@ -275,7 +322,7 @@ impl Timekeeper {
             warn!("the voters' wall clocks disagree, so the earlier ones count the downtime");
         }
 
-        let time = earliest.max(self.clock.get().at(now));
+        let time = earliest.max(logged);
         self.clock.set(Clock::new(time, now, 0));
         let (earliest, latest) = agreed_range(walls, voters);
         let date = self.date(now);
@@ -286,8 +333,8 @@ impl Timekeeper {
         true
     }
 
-    /// At the source: follows the majority's wall clocks. A small difference is made up slowly, and
-    /// a large one changes the offset. Only a group that `is_empty` can safely skip time.
+    /// At the source: follows the majority's wall clocks. A difference is made up slowly, and a
+    /// large one is the offset meanwhile. Only a group that `is_empty` can safely skip time.
     fn steer(&mut self, others: &[u64], is_empty: bool, now: i64) {
         let own = wall();
         let reports = others
@@ -296,17 +343,17 @@ impl Timekeeper {
         let walls = reports.map(|(report, arrival)| report.wall + now - arrival);
         let walls = Vec::from_iter(walls.chain([own]));
         let voters = others.len() + 1;
+        if 2 * walls.len() <= voters {
+            self.doubt_ticks = 0;
+            return self.set_rate(0, now);
+        }
+        let (earliest, latest) = agreed_range(walls, voters);
         let date = self.date(now);
-        let agreed = if 2 * walls.len() > voters {
-            let (earliest, latest) = agreed_range(walls, voters);
-            date.clamp(earliest, latest)
-        } else {
-            date
-        };
+        let agreed = date.clamp(earliest, latest);
 
-        self.set_rate((agreed - date).signum() * SLEW, now);
         let agree = |one: i64, other: i64| (one - other).abs() <= TOLERANCE;
         let difference = self.clock.get().at(now) - agreed;
+        self.set_rate(-difference.signum() * SLEW, now);
         // This node's own clock is never delayed, so it can confirm a change at once.
         let is_confirmed = agree(own, agreed) && !agree(own, date);
         self.doubt_ticks = if agree(agreed, date) {
@@ -331,13 +378,13 @@ impl Timekeeper {
         let Some(skew) = self.skew(now) else { return };
         if skew.abs() > SKEW_MAX {
             self.skewed_ticks = self.skewed_ticks.saturating_add(1);
-            if self.skewed_ticks == DOUBT_TICKS {
+            if self.skewed_ticks == ALARM_TICKS {
                 warn!(
                     "this node's wall clock is {}; correct it, which needs no restart",
                     describe_skew(skew / MILLISECOND)
                 );
             }
-        } else if core::mem::take(&mut self.skewed_ticks) >= DOUBT_TICKS {
+        } else if core::mem::take(&mut self.skewed_ticks) >= ALARM_TICKS {
             info!("this node's wall clock agrees with its group's again");
         }
     }
@@ -374,6 +421,13 @@ pub(crate) fn receive(engine: &mut dyn Replica, from: NodeId, frame: &[u8]) -> b
         let now = common.time.now();
         common.time.reports.insert(from.value(), (report, now));
         common.time.adopt(term, now);
+        if report.source == common.time.source
+            && report
+                .source
+                .is_some_and(|source| source.node == from.value())
+        {
+            common.time.sample(report.time, now);
+        }
     } else {
         common.metrics.bad_frames.inc();
     }
@@ -427,6 +481,7 @@ pub(super) fn take_over(engine: &mut impl Replica) -> bool {
         node: common.settings.id,
     });
     keeper.led_term = Some(term);
+    keeper.samples.clear();
     keeper.doubt_ticks = 0;
     keeper.set_rate(0, now);
     keeper.send(&common.links);

@@ -3,6 +3,7 @@
 //! It begins with a human-readable line, `kv-backup 1 GROUP ENTRY TERM BYTES CHECKSUM`, in which
 //! the group and the checksum are hexadecimal. The map follows as a node
 //! [saves](crate::state::store::Frozen::save) it in a snapshot, ending with its checksum.
+//! If the group's time has an offset from its wall clocks, the line ends with that, in milliseconds.
 //!
 //! The commands for backup, restore and recovery use this module. [`export`] turns a backup into
 //! Redis commands, for loading it into another server.
@@ -35,6 +36,8 @@ pub struct Origin {
     pub group: u64,
     /// The last log entry that the map includes, and the map's length and checksum.
     pub snapshot: Snapshot,
+    /// How many milliseconds the times in the map are ahead of the wall clocks.
+    pub offset: i64,
 }
 
 impl fmt::Display for Origin {
@@ -48,7 +51,11 @@ impl fmt::Display for Origin {
             formatter,
             "{:016x} {} {} {size} {checksum:08x}",
             self.group, last.index, last.term
-        )
+        )?;
+        match self.offset {
+            0 => Ok(()),
+            offset => write!(formatter, " {offset}"),
+        }
     }
 }
 
@@ -56,13 +63,19 @@ impl FromStr for Origin {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<Self> {
-        let words: Vec<&str> = text.split(' ').collect();
+        let mut words: Vec<&str> = text.split(' ').collect();
+        let offset = if words.len() == 6 {
+            words.remove(5).parse()?
+        } else {
+            0
+        };
         let &[group, index, term, size, checksum] = words.as_slice() else {
             bail!("{text:?} names no place in a log");
         };
         let last = EntryId::new(LogIndex::new(index.parse()?), Term::new(term.parse()?));
         Ok(Self {
             group: u64::from_str_radix(group, 16)?,
+            offset,
             snapshot: Snapshot {
                 last,
                 size: size.parse()?,
@@ -76,7 +89,13 @@ impl FromStr for Origin {
 ///
 /// # Errors
 /// The file exists, or cannot be written.
-pub fn write(path: &Path, group: u64, last: EntryId, store: &mut Store) -> anyhow::Result<()> {
+pub fn write(
+    path: &Path,
+    group: u64,
+    last: EntryId,
+    offset: i64,
+    store: &mut Store,
+) -> anyhow::Result<()> {
     let mut map = Vec::new();
     store.freeze().save(&mut map)?;
     // A saved map ends with its checksum.
@@ -90,7 +109,15 @@ pub fn write(path: &Path, group: u64, last: EntryId, store: &mut Store) -> anyho
 
     let write = || {
         let mut file = node_io::private::options().create_new(true).open(path)?;
-        writeln!(file, "{MAGIC}{}", Origin { group, snapshot })?;
+        writeln!(
+            file,
+            "{MAGIC}{}",
+            Origin {
+                group,
+                snapshot,
+                offset
+            }
+        )?;
         file.write_all(&map)?;
         file.sync_all()
     };
@@ -139,14 +166,15 @@ pub fn read(path: &Path) -> anyhow::Result<(Origin, Store)> {
 /// # Errors
 /// The backup cannot be read, or writing to `out` fails.
 pub fn export(path: &Path, out: &mut impl Write) -> anyhow::Result<usize> {
-    let (_, store) = read(path)?;
+    let (origin, store) = read(path)?;
     let mut entries: Vec<_> = store.entries().collect();
     entries.sort_unstable_by_key(|(key, ..)| *key);
 
     let mut out = BufWriter::with_capacity(CHUNK_BYTES, out);
     let mut request = Vec::new();
     for (key, value, expiry) in &entries {
-        commands::rebuild(key, *value, *expiry, &mut |words| {
+        let expiry = expiry.map(|at| at.saturating_add(origin.offset.saturating_neg()));
+        commands::rebuild(key, *value, expiry, &mut |words| {
             request.clear();
             encode::request(&mut request, words.iter().copied());
             out.write_all(&request)
@@ -196,6 +224,7 @@ mod tests {
         };
         let origin = Origin {
             group: 0xfe,
+            offset: 0,
             snapshot,
         };
         let path = directory.join("backup");
@@ -234,6 +263,17 @@ mod tests {
             damaged[at] ^= 1;
             fs::write(&path, damaged).unwrap();
             assert!(read(&path).is_err(), "byte {at}");
+        }
+    }
+
+    #[test]
+    fn the_first_line_has_an_offset_only_if_there_is_one() {
+        for (line, offset) in [
+            ("00000000000000ab 7 2 90 0000cdef", 0),
+            ("00000000000000ab 7 2 90 0000cdef -5000", -5000),
+        ] {
+            let origin: Origin = line.parse().unwrap();
+            assert_eq!((origin.offset, &*origin.to_string()), (offset, line));
         }
     }
 }

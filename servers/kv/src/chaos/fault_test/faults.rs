@@ -25,12 +25,13 @@ use crate::chaos::demo::catch_up;
 use crate::chaos::demo::group::{CommandFailed, Group, WAIT_TIME_MAX};
 use crate::chaos::demo::screen::Screen;
 use crate::io::client::Connection;
+use crate::io::status::Status;
 
 /// The size of an injected clock jump.
 const DAY: Duration = Duration::from_secs(86_400);
-/// Milliseconds by which the clocks of shards are ahead. They are small, because nodes ignore a
-/// jump of more than a second.
-const SKEWS: [i64; 3] = [0, 400, 800];
+/// Milliseconds by which the clocks of shards are ahead. A group follows a step of more than a
+/// second at once, but only while it is empty and no shard.
+const SKEWS: [i64; 3] = [0, 2000, 4000];
 /// The timeout for an administrative command.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay before such a command is repeated.
@@ -142,19 +143,11 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Marks the group as shard `number`, and skews its clocks against those of other shards. The
-    /// shard must always own the slot of its home key.
-    ///
-    /// # Errors
-    /// A process has exited.
-    pub fn set_shard(&mut self, number: usize) -> anyhow::Result<()> {
+    /// Marks the group as shard `number`. The shard must always own the slot of its home key.
+    pub fn set_shard(&mut self, number: usize) {
         self.label = format!("shard {number}, ");
         self.unused_key = home_key(number);
         self.skew = SKEWS[number % SKEWS.len()];
-        for index in 0..self.group.nodes().len() {
-            self.group.set_clock(index, self.skew)?;
-        }
-        Ok(())
     }
 
     /// Whether no node has a fault.
@@ -386,4 +379,34 @@ impl<'a> Faults<'a> {
         let logs = self.group.log_tails();
         bail!("n{node} cannot be removed; the logs end with:\n{logs}")
     }
+}
+
+/// Sets the clocks of the future shard `number` ahead, and waits until its time has followed them.
+pub(super) async fn skew_clocks(group: &mut Group, number: usize) -> anyhow::Result<()> {
+    let skew = SKEWS[number % SKEWS.len()];
+    for index in 0..group.nodes().len() {
+        group.set_clock(index, skew)?;
+    }
+    let address = crate::chaos::groups::addresses(core::slice::from_ref(group))[0];
+    let has_followed = async || {
+        let mut node = Connection::open(address).await.ok()?;
+        let before = wall_clock();
+        let time = node.ask(&["TIME"]).await.ok()?;
+        let seconds: u64 = time.lines().next()?.parse().ok()?;
+        let status = node
+            .call(&[b"RAFT.STATUS"], Status::parse)
+            .await
+            .ok()?
+            .ok()?;
+        let rest: i64 = status.field("clock-skew-ms")?.parse().ok()?;
+        let is_set = seconds >= before.as_secs() + skew.unsigned_abs() / 1000;
+        Some(is_set && rest.abs() <= 1000 && status.field("clock-offset-ms")? == "0")
+    };
+    let following = async {
+        while has_followed().await != Some(true) {
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let followed = timeout(Duration::from_secs(120), following).await;
+    followed.map_err(|_| anyhow::anyhow!("the time of shard {number} does not follow its clocks"))
 }

@@ -51,7 +51,7 @@ const MARKER_TIME: &str = "9000000000000-";
 const MARKER_TTL_MILLIS: u128 = 1_000_000_000;
 /// By how much a marker's TTL may fall short of the expected one. Some tolerance is needed, because
 /// a node's time drifts a little while its wall clock is wrong. The test sets the shards' clocks at
-/// least 400 ms apart, so half of that still detects a move that fails to adjust an expiry.
+/// least two seconds apart, so this still detects a move that fails to adjust an expiry.
 const DRIFT_MILLIS_MAX: u128 = 200;
 
 /// The shards under test.

@@ -43,6 +43,7 @@ impl Workload {
     pub(super) fn start(self: &Rc<Self>) -> Vec<JoinHandle<()>> {
         let mut tasks = Vec::from_iter((0..CLIENTS).map(|_| spawn_local(Rc::clone(self).run())));
         tasks.push(spawn_local(fill_log(Rc::clone(&self.world))));
+        tasks.push(spawn_local(hunt_stale_reads(Rc::clone(&self.world))));
         tasks
     }
 
@@ -112,6 +113,33 @@ async fn fill_log(world: Rc<World>) {
     }
 }
 
+/// While two nodes believe that they lead, writes at the newer one and then reads at the older one.
+/// Random clients rarely meet that moment.
+async fn hunt_stale_reads(world: Rc<World>) {
+    while world.next_request(50).await {
+        let Some(leader) = world.leader() else {
+            continue;
+        };
+        let mut others = world.hosts.iter().filter(|host| host.id() != leader);
+        let reader = match others.find(|host| host.look(|engine| engine.leads()) == Some(true)) {
+            Some(deposed) => deposed.id(),
+            None if world.chance(20) => world.pick(&world.member_ids()),
+            None => continue,
+        };
+        let Answer::Reply(written) = Client::at(&world, leader).ask("INCR counter").await else {
+            continue;
+        };
+        if let Answer::Reply(read) = Client::at(&world, reader).ask("GET counter").await
+            && read.parse::<u64>().ok() < written[1..].parse().ok()
+        {
+            world.fail(
+                Invariant::Linearizable,
+                format!("node {reader} reads {read} after {written}"),
+            );
+        }
+    }
+}
+
 /// What a client knows of its request.
 #[derive(Debug)]
 pub(super) enum Answer {
@@ -130,9 +158,13 @@ pub(super) struct Client<'a> {
 
 impl<'a> Client<'a> {
     pub(super) fn new(world: &'a World) -> Self {
+        Self::at(world, world.pick(&world.member_ids()))
+    }
+
+    pub(super) fn at(world: &'a World, node: u64) -> Self {
         Self {
             world,
-            node: world.pick(&world.member_ids()),
+            node,
             connection: None,
         }
     }

@@ -5,14 +5,16 @@
 
 use core::cell::{Cell, RefCell};
 use core::time::Duration;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use tokio::time::sleep;
 
 use super::clients::{Answer, Client};
 use super::world::{Invariant, World};
+use crate::base::timestamp::Now;
 use crate::base::watch::Instant;
+use crate::io::storage::offset;
 
 const TIME_TO_LIVE: Duration = Duration::from_secs(3600);
 /// Servers count whole milliseconds.
@@ -27,8 +29,8 @@ const OUTAGE_ERROR_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Excuses {
     /// The end and the length of each fault that delays messages.
     delays: RefCell<Vec<(Instant, Duration)>>,
-    /// The nodes whose wall clocks have been wrong.
-    wrong_clocks: RefCell<BTreeSet<u64>>,
+    /// The nodes whose wall clocks have been wrong, and when that last began.
+    wrong_clocks: RefCell<BTreeMap<u64, Instant>>,
     /// When a majority was last seen not running.
     outage: Cell<Option<Instant>>,
     /// A node with a wrong clock has been the only voter.
@@ -41,7 +43,7 @@ impl Excuses {
     }
 
     pub(super) fn note_wrong_clock(&self, node: u64) {
-        self.wrong_clocks.borrow_mut().insert(node);
+        self.wrong_clocks.borrow_mut().insert(node, Instant::now());
     }
 
     /// Notes whether a majority runs. A node counts once it has been ready.
@@ -63,7 +65,7 @@ impl Excuses {
             if facts.is_voter && 2 * running.count() <= voters.len() {
                 self.outage.set(Some(Instant::now()));
             }
-            if voters == [facts.id] && self.wrong_clocks.borrow().contains(&facts.id) {
+            if voters == [facts.id] && self.wrong_clocks.borrow().contains_key(&facts.id) {
                 self.has_wrong_clock_ruled.set(true);
             }
         }
@@ -78,22 +80,52 @@ impl Excuses {
             .sum()
     }
 
-    /// By how much a time to live that ran at `start` may be early and late by now.
-    fn bounds(&self, world: &World, start: Instant) -> (Duration, Duration) {
+    /// By how much a time to live that was read at `old` may be early and late by now.
+    fn bounds(&self, world: &World, old: &Reading) -> (Duration, Duration) {
+        let start = old.asked;
         let elapsed = start.elapsed();
         if self.outage.get().is_none_or(|at| at < start) {
             let late = HANDOVER_LOSS_MAX + elapsed * 3 / 1000 + self.delays_since(start);
             return (ROUNDING + elapsed / 1000, late);
         }
-        let error = OUTAGE_ERROR_MAX + self.delays_since(world.workstation.created);
+        // Earlier faults may have left an offset, unless all clocks were right at the reading.
+        let since = if old.were_clocks_right {
+            start
+        } else {
+            world.workstation.created
+        };
+        let error = OUTAGE_ERROR_MAX + self.delays_since(since);
         let whole_run = world.workstation.uptime();
-        match self.wrong_clocks.borrow().len() {
+        match self
+            .wrong_clocks
+            .borrow()
+            .values()
+            .filter(|at| **at >= since)
+            .count()
+        {
+            1 if self.has_wrong_clock_ruled.get() => (Duration::MAX, Duration::MAX),
+            0 if old.were_clocks_right => (OUTAGE_ERROR_MAX, error),
             0 => (error, error),
             // A clock that is behind can hide an outage, which a later one may make up for.
-            1 if !self.has_wrong_clock_ruled.get() => (whole_run, whole_run),
+            1 if old.were_clocks_right => (OUTAGE_ERROR_MAX, whole_run),
+            1 => (whole_run, whole_run),
             _ => (Duration::MAX, Duration::MAX),
         }
     }
+}
+
+/// Whether every machine's wall clock and every node's time are right, and no offset is stored.
+fn are_clocks_right(world: &World) -> bool {
+    let date = world.workstation.wall_clock();
+    world.hosts.iter().all(|host| {
+        let machine = &host.machine;
+        let is_right = |now: Now| {
+            now.ahead == 0 && Duration::from_millis(now.time.0).abs_diff(date) < HANDOVER_LOSS_MAX
+        };
+        machine.wall_clock() == date
+            && host.look(|engine| engine.time()).is_none_or(is_right)
+            && matches!(offset::load(&mut *machine.directory.borrow_mut()), Ok(0))
+    })
 }
 
 /// A reply that has said how long the lock still lasts.
@@ -102,6 +134,7 @@ struct Reading {
     asked: Instant,
     answered: Instant,
     left: Duration,
+    were_clocks_right: bool,
 }
 
 /// The readings since the lock was taken.
@@ -129,6 +162,7 @@ impl Lease {
             _ => "PTTL lease".to_owned(),
         };
         let asked = Instant::now();
+        let were_clocks_right = are_clocks_right(world);
         let mut answer = client.ask(&request).await;
         // An attempt with an unknown outcome has taken the lock.
         if matches!(&answer, Answer::Reply(reply) if reply == "null") {
@@ -148,6 +182,7 @@ impl Lease {
                 asked,
                 answered: Instant::now(),
                 left,
+                were_clocks_right: were_clocks_right && are_clocks_right(world),
             },
         );
         Some(())
@@ -158,7 +193,7 @@ impl Lease {
         for old in readings.iter().rev() {
             let early = (old.asked + old.left) - (new.answered + new.left);
             let late = (new.asked + new.left) - (old.answered + old.left);
-            let (early_max, late_max) = world.excuses.bounds(world, old.asked);
+            let (early_max, late_max) = world.excuses.bounds(world, old);
             if early > early_max || late > late_max {
                 let ago = old.asked.elapsed();
                 let text = format!(

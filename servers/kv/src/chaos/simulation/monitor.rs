@@ -6,7 +6,8 @@ use std::rc::Rc;
 use tokio::time::sleep;
 
 use super::host::Host;
-use super::world::{Invariant, World};
+use super::world::{HOSTS, Invariant, World};
+use crate::base::watch::Instant;
 use crate::replicate::replica::Replica;
 
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -15,9 +16,11 @@ const DETECTION_TIME_MAX: Duration = Duration::from_secs(7);
 
 pub(super) async fn run(world: Rc<World>) {
     let mut leader = None;
+    let mut stuck_rounds = [0; HOSTS as usize];
     for round in 0_u64.. {
         sleep(INTERVAL).await;
-        for host in &world.hosts {
+        for (host, stuck_rounds) in world.hosts.iter().zip(&mut stuck_rounds) {
+            check_hung_disk(&world, host, stuck_rounds);
             host.has_been_ready
                 .update(|was_ready| was_ready || host.is_ready());
             check_health(&world, host);
@@ -77,6 +80,23 @@ fn check_health(world: &World, host: &Host) {
         world.fail(
             Invariant::TrueHealth,
             format!("the isolated node {id} is ready, or says that it commits: {own}"),
+        );
+    }
+}
+
+/// Checks that a node is not ready long after its disk has stopped taking committed entries.
+fn check_hung_disk(world: &World, host: &Host, stuck_rounds: &mut u32) {
+    let is_behind = |engine: &dyn Replica| {
+        let facts = engine.raft_facts();
+        facts.durable < facts.commit
+    };
+    let is_stuck =
+        Instant::now() < host.machine.disk_hangs_until.get() && host.look(is_behind) == Some(true);
+    *stuck_rounds = if is_stuck { *stuck_rounds + 1 } else { 0 };
+    if INTERVAL * *stuck_rounds > DETECTION_TIME_MAX && host.is_ready() {
+        world.fail(
+            Invariant::TrueHealth,
+            format!("node {} is ready with a hung disk", host.id()),
         );
     }
 }

@@ -15,7 +15,7 @@ use crate::io::access::Access;
 use crate::io::ok_to_stop;
 use crate::io::status::Status;
 use crate::replicate::setup;
-use crate::state::archive;
+use crate::state::archive::{self, Origin};
 use crate::state::store::Store;
 
 /// Creates the group, and waits until it is sound.
@@ -46,7 +46,10 @@ pub(super) async fn run(world: Rc<World>) {
         let member = world.pick(&members);
         let spare = (1..=HOSTS).find(|id| !members.contains(id));
         match (world.between(0, 7), spare) {
-            (0, Some(id)) => join(world, id).await,
+            (0, Some(id)) => {
+                join(world, id).await;
+                world.count("joins", 1);
+            }
             (1, _) if members.len() > 2 => {
                 remove(world, member).await;
                 if world.chance(600) {
@@ -81,7 +84,6 @@ async fn join(world: &World, id: u64) {
     while host.duty.get() == Duty::Join {
         sleep(world.millis(50, 100)).await;
     }
-    world.count("joins", 1);
 }
 
 /// The node's standing in the status of a leader that commits afterwards, or `None` for no member.
@@ -133,7 +135,7 @@ async fn restart(world: &World, id: u64) {
 }
 
 /// Runs `kv backup`, and returns the map in its file if it succeeds.
-async fn back_up(world: &World, member: u64) -> Option<Store> {
+async fn back_up(world: &World, member: u64) -> Option<(Origin, Store)> {
     let marker = format!("backup:{}", world.workstation.uptime().as_millis());
     order(world, &format!("SET {marker} 1")).await;
     let folder = tempfile::tempdir().unwrap();
@@ -142,19 +144,25 @@ async fn back_up(world: &World, member: u64) -> Option<Store> {
         .await
         .ok()?;
 
-    let (_, store) = archive::read(&path).unwrap();
+    let (origin, store) = archive::read(&path).unwrap();
     if !store.contains(marker.as_bytes(), store.clock()) {
         world.fail(Invariant::WholeBackup, format!("the backup lacks {marker}"));
     }
     world.count("backups", 1);
-    Some(store)
+    Some((origin, store))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Remedy {
+    Recover,
+    Restore,
 }
 
 /// Replaces a settled group by a recovery or a restore. No client writes, so nothing may be lost.
-pub(super) async fn survive_disaster(world: &World) {
+pub(super) async fn survive_disaster(world: &World, remedy: Remedy) {
     let members = world.member_ids();
     let survivor = world.host(world.pick(&members));
-    let backup = if world.chance(500) {
+    let backup = if remedy == Remedy::Restore {
         back_up(world, survivor.id()).await
     } else {
         None
@@ -170,9 +178,9 @@ pub(super) async fn survive_disaster(world: &World) {
 
     {
         let _machine = survivor.machine.enter();
-        if let Some(store) = backup {
+        if let Some(backup) = backup {
             survivor.machine.directory.take();
-            restore::restore_unasked(directory(), &survivor.settings, world.plan.protocol, store)
+            restore::restore_unasked(directory(), &survivor.settings, world.plan.protocol, backup)
                 .unwrap();
             world.count("restores", 1);
         } else {

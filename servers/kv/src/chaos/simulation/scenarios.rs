@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use super::clients::Client;
 use super::lease::Lease;
 use super::monitor::settle;
+use super::operator::Remedy;
 use super::world::{Plan, World};
 use super::{expect, faults, operator, simulate};
 use crate::admin::overview;
@@ -161,7 +162,7 @@ fn a_wrong_clock_shows_in_the_status_and_the_metrics_until_it_is_corrected() {
                 .unwrap()
         };
         set_clocks(world, &[1], -HOUR_MILLIS - 500);
-        sleep(4 * SECOND).await;
+        sleep(8 * SECOND).await;
         let table = status().await;
         assert!(
             table.contains("alarm: the wall clock of node 1 is 3600.5 s behind"),
@@ -192,9 +193,7 @@ fn a_read_behind_unconfirmed_reads_sees_no_expired_key() {
         faults::isolate(world, world.host(1), SECOND / 4);
         let read_after = async |millis| {
             sleep(Duration::from_millis(millis)).await;
-            let mut client = Client::new(world);
-            client.node = 1;
-            client.insist("GET brief").await
+            Client::at(world, 1).insist("GET brief").await
         };
         let (_, early, late) = tokio::join!(read_after(10), read_after(50), read_after(200));
         assert_eq!([early, late], ["value", "null"]);
@@ -213,5 +212,48 @@ fn a_node_does_not_spin_while_it_retries_a_failed_write() {
         machine.disk_hangs_until.set(Instant::now() + SECOND);
         machine.set_capacity(None);
         settle(world).await;
+    });
+}
+
+#[test]
+fn a_restore_and_a_recovery_keep_the_offset_of_a_group() {
+    play(async |world| {
+        set_clocks(world, &[1, 2, 3], -HOUR_MILLIS);
+        operator::found(world).await;
+        let check = lock(world).await;
+        set_clocks(world, &[1, 2, 3], 0);
+        sleep(SECOND).await;
+        for remedy in [Remedy::Recover, Remedy::Restore] {
+            operator::survive_disaster(world, remedy).await;
+            check().await;
+        }
+    });
+}
+
+#[test]
+fn clocks_that_started_behind_can_be_corrected_during_a_full_stop() {
+    play(async |world| {
+        operator::found(world).await;
+        let check = lock(world).await;
+        for error in [-HOUR_MILLIS, 0] {
+            set_clocks(world, &[1, 2, 3], error);
+            reboot(world, &[1, 2, 3], SECOND).await;
+            sleep(SECOND).await;
+        }
+        check().await;
+    });
+}
+
+#[test]
+fn the_jump_of_a_followers_monotonic_clock_does_not_last() {
+    play(async |world| {
+        operator::found(world).await;
+        lead(world, 1).await;
+        let check = lock(world).await;
+        sleep(4 * SECOND).await;
+        world.host(3).machine.steady_error.set(60 * SECOND);
+        sleep(5 * SECOND).await;
+        lead(world, 3).await;
+        check().await;
     });
 }

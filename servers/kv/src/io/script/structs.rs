@@ -135,6 +135,8 @@ impl<'a> Format<'a> {
     fn set_option(&mut self, option: u8) -> Result<()> {
         match option {
             b' ' => {}
+            // Redis is this lenient only in `size`.
+            _ if self.function == "size" && option.is_ascii_alphanumeric() => {}
             b'<' | b'>' => self.is_big_endian = option == b'>',
             b'!' => match self.number(8)? {
                 alignment if alignment.is_power_of_two() => self.alignment = alignment,

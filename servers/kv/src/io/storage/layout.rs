@@ -161,8 +161,11 @@ pub(super) fn undo_creation(directory: &mut dyn Directory) -> Result<(), Error> 
 /// flags stay.
 fn remove_node(directory: &mut dyn Directory) -> Result<(), Error> {
     remove_all(directory, |name| {
-        let is_lineage = history::stem(name) == LINEAGE;
-        is_lineage || is_built_file(name) || super::snapshots::is_own(name) || history::is_own(name)
+        let is_from_backup = [LINEAGE, super::offset::CLOCK].contains(&history::stem(name));
+        is_from_backup
+            || is_built_file(name)
+            || super::snapshots::is_own(name)
+            || history::is_own(name)
     })
 }
 

@@ -8,7 +8,7 @@ use tracing::warn;
 
 use super::Job;
 
-const CLOCK: &str = "clock";
+pub(super) const CLOCK: &str = "clock";
 
 /// The stored offset. A damaged file counts as zero, like one wrong clock among the voters.
 ///
@@ -24,6 +24,14 @@ pub(crate) fn load(directory: &mut dyn Directory) -> Result<i64, Error> {
             warn!("this node has forgotten the offset of its group's time: {error}");
             Ok(0)
         }
+    }
+}
+
+/// Gives a new directory the offset of a backup.
+pub(crate) fn create(directory: &mut dyn Directory, millis: i64) -> Result<(), Error> {
+    match millis {
+        0 => Ok(()),
+        _ => file::store(directory, CLOCK, millis.to_string().as_bytes()),
     }
 }
 
