@@ -12,7 +12,6 @@ use core::time::Duration;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
-use std::time::Instant;
 
 use anyhow::{Context, anyhow, bail};
 use crc32fast::Hasher;
@@ -21,6 +20,7 @@ use tokio::time::sleep;
 use super::cluster::shard::Shard;
 use super::cluster::status::Status;
 use crate::base::endpoint::Endpoint;
+use crate::base::watch::Instant;
 use crate::io::access::Access;
 use crate::io::client::Connection;
 use crate::state::archive::{MAGIC, Origin};
@@ -71,7 +71,11 @@ async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
 /// must just have answered a linearizable read, so that it has every acknowledged write.
 pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Result<String> {
     let shown = path.display();
-    let origin = request_snapshot(&mut leader).await?;
+    let mut origin = request_snapshot(&mut leader).await?;
+    let status = leader
+        .call(&[b"RAFT.STATUS"], crate::io::status::Status::parse)
+        .await??;
+    origin.offset = status.field("clock-offset-ms").map_or(Ok(0), str::parse)?;
 
     // Download under a temporary name, so that `path` never holds an incomplete backup.
     let mut name = path.as_os_str().to_owned();
@@ -88,7 +92,9 @@ pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Re
         .and_then(|folder| folder.sync_all())
         .with_context(|| format!("{shown} is written, but its folder cannot be synced"))?;
 
-    let Origin { group, snapshot } = origin;
+    let Origin {
+        group, snapshot, ..
+    } = origin;
     Ok(format!(
         "{shown} holds a snapshot of group {group:016x} as of entry {}, {} bytes",
         snapshot.last.index, snapshot.size

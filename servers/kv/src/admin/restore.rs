@@ -20,8 +20,9 @@ use raft_core::{EntryId, LogIndex, Raft, Term};
 
 use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
-use crate::io::settings::{Settings, Timing, seed};
-use crate::io::storage::NewDirectory;
+use crate::base::random::seed;
+use crate::io::settings::{Settings, Timing};
+use crate::io::storage::{NewDirectory, offset};
 use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
 use crate::replicate::founding::Founding;
 use crate::replicate::paxos;
@@ -218,6 +219,7 @@ pub(super) fn bootstrap(
     let create = || {
         directory.begin_bootstrap()?;
         directory.store(|folder| phase.store(folder))?;
+        directory.store(|folder| offset::create(folder, origin.offset))?;
         match target.protocol {
             Protocol::Raft => bootstrap_raft(&directory, settings, proposal, store),
             Protocol::Paxos => bootstrap_paxos(&directory, settings, proposal, store),
@@ -225,6 +227,24 @@ pub(super) fn bootstrap(
     };
     // After a failure, remove the files that were created.
     create().inspect_err(|_| directory.undo()).map(|()| outcome)
+}
+
+/// Like [`restore`], without asking the old members, which needs sockets.
+#[cfg(test)]
+pub(crate) fn restore_unasked(
+    directory: &Path,
+    settings: &Settings,
+    protocol: Protocol,
+    (origin, mut store): (Origin, Store),
+) -> anyhow::Result<()> {
+    forget_members(&mut store);
+    let directory = NewDirectory::open(directory)?;
+    directory.store(|folder| offset::create(folder, origin.offset))?;
+    let proposal = Lineage::propose(None);
+    match protocol {
+        Protocol::Raft => bootstrap_raft(&directory, settings, proposal, &mut store),
+        Protocol::Paxos => bootstrap_paxos(&directory, settings, proposal, &mut store),
+    }
 }
 
 /// Removes the old group's member addresses from the map, since they mean nothing to the new group.

@@ -8,8 +8,7 @@
 //!
 //! The *map* is the replicated key-value state, the *journal* is the write-ahead log, and the
 //! *window* is the log's tail in memory. A leader is *established* once it has committed an entry
-//! of its own term. `Instant` is a time on the Raft node's clock, and `Clock` is the standard
-//! library's `Instant`.
+//! of its own term. `Instant` is a time on the Raft node's clock, and `Clock` is a time for timers.
 //!
 //! - `input`: peer frames and storage completions.
 //! - `pending`: writes that wait for their entry to be applied.
@@ -43,8 +42,6 @@ pub(crate) mod status;
 mod thrift;
 mod transmit;
 
-use std::time::Instant as Clock;
-
 use anyhow::{Context, bail};
 use clocks::Instant;
 use node_io::Complaints;
@@ -52,11 +49,13 @@ use quorum::NodeId;
 use raft_core::{Committed, LogIndex, Role, Term, Ticket};
 use tracing::{debug, info};
 
+use crate::base::watch::Instant as Clock;
 use crate::io::storage::CUT_SIZE;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::{APPLY_MAX, Common, LOADING};
 use crate::replicate::cuts::Window;
 use crate::replicate::replica::{Replica as _, settle_writes};
+use crate::replicate::timekeeping;
 use crate::state::operation::{Change, Operation, version_of};
 use crate::state::store::FETCHED_MAX;
 use catch_up::CatchUp;
@@ -172,10 +171,12 @@ impl Engine {
         // Start the disk write first, so that it runs while the entries travel to the peers.
         self.persist();
         self.require_log_version();
+        timekeeping::announce(self);
         self.transmit(now)?;
 
         // Apply the committed entries, and answer the reads that waited for them.
         self.apply()?;
+        let has_taken_over = timekeeping::take_over(self);
         let committed = self.raft.is_established().then(|| self.raft.commit());
         let term = self.raft.term();
         self.common.readiness.tick(term, self.applied, committed);
@@ -199,7 +200,7 @@ impl Engine {
         let is_compacted = self.compact()?;
         let is_transfer_over = self.leadership.track_transfer(&self.raft);
         let is_redirecting = !self.raft.is_leader() && !self.leadership.is_vacant(&self.raft);
-        Ok(is_compacted || is_transfer_over || is_redirecting)
+        Ok(is_compacted || is_transfer_over || is_redirecting || has_taken_over)
     }
 
     /// Compacts the log window if that is due. Returns whether it did.

@@ -11,7 +11,6 @@
 
 use core::fmt::Debug;
 use std::rc::Rc;
-use std::time::Instant as Clock;
 
 use quorum::NodeId;
 use raft_core::{GroupId, Identity, Incarnation, LogIndex, Term};
@@ -22,6 +21,7 @@ use super::orders::{Order, Request};
 use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::timestamp::Now;
 use crate::base::version::Version;
+use crate::base::watch::Instant as Clock;
 use crate::io::pubsub::Hub;
 use crate::io::script::Horizon;
 use crate::io::settings::Settings;
@@ -222,9 +222,14 @@ pub trait Replica: Debug {
     /// A number that changes whenever another node has led.
     fn term_number(&self) -> u64;
 
+    /// Whether this node leads, and cannot stamp requests yet, so that they have to wait.
+    fn awaits_time(&self) -> bool {
+        self.leads() && !self.common().time.is_source_in(self.term_number())
+    }
+
     /// The time with which a write that is accepted now is stamped.
     fn time(&self) -> Now {
-        Now::read(self.store().clock())
+        self.common().time.read(self.store().clock())
     }
 
     /// Executes an operator's `RAFT.*` command. Any node answers queries, and the other commands

@@ -7,8 +7,6 @@
 //! in memory, and a *cut* compacts the window. An *epoch* is a period of fixed membership, which a
 //! *stop* entry ends.
 
-use std::time::Instant as Clock;
-
 use anyhow::{Context, anyhow};
 use paxos_core::multi::{Chosen, Entry, ProposeError, ReadState, Slot};
 use raft_core::{EntryId, LogIndex, Term};
@@ -19,11 +17,13 @@ use super::machine::{SLOTS, write_index};
 use super::message::Body;
 use super::state::Members;
 use super::{Engine, STOP_DELAY_MAX, UNDECIDED_MAX};
+use crate::base::watch::Instant as Clock;
 use crate::replicate::common::APPLY_MAX;
 use crate::replicate::cuts::Window;
 use crate::replicate::engine::readiness::Readiness;
 use crate::replicate::engine::reads::Proof;
 use crate::replicate::replica::{Replica as _, settle_writes};
+use crate::replicate::timekeeping;
 use crate::state::operation::Operation;
 use crate::state::store::FETCHED_MAX;
 
@@ -54,6 +54,8 @@ impl Engine {
 
         self.reject_stale_reads();
         self.apply()?;
+        timekeeping::announce(self);
+        timekeeping::take_over(self);
         self.answer_reads();
         self.compact();
 
@@ -94,7 +96,8 @@ impl Engine {
             self.ready_since.get_or_insert_with(Clock::now);
         }
 
-        let has_room = self.next_batch.is_empty() && !self.is_in_transition();
+        let has_room =
+            self.next_batch.is_empty() && !self.is_in_transition() && !self.awaits_time();
         Ok(has_room && core::mem::take(&mut self.has_deferred))
     }
 
@@ -243,7 +246,7 @@ impl Engine {
     fn answer_reads(&mut self) {
         if let Some(ticket) = self.read_ticket {
             let proof = match self.machine.read_state(&ticket) {
-                ReadState::Pending => return,
+                ReadState::Pending => return self.reads.end_turn(),
                 ReadState::Ready => Proof::Given(None),
                 // The round could not confirm the leadership, so it proves none of its reads.
                 ReadState::Lost => Proof::None,
