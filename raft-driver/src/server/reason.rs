@@ -79,6 +79,11 @@ impl Reason {
     }
 
     fn advice_with(&self, cure: Cure) -> Option<String> {
+        let misplaced = match cure {
+            Cure::Rejoin => "put the right state back, or the right directory",
+            // A host's directory holds all its other replicas too.
+            Cure::MoveMember => "put the right state back",
+        };
         let cure = cure.text();
         Some(match self {
             Reason::Peer(stop) => stop.advice().into(),
@@ -93,9 +98,7 @@ impl Reason {
             ),
             Reason::Damaged(_) => cure.into(),
             Reason::Unreadable(_) => format!("if the program is the one that wrote it, {cure}"),
-            Reason::Mismatched(_) => {
-                format!("put the right state back, or the right directory; otherwise {cure}")
-            }
+            Reason::Mismatched(_) => format!("{misplaced}; otherwise {cure}"),
             Reason::Outvoted => format!("keep a copy to find the cause, then {cure}"),
             Reason::Contradicted => format!(
                 "keep this node's data, and to get the commands out, recover a copy of it at other \
