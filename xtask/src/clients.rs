@@ -10,9 +10,9 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::book::blocks;
-use crate::install;
 use crate::tools::{self, Context};
-use crate::unit;
+use crate::unit::{self, Tiers};
+use crate::{ignored, install};
 
 const SCRIPTS: &str = "servers/kv/tests/clients";
 const PYTHON: [&str; 8] = [
@@ -59,8 +59,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         rust,
     ];
 
-    let mut cargo = unit::slow_tests(context, "all")?;
-    cargo.args(["--", "clients::", "import::", "--ignored", "--nocapture"]);
+    let mut cargo = ignored::CLIENTS.command(context, Tiers::Slow)?;
+    cargo.arg("--nocapture");
     cargo.env("KV_VALKEY", &valkey);
     let locks = format!(
         "{python} {}\nnode {}",
@@ -83,7 +83,20 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         ("NODE_PATH", &*modules),
         ("VALKEY", &*valkey),
     ];
-    blocks::run(context, "clients", &variables)
+    blocks::run(context, "clients", &variables)?;
+    compare_with_redis(context)
+}
+
+/// Checks kv's replies, and the recorded ones, against the version of Redis that kv follows.
+fn compare_with_redis(context: &Context) -> Result<()> {
+    tools::program("redis-server", "redis-server")?;
+    let (_, version) = tools::capture(Command::new("redis-server").arg("--version"))?;
+    if !version.contains(" v=7.0.") {
+        return tools::skip(
+            "the clients work, but replies are compared with redis-server 7.0; put it on the PATH",
+        );
+    }
+    context.stream(&mut ignored::REDIS.command(context, Tiers::Slow)?)
 }
 
 /// The default cache calls of redis-py and Django, against two nodes of cache.

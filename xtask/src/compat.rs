@@ -22,9 +22,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 
+use crate::ignored;
 use crate::lints;
 use crate::tools::{self, Context, skip};
-use crate::unit::{self, Tiers};
+use crate::unit::Tiers;
 use crate::usable;
 use crate::workspace::{self, Package};
 
@@ -112,8 +113,7 @@ fn each_has_a_list(libraries: &[Package], lists: &BTreeSet<String>) -> Result<()
 
 /// Applies the rules of [`usable`] to the rustdoc JSON that this step has already generated.
 fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
-    let mut controls = unit::optimised(context, Tiers::Slow, &["test", "--bins", "usable::"])?;
-    controls.args(["--", "--ignored"]);
+    let mut controls = ignored::USABLE.command(context, Tiers::Slow)?;
     ensure!(
         !tools::passed_tests(&mut controls)?.is_empty(),
         "no test of the rules ran"

@@ -20,7 +20,7 @@ const HEADER: &str = "| program | commands at once | instructions a command | sy
 const GROWTH_PERCENT_MAX: u64 = 5;
 
 /// The test of raft-driver that serves commands.
-const DRIVER_TEST: &str = "server::counted::serve";
+pub(crate) const DRIVER_TEST: &str = "server::counted::serve";
 const SET: &str = "*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000000\r\n$16\r\nvvvvvvvvvvvvvvvv\r\n";
 
 /// The first two cells of a row, and its counts.

@@ -16,6 +16,7 @@ mod course;
 mod deny;
 mod deploy;
 mod fuzz;
+mod ignored;
 mod install;
 mod lints;
 mod live;

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use crate::ignored;
 use crate::sysroot::WEB;
 use crate::tools::{self, Context, Scratch};
 use crate::unit;
@@ -158,9 +159,9 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         println!("   in a window of {window} node {story}");
         versions = found.to_owned();
     }
-    let mut cargo = unit::slow_tests(context, "playground")?;
+    let mut cargo = ignored::PLAYGROUND.command(context, unit::Tiers::Slow)?;
     cargo.env("PLAYGROUND_VERSIONS", &versions);
-    context.run(cargo.args(["--", "--ignored"]))?;
+    context.run(&mut cargo)?;
     println!("   and its history equals that of a native build ({versions})");
     Ok(())
 }

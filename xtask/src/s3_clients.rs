@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::book::blocks;
+use crate::ignored;
 use crate::tools::{self, Context};
 use crate::{install, playground, unit};
 
@@ -28,8 +29,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     // The tests without TLS and the manual use the distribution's rclone, which may be old.
     tools::program("rclone", "rclone")?;
     context.stream(
-        unit::slow_tests(context, unit::FILES)?
-            .args(["clients::", "--", "--ignored"])
+        ignored::S3_CLIENTS
+            .command(context, unit::Tiers::Slow)?
             .env("FILES_PYTHON", &python)
             .envs(["FILES_AWS", "FILES_RCLONE"].into_iter().zip(programs))
             .env("FILES_BROWSER", tools::line(&playground::browser()?))

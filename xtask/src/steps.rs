@@ -6,11 +6,12 @@ use anyhow::{Result, ensure};
 
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context, Scratch};
-use crate::unit::{self, program};
+use crate::unit::{self, Tiers, program};
 use crate::{
-    big_endian, boards, book, c_api, clients, compat, counts, course, deny, deploy, fuzz, lints,
-    machines, mishaps, monitoring, mutation, other_systems, outside, playground, proof, release,
-    s3_clients, scripts, simulate, size_report, style, templates, upgrade, workflows, workspace,
+    big_endian, boards, book, c_api, clients, compat, counts, course, deny, deploy, fuzz, ignored,
+    lints, machines, mishaps, monitoring, mutation, other_systems, outside, playground, proof,
+    release, s3_clients, scripts, simulate, size_report, style, templates, upgrade, workflows,
+    workspace,
 };
 
 /// One check of the repository.
@@ -54,7 +55,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "slow-tests",
-        what: "the tests marked `#[long]`",
+        what: "the tests marked `#[long]`, and those that need the machine for themselves",
         run: unit::long,
     },
     Step {
@@ -357,8 +358,7 @@ fn storm(context: &Context) -> Result<()> {
         storm.args(line.split(' '));
         context.stream(storm.env("RUST_LOG", "warn"))?;
     }
-    let mut cargo = unit::slow_tests(context, "all")?;
-    context.stream(cargo.args(["fault_test::a_write_to_a_frozen_slot", "--", "--ignored"]))
+    context.stream(&mut ignored::STORM.command(context, Tiers::Slow)?)
 }
 
 fn grpc(context: &Context) -> Result<()> {
@@ -446,7 +446,7 @@ fn alloc_is_absent(context: &Context, sysroot: &Sysroot) -> Result<()> {
 
 fn ntp(context: &Context) -> Result<()> {
     tools::program("chronyd", "chrony")?;
-    context.stream(unit::slow_tests(context, "chrony")?.args(["--", "--ignored"]))
+    context.stream(&mut ignored::NTP.command(context, Tiers::Slow)?)
 }
 
 /// Its own target directory, since the flag rebuilds every dependency.

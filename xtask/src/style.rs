@@ -12,9 +12,11 @@ mod logs;
 mod no_panic;
 mod secrets;
 mod sockets;
+mod unrun_tests;
 
 use anyhow::{Result, bail};
 
+use crate::ignored;
 use crate::mutation;
 use crate::source;
 use crate::steps::CORE_CRATES;
@@ -80,6 +82,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(logs::check(&files));
     findings.extend(secrets::check(&files));
     findings.extend(sockets::check(&files));
+    findings.extend(unrun_tests::check(&files, &ignored::selections()));
     findings.extend(foreign_source::check(
         &files,
         &foreign_source::links(context)?,

@@ -7,6 +7,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
+use crate::ignored;
 use crate::tools::{self, Context, Scratch};
 use crate::workspace::{self, Package};
 
@@ -159,9 +160,12 @@ fn with_library_tests(context: &Context) -> Result<Vec<Package>> {
     Ok(packages)
 }
 
-/// The tests that are marked `#[long]`.
+/// The test programs that may have tests that are marked `#[long]`.
+pub(crate) const LONG_TARGETS: [&str; 3] = ["--test=all", "--test=properties", "--test=on_paxos"];
+
+/// The tests that are marked `#[long]`, and then those that have to run alone.
 pub(crate) fn long(context: &Context) -> Result<()> {
-    let words = ["test", "--test=all", "--test=properties"];
+    let mut cargo = optimised(context, Tiers::Long, &["test"])?;
     let packages = workspace::tested(context)?;
     // The programs of other packages would run all their tests again.
     let is_marked = |artifact: &Value| {
@@ -169,10 +173,15 @@ pub(crate) fn long(context: &Context) -> Result<()> {
         packages.iter().any(|it| has_marks(it) && has_it(it))
     };
     let mut passed = 0;
-    for mut program in test_programs(&mut optimised(context, Tiers::Long, &words)?, is_marked)? {
+    for mut program in test_programs(cargo.args(LONG_TARGETS), is_marked)? {
         passed += tools::passed_tests(&mut program)?.len();
     }
     ensure!(passed > 0, "no test ran");
+    for selection in ignored::LONG_ALONE {
+        let names = tools::passed_tests(&mut selection.command(context, Tiers::Long)?)?;
+        ensure!(!names.is_empty(), "no test {:?} ran", selection.filters);
+        passed += names.len();
+    }
     println!("   {passed} tests passed");
     Ok(())
 }

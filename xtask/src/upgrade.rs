@@ -11,6 +11,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
+use crate::ignored::{self, Selection};
 use crate::tools::{self, Context, skip};
 use crate::unit::{self, Tiers};
 
@@ -74,6 +75,14 @@ const PROGRAMS: &[Program] = &[
     program("mesh", 1..LATEST, &["processes::upgrade::"]),
 ];
 
+const FILES: Selection = ignored::files(&["upgrade::"]);
+
+/// The tests that run for at least one release.
+pub(crate) fn selections() -> impl Iterator<Item = Selection> {
+    let selection = |program: &Program| Selection::new("", "--test=all", program.tests);
+    PROGRAMS.iter().map(selection).chain([FILES])
+}
+
 /// Examples, with their crate and the package that builds them as programs. As examples they would
 /// also build the simulator, and give kv the features of its tests.
 const EXAMPLES: [(&str, &str, &str); 3] = [
@@ -107,7 +116,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
 
 /// The tests of `files` have orders of their own.
 fn files(context: &Context) -> Result<()> {
-    let files = program("files", NODE_IO..LATEST, &["upgrade::"]);
+    let files = program("files", NODE_IO..LATEST, FILES.filters);
     for index in files.releases.clone() {
         let release = RELEASES[index];
         println!("   files from {}:", short(release));

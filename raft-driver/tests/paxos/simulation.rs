@@ -17,8 +17,8 @@ fn the_node_keeps_its_invariants_under_faults() {
     check(harness::soak::seeds(1..51));
 }
 
+#[long]
 #[test]
-#[ignore = "takes a minute"]
 fn the_node_keeps_its_invariants_for_thousands_of_seeds() {
     check(51..=3000);
 }

@@ -114,7 +114,7 @@ fn a_write_to_a_frozen_slot_is_found() {
 }
 
 #[test]
-#[ignore = "starts three more clusters"]
+#[ignore = "cargo xtask slow-tests: nine busy nodes would starve other tests"]
 fn keys_that_a_move_loses_expires_or_leaves_behind_are_found() {
     let said = find_bug_in_move("keep-keys");
     assert_says(&said, "holds keys of slots that its shard does not own");

@@ -38,7 +38,7 @@ fn replies_are_those_of_redis() {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "cargo xtask clients: needs redis-server 7.0"]
 fn redis_answers_as_recorded() {
     let root = tempfile::tempdir().unwrap();
     let node = redis_server(root.path());

@@ -34,6 +34,7 @@ mod samples {
     }
 
     #[test]
+    // style: a test below runs it.
     #[ignore = "a sample"]
     #[should_panic = "it ran"]
     fn ignored() {

@@ -141,6 +141,7 @@ mod tests {
     }
 
     #[test]
+    // style: a tool for one of the scripts that the steps run.
     #[ignore = "SCRIPT=course/mesh cargo test -p xtask one_script -- --ignored --nocapture"]
     fn one_script() {
         let context = Context::from_environment(true).unwrap();

@@ -8,6 +8,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use super::simulator;
+use crate::ignored::{self, Selection};
 use crate::tools::Context;
 use crate::unit::{self, Tiers};
 use crate::workspace::{self, Package};
@@ -46,21 +47,6 @@ const FUZZ_SECONDS_PER_TARGET: u64 = 15;
 const FAULT_TEST_SECONDS: u64 = 60;
 const KV_SEEDS_PER_SLICE: u64 = 500;
 
-/// Models that are too large for CI: a package, and the name of its ignored test.
-const MODELS: [(&str, &str); 5] = [
-    ("paxos-core", "larger_models_keep_the_invariants"),
-    ("pbft-core", "votes_that_come_before_their_proposal"),
-    ("pbft-core", "the_next_view_prepares_only"),
-    (
-        "replication-core",
-        "a_head_that_comes_back_agrees_in_every_state_of_a_larger",
-    ),
-    (
-        "replication-core",
-        "the_register_is_linearizable_in_every_state_of_a_larger",
-    ),
-];
-
 /// All stations, in the order of a round.
 pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
     let mut stations = vec![
@@ -97,6 +83,7 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
         }));
     }
     stations.push(Station::new("models", models));
+    stations.push(Station::new("schedules", schedules));
     stations.extend(simulator::stations());
     Ok(stations)
 }
@@ -173,13 +160,37 @@ fn xtask(context: &Context, words: &[&str]) -> Slice {
 
 /// Two slices, so that two shards share the work.
 fn models(context: &Context, number: u64) -> Result<Option<Slice>> {
+    let numbered = (0..).zip(ignored::MODELS);
+    let half = numbered.filter_map(|(index, model)| (index % 2 == number).then_some(model));
+    ignored_tests(context, half)
+}
+
+/// Millions of random schedules of atomic commit, and then of locks.
+fn schedules(context: &Context, number: u64) -> Result<Option<Slice>> {
+    ignored_tests(
+        context,
+        ignored::SCHEDULES.get(usize::try_from(number)?).copied(),
+    )
+}
+
+/// A slice with these tests of libraries, if there are any.
+fn ignored_tests(
+    context: &Context,
+    selections: impl IntoIterator<Item = Selection>,
+) -> Result<Option<Slice>> {
     let (mut lines, mut commands) = (Vec::new(), Vec::new());
-    for (_, (package, test)) in (0..).zip(MODELS).filter(|(index, _)| index % 2 == number) {
+    for Selection {
+        folder,
+        target,
+        filters,
+    } in selections
+    {
         lines.push(format!(
-            "cargo test-all -p {package} --all-features {test} -- --ignored"
+            "cargo test-all -p {folder} --all-features {target} -- --ignored {}",
+            filters.join(" ")
         ));
-        for mut command in test_programs(context, package)? {
-            command.args([test, "--ignored", "--nocapture"]);
+        for mut command in test_programs(context, folder)? {
+            command.args(filters).args(["--ignored", "--nocapture"]);
             commands.push(command);
         }
     }
@@ -233,26 +244,6 @@ mod tests {
             .chain(released.split(' '))
         {
             assert_eq!(names.iter().filter(|it| *it == name).count(), 1, "{name}");
-        }
-    }
-
-    /// A filter that matches no test would pass.
-    #[test]
-    fn each_large_model_names_a_test() {
-        let context = Context::for_tests();
-        let files = context.files().unwrap();
-        for (package, test) in MODELS {
-            let has_test = |file: &String| {
-                let text = context.read(file);
-                text.is_ok_and(|text| text.contains(&format!("fn {test}")))
-            };
-            assert!(
-                files
-                    .iter()
-                    .filter(|it| it.starts_with(package))
-                    .any(has_test),
-                "{test}"
-            );
         }
     }
 }

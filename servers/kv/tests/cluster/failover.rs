@@ -23,8 +23,8 @@ fn a_move_survives_restarts_at_each_step() {
     kill_at_each_step("raft", 1);
 }
 
+#[long]
 #[test]
-#[ignore = "waits for 36 elections"]
 fn a_move_survives_failovers_at_each_step() {
     kill_at_each_step("raft", 3);
     kill_at_each_step("paxos", 3);

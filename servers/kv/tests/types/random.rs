@@ -145,7 +145,7 @@ fn random_commands_get_the_replies_that_redis_gave() {
 }
 
 #[test]
-#[ignore = "needs redis-server 7.0"]
+#[ignore = "cargo xtask clients: needs redis-server 7.0"]
 fn random_commands_get_the_replies_of_a_running_redis() {
     let root = tempfile::tempdir().unwrap();
     let nodes = [Node::alone("raft"), redis_server(root.path())];
