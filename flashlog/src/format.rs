@@ -19,9 +19,8 @@
 //! segment then holds more. With thirds, no page spans two areas of version 1.
 //!
 //! A segment starts with the list of the bad pages that it skips, which is empty on healthy flash.
-//! The release at commit 14c6d6c0 takes each item of the list for a rewrite that never completed,
-//! and ignores it. If the segment continues after a skipped page, that release finds it cut short,
-//! and reports damage.
+//! Release 3 takes each item of the list for a rewrite that never completed, and ignores it. If the
+//! segment continues after a skipped page, that release finds it cut short, and reports damage.
 //!
 //! A segment's number exceeds that of its predecessor by at least the number of pages between their
 //! starts. So the number also counts the page erases, from which `Wear` is estimated.

@@ -77,7 +77,7 @@ fn the_journal_of_the_first_release_opens_whole_and_goes_on() {
     assert_eq!(open(&mut chip).expect("a whole journal").1, [b"all of it"]);
 }
 
-/// An image of a278bbd8, and its records. `tests/specimens/README.md` has the calls.
+/// An image of release 2, and its records. `tests/specimens/README.md` has the calls.
 pub(crate) fn released(pages: usize) -> (&'static [u8], Records) {
     let (image, lens): (&[u8], &[usize]) = match pages {
         3 => (include_bytes!("specimens/a278bbd8-3.bin"), &[200, 0, 224]),

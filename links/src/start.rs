@@ -77,7 +77,7 @@ impl Start {
     /// Tolerate many more errors for which this returns `false`. They come from nodes that had this
     /// id before, or from their recorded frames; at most one in 64 of such errors is mistaken for a
     /// rival. The result can also be `false` if there are two rivals at once, or if the rival runs
-    /// commit 639d299d or earlier.
+    /// release 4 or earlier.
     pub fn has_rival(number: u32, start_min: NonZeroU32) -> bool {
         // A rival was given `number + 1` as its `start_min`. Its own start number is then that,
         // plus `GAP`, plus an extra whose low bits are the hash; see `next`.

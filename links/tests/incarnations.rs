@@ -134,7 +134,7 @@ fn new_board_does_not_wait_for_an_objection_from_a_released_peer() {
     assert_eq!(new.1.outnumbered(), Some(number(HIGH + 1)));
 }
 
-/// The frames in `sealed-1.hex` are those of 14c6d6c0, which has no objection frames.
+/// The frames in `sealed-1.hex` are those of release 3, which has no objection frames.
 #[test]
 fn released_peer_stops_a_recent_copy_and_is_challenged_once_for_each_message() {
     // This frame is from node 1, and names start number 258 of node 2.

@@ -1,4 +1,5 @@
 #![forbid(unsafe_code)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 //! The I/O of a cluster node: a data directory, a write-ahead journal, snapshot files, and peer
 //! connections with a cluster id and mutual TLS.
 //!

@@ -1,4 +1,4 @@
-//! The frames and the record in `tests/specimens`, which release a278bbd8 does not write.
+//! The frames and the record in `tests/specimens`, which release 2 does not write.
 
 use pbft_core::*;
 

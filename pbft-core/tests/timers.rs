@@ -77,7 +77,7 @@ fn a_suspicion_that_was_withdrawn_or_is_of_another_view_does_not_count() {
     assert_eq!(stage.views(), [1, 1, 2]);
 }
 
-/// A member of release a278bbd8 leaves as soon as its timer expires, and ignores suspicions.
+/// A member of release 2 leaves as soon as its timer expires, and ignores suspicions.
 #[test]
 fn a_member_that_has_left_counts_as_suspecting() {
     let mut stage = Stage::new(Some(0));

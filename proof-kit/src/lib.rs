@@ -1,4 +1,5 @@
 #![forbid(unsafe_code)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 //! Deterministic simulation testing and bounded model checking for your own sans-IO protocol.
 //!
 //! The kit drops, duplicates and delays packets, crashes nodes in the middle of a write, cuts links

@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 #![no_std]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![expect(unsafe_code, reason = "C gives raw memory and callbacks")]
 #![deny(clippy::undocumented_unsafe_blocks)]
 #![cfg_attr(

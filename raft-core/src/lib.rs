@@ -1,5 +1,7 @@
 #![no_std]
 #![forbid(unsafe_code)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(docsrs, doc(auto_cfg(hide(quorate_loom))))]
 #![cfg_attr(
     not(test),
     deny(

@@ -5,8 +5,8 @@
 //! finds every acknowledged record or fails, except that damage to the last record after a crash
 //! looks like a torn write. After [`Disk::close`], that is detected too.
 //!
-//! The first start migrates a directory in the format of an earlier release (commit a278bbd8). That
-//! release refuses the directory from then on.
+//! The first start migrates a directory in the format of release 2. That release refuses the
+//! directory from then on.
 //!
 //! A server's journal can hold more entries after its last snapshot than its *log window*, the part
 //! of the log that is in memory. [`Disk::open`] passes all of them on, so a node that opens a

@@ -39,8 +39,8 @@ use bare::Bare;
 pub(crate) const MEMBERS_MAX: usize = 7;
 /// How long a command or read is retried while it cannot be accepted.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The settings of every `Member`. The log window has the same size as in the release at commit
-/// a278bbd8, so that the log of that release fits.
+/// The settings of every `Member`. The log window has the same size as in release 2, so that the
+/// log of that release fits.
 const SETTINGS: Settings = Settings::new()
     .window_bytes(16 << 20)
     .snapshot_log_bytes_min(7 << 20);

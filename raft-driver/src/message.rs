@@ -27,8 +27,8 @@
 //!
 //! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
 //! that made it: see `admission.rs`. *Start* and *count* form the sequence number of a forwarded
-//! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added: the
-//! release at commit a278bbd8 drops 6, 7 and 8.
+//! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added: release
+//! 2 drops 6, 7 and 8.
 
 use heapless::VecView;
 use quorum::NodeId;

@@ -15,7 +15,7 @@ use crate::log::{capture, has_line};
 use crate::peers::write;
 use crate::world::List;
 
-/// Connects as a node of commit a278bbd8 does.
+/// Connects as a node of release 2 does.
 pub(crate) fn connect(member: &str, id: u64) -> TcpStream {
     let mut hello = Vec::from(id.to_le_bytes());
     let mut stream = TcpStream::connect(member).unwrap();

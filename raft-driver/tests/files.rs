@@ -72,7 +72,7 @@ fn fixture(path: &str) -> BTreeMap<String, Vec<u8>> {
     files.map(Result::unwrap).map(read).collect()
 }
 
-/// A journal as commit a278bbd8 writes it.
+/// A journal as release 2 writes it.
 fn released_journal(records: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for record in records {

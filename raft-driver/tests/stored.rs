@@ -1,4 +1,4 @@
-//! Files and flash images that commit a278bbd8 wrote: the current code reads all of them and keeps
+//! Files and flash images that release 2 wrote: the current code reads all of them and keeps
 //! writing to them. `tests/specimens/README.md` says how they were made.
 
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //! one is rolled back. The services are `examples/map.rs` over TCP and the `udp` program of `minimal`.
 //!
 //! `cargo xtask upgrade` builds both versions of both programs and runs these tests. Those in this
-//! file are for a278bbd8, whose directories are migrated.
+//! file are for release 2, whose directories are migrated.
 
 mod dialect;
 mod node_io;

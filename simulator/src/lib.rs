@@ -1,4 +1,5 @@
 #![forbid(unsafe_code)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 //! Deterministic simulation testing and bounded model checking of [`raft_core`], [`paxos_core`] and
 //! [`raft_driver`], and crash-consistency tests for your own Raft storage.
 //!

@@ -1,5 +1,5 @@
-//! The journal and the books that commit a278bbd8 stored in the middle of two transfers: the
-//! current code reads them and completes both. `tests/specimens/README.md` says how they were made.
+//! The journal and the books that release 2 stored in the middle of two transfers: the current code
+//! reads them and completes both. `tests/specimens/README.md` says how they were made.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};

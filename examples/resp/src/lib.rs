@@ -33,6 +33,7 @@
 //! support RESP3 attributes or streamed types.
 
 #![forbid(unsafe_code)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod args;
 pub mod decode;

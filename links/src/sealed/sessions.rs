@@ -106,7 +106,7 @@ struct Peer {
     challenge: Option<NonZeroU64>,
     /// The next handshake frame is this node's challenge.
     is_challenge_due: bool,
-    /// The peer was challenged since the last message for it. A peer of release 14c6d6c0 answers a
+    /// The peer was challenged since the last message for it. A peer of release 3 answers a
     /// challenge with an ordinary handshake frame, which must not cause another challenge.
     was_challenged: bool,
 }
@@ -152,7 +152,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
     }
 
     /// Notes that the message which was just opened came from this incarnation of `peer`. A peer of
-    /// release 14c6d6c0 does not name it in its handshake.
+    /// release 3 does not name it in its handshake.
     pub fn note_incarnation(&mut self, peer: NodeId, incarnation: u32) {
         let mut peers = self.peers.iter_mut().flatten();
         if let Some(peer) = peers.find(|entry| u64::from(entry.id) == peer.value()) {

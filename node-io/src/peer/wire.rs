@@ -21,12 +21,12 @@
 //! receipt:   length u32 with the top two bits set | bytes of the connection that have arrived u64
 //! ```
 //!
-//! Bit 0 of `features` says that the sender accepts pieces. The release at commit 14c6d6c0 ends its
-//! greeting before that byte. Whole frames may come between the pieces of another. A dialer's first
-//! piece is empty, and asks for receipts.
+//! Bit 0 of `features` says that the sender accepts pieces. Release 3 ends its greeting before that
+//! byte. Whole frames may come between the pieces of another. A dialer's first piece is empty, and
+//! asks for receipts.
 //!
 //! Only restored, recovered and federated clusters send the part in brackets, and only they send
-//! probes. The release at commit 639d299d ignores that part, and hangs up on a probe.
+//! probes. Release 4 ignores that part, and hangs up on a probe.
 //!
 //! Bit 1 of `features` says that the sender is a learner. A member of a copy leaves the remembered
 //! address empty, and sends it last, where releases up to 5 cannot take it for a reason to stop.

@@ -18,8 +18,7 @@ fn long_frame() -> Vec<u8> {
     (0..LONG).map(|it| (it % 251) as u8).collect()
 }
 
-/// Converts to the handshake of commit 14c6d6c0, which lacks the last byte. Keeps the data after
-/// it.
+/// Converts to the handshake of release 3, which lacks the last byte. Keeps the data after it.
 pub(super) fn without_features(bytes: &[u8]) -> Vec<u8> {
     let len = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) - 1;
     let (greeting, rest) = bytes[16..].split_at(len as usize);

@@ -1,5 +1,5 @@
-//! Migrates the data directory of an earlier release (commit a278bbd8) to the current format. It
-//! runs once, when a directory is opened that has only the old journal.
+//! Migrates the data directory of release 2 to the current format. It runs once, when a directory
+//! is opened that has only the old journal.
 //!
 //! The old journal is one file of records. Each field is followed by its size in bytes, and
 //! integers are little endian:

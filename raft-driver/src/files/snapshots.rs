@@ -2,8 +2,8 @@
 //!
 //! `Files` and the server's storage both use this module. A snapshot is written to a temporary file
 //! and then renamed to `snapshot-INDEX-TERM-CHECKSUM.blocks`, after its last entry and its
-//! checksum. A file without that ending has the format of an earlier release (commit a278bbd8), and
-//! holds only the snapshot's bytes.
+//! checksum. A file without that ending has the format of release 2, and holds only the snapshot's
+//! bytes.
 
 use std::format;
 use std::string::String;
@@ -23,7 +23,7 @@ pub(crate) const SAVED: &str = "saved.new";
 pub(crate) const CHECKED: &str = "checked.new";
 /// The temporary file of a snapshot that is being received.
 pub(crate) const RECEIVED: &str = "received.new";
-/// The temporary file of a journal of commit a278bbd8.
+/// The temporary file of a journal of release 2.
 const OLD_TEMPORARY_JOURNAL: &str = "journal.new";
 
 /// The file name of a snapshot.
@@ -47,7 +47,7 @@ fn parse(stem: &str) -> Option<(EntryId, u32)> {
     Some((last, u32::from_str_radix(checksum, 16).ok()?))
 }
 
-/// Whether this is the name of a snapshot in the format of commit a278bbd8.
+/// Whether this is the name of a snapshot in the format of release 2.
 pub(super) fn has_old_format(file: &str) -> bool {
     parse(file).is_some()
 }

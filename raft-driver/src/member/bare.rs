@@ -1,8 +1,8 @@
 //! The adapter through which `Member`, the older API, runs a [`State`] on the server's engine.
 //!
 //! The engine applies commands and takes snapshots through its trait `App`. This implementation
-//! keeps the formats of an earlier release (commit a278bbd8): an entry is only the command, and a
-//! snapshot is only the output of [`State::save`].
+//! keeps the formats of release 2: an entry is only the command, and a snapshot is only the output
+//! of [`State::save`].
 
 use std::any::Any;
 use std::io::{self, Read as _};

@@ -66,8 +66,8 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
     settings.security = setup.security.clone();
     settings.timeout = setup.timeout;
     settings.frame_bytes_max = setup.frame_bytes_max;
-    // The handshake of the release at commit a278bbd8 knows neither TLS nor cluster names, so it is
-    // accepted only where neither is used.
+    // The handshake of release 2 knows neither TLS nor cluster names, so it is accepted only where
+    // neither is used.
     let is_plain = matches!(setup.security, Security::Loopback | Security::Insecure);
     if is_plain && data.identity.program == PROGRAM {
         settings.legacy = Some(Arc::new(legacy::Released));

@@ -1,5 +1,5 @@
-//! The TCP handshake of an earlier release (commit a278bbd8), for a rolling upgrade. The transport
-//! of `node-io` accepts it until all members have used the current handshake.
+//! The TCP handshake of release 2, for a rolling upgrade. The transport of `node-io` accepts it
+//! until all members have used the current handshake.
 //!
 //! The dialer sends its id (8 bytes, little endian) and its address (a length of 4 bytes, and the
 //! text). There is no answer. Over UDP that release has no handshake.
@@ -13,7 +13,7 @@ use quorum::NodeId;
 use crate::book::{ADDRESS_BYTES_MAX, is_address};
 use crate::data::PROGRAM;
 
-/// The handshake of the release at commit a278bbd8.
+/// The handshake of release 2.
 #[derive(Debug)]
 pub(super) struct Released;
 

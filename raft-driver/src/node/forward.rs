@@ -35,7 +35,7 @@ const STICKINESS_MIN: Duration = Duration::from_millis(200);
 /// Whether commands that a follower forwards to its leader name the group. Without that, a node of
 /// another cluster that has a member's id and the leader's address can get commands committed.
 ///
-/// Commit a278bbd8 neither sends nor reads the group. So start a new cluster with
+/// Release 2 neither sends nor reads the group. So start a new cluster with
 /// [`RequireGroup`](Self::RequireGroup). In a running one, upgrade all nodes, then set
 /// [`SendGroup`](Self::SendGroup) on all, then `RequireGroup`. A command that names another group
 /// is dropped in every mode.

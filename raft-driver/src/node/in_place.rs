@@ -116,7 +116,7 @@ where
     /// cost every board energy for as long as one board is dead.
     ///
     /// The message is an admission request without a stamp (the leader's nonce). Such a request
-    /// admits no node, and also wakes nodes of the release at commit 14c6d6c0.
+    /// admits no node, and also wakes nodes of release 3.
     pub(crate) fn remind(&self, member: NodeId, out: &mut Out<'_, S, C>) {
         if let Some(raft) = self.raft() {
             send::<S, C>(member, newcomer(raft, 0), out);

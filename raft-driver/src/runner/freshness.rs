@@ -8,9 +8,9 @@
 //! member that has not answered since the previous check, or still lacks an entry that was
 //! committed by then.
 //!
-//! A late or needless notice costs one read, after which the member is current again. The release
-//! at commit 639d299d neither sends nor reads the notice. A quiescent node, whose idle group has
-//! stopped its heartbeats, makes no checks.
+//! A late or needless notice costs one read, after which the member is current again. Release 4
+//! neither sends nor reads the notice. A quiescent node, whose idle group has stopped its
+//! heartbeats, makes no checks.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;

@@ -16,9 +16,9 @@
 //! frames share a hash (about one change in 2³²). If the receiver holds another frame, as after a
 //! restart, the short one is lost and it withdraws its offer.
 //!
-//! The release at commit 14c6d6c0 drops offers and makes none, so it gets whole frames. If a node
-//! is reverted to that release, its earlier offer ends with its first message that is not an idle
-//! frame, at the latest with a pre-vote.
+//! Release 3 drops offers and makes none, so it gets whole frames. If a node is reverted to that
+//! release, its earlier offer ends with its first message that is not an idle frame, at the latest
+//! with a pre-vote.
 
 use quorum::NodeId;
 

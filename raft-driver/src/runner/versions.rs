@@ -9,9 +9,9 @@
 //! ```
 //!
 //! A member's version is valid only until its link restarts, because it may come back with older
-//! firmware. Firmware with version 0, and the release at commit 14c6d6c0, neither send nor answer
-//! the message. Raft's capability handshake is not enough: followers do not repeat it, and it
-//! cannot change when an update is confirmed.
+//! firmware. Firmware with version 0, and release 3, neither send nor answer the message. Raft's
+//! capability handshake is not enough: followers do not repeat it, and it cannot change when an
+//! update is confirmed.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;

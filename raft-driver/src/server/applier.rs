@@ -105,8 +105,7 @@ pub(crate) struct Loaded {
 /// The operations on an [`App`]'s data that need no instance of it.
 #[derive(Clone, Copy)]
 pub(crate) struct Format {
-    /// Whether entries are [envelopes](super::envelope), or bare commands as in the old release
-    /// a278bbd8.
+    /// Whether entries are [envelopes](super::envelope), or bare commands as in release 2.
     pub(crate) has_envelopes: bool,
     /// The version of the user's state machine.
     pub(crate) version: u8,

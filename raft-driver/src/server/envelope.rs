@@ -16,10 +16,9 @@
 //! The node that forwards a command writes the tag, by which it later recognizes the entry. The
 //! leader writes the clocks, in microseconds, and for a change the cluster id and its [`Verdict`].
 //!
-//! Releases are named by their commits. The earlier release 14c6d6c0 knows no notes, and stops at
-//! an entry of kind 4. It mistakes a note of kind 3 for a repetition of the cluster's first list of
-//! members (`Change::Begin`), and ignores it. So notes are proposed only after the cluster's first
-//! list is committed.
+//! Release 3 knows no notes, and stops at an entry of kind 4. It mistakes a note of kind 3 for a
+//! repetition of the cluster's first list of members (`Change::Begin`), and ignores it. So notes
+//! are proposed only after the cluster's first list is committed.
 
 use std::time::Duration;
 
@@ -82,9 +81,9 @@ pub(super) enum Note {
 /// Which releases can continue past a note.
 #[derive(Clone, Copy)]
 pub(super) enum Readers {
-    /// The note is written as kind 3, which release 14c6d6c0 ignores.
+    /// The note is written as kind 3, which release 3 ignores.
     All,
-    /// The note is written as kind 4, at which release 14c6d6c0 stops.
+    /// The note is written as kind 4, at which release 3 stops.
     Current,
 }
 
@@ -95,8 +94,8 @@ pub(super) enum Verdict {
     /// The change needs a voter that does not answer.
     Refused = 1,
     /// The change needs a voter that answers but is not sound (healthy enough to be relied on), so
-    /// the caller's node proposes it again later. Releases up to 639d299d treat this as a refusal,
-    /// and ignore any verdict on a transfer.
+    /// the caller's node proposes it again later. Releases up to 4 treat this as a refusal, and
+    /// ignore any verdict on a transfer.
     Postponed = 2,
     /// An addition may take the cluster beyond seven members, because all members run a release
     /// that supports more. Earlier releases ignore any verdict on an addition.

@@ -290,8 +290,8 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// It commits an empty entry, and succeeds once a majority without that member has stored and
     /// applied it. During a change of the members, both the old and the new voters must have such a
-    /// majority. The call can be made at any healthy member. A member that runs the earlier release
-    /// 14c6d6c0 is counted only if the call is made at the leader.
+    /// majority. The call can be made at any healthy member. A member that runs release 3 is
+    /// counted only if the call is made at the leader.
     ///
     /// Success reserves nothing, so stop one member at a time and ask before each.
     #[doc(alias("safe_to_stop", "drain", "preStop"))]

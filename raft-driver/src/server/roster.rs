@@ -59,7 +59,7 @@ pub(crate) struct Roster {
     group: Option<u64>,
     members: BTreeMap<u64, Listing>,
     /// The version floor: the lowest version of the state machine that a member may run. A snapshot
-    /// stores it after the serialized fields, where the old release 14c6d6c0 does not look.
+    /// stores it after the serialized fields, where release 3 does not look.
     #[serde(skip)]
     pub(super) floor: u8,
     /// The revision of the last [`Change::Place`], or zero. A snapshot stores it after the floor.

@@ -95,7 +95,7 @@ fn the_stored_salvage_is_restored_with_the_end_of_its_log() {
     world.assert_holds(1, "a", 1..=5);
 }
 
-/// The stored messages have heartbeats of commit 639d299d, which end with the list of stopped groups.
+/// The stored messages have heartbeats of release 4, which end with the list of stopped groups.
 #[test]
 fn a_heartbeat_ends_with_the_byte_that_announces_plans() {
     let mut world = World::new(2);

@@ -14,7 +14,7 @@ use super::cluster::{
 };
 use crate::common::{assert_says, wait_for};
 
-/// The limits are those that commit a278bbd8 reports.
+/// The limits are those that release 2 reports.
 #[slow]
 #[test]
 fn the_longest_command_fits_at_every_member_over_tcp_and_udp() {

@@ -65,7 +65,7 @@ async fn a_backup_without_a_cluster_id_is_recognised_by_its_chunks() -> Result<(
     cluster.add(2, 2, Role::ChunksOnly).await?;
     put(&cluster.servers[&1], "a", "bytes").await?;
     cluster.kill(1).await?;
-    // The driver saves the metadata as 14c6d6c0 did, since no `files backup` has stored the id.
+    // The driver saves the metadata as release 3 did, since no `files backup` has stored the id.
     let root = cluster.root.path().to_owned();
     copy_directory(&root.join("1/names"), &root.join("copy"))?;
     let builder = Builder::new("files", 1, root.join("copy")).listen(free_address()?);

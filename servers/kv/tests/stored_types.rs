@@ -1,7 +1,7 @@
-//! Data directories and backups that commit a278bbd8 wrote, with hashes, streams and the other
-//! operations that the first release lacks: the current program reads all of them and keeps
-//! writing. The same holds for directories in the formats of `node-io`.
-//! `tests/specimens/README.md` says how they were made.
+//! Data directories and backups that release 2 wrote, with hashes, streams and the other operations
+//! that the first release lacks: the current program reads all of them and keeps writing. The same
+//! holds for directories in the formats of `node-io`. `tests/specimens/README.md` says how they
+//! were made.
 
 use std::path::Path;
 use std::process::Command;

@@ -42,7 +42,7 @@ pub enum Interface {
     Blocking,
     /// `AsyncJournal`.
     Async,
-    /// The journal of 8e32618 and a278bbd8.
+    /// The journal of releases 1 and 2.
     Released,
 }
 

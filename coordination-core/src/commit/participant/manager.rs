@@ -285,8 +285,8 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         loop {
             let next = self.participant.poll_transmit()?;
             // After a forced abort the work is undone, so withhold the yes vote, and the
-            // coordinator aborts too. A "no" would let a coordinator of an older release (a278bbd8)
-            // forget the transaction, and then presume a commit.
+            // coordinator aborts too. A "no" would let a coordinator of release 2 forget the
+            // transaction, and then presume a commit.
             if next.message == Message::Voted(Vote::Yes)
                 && self.forced(next.transaction) == Some(Decision::Abort)
             {

@@ -1,4 +1,4 @@
-//! Golden bytes for every kind of frame of commit a278bbd8, both sent and received.
+//! Golden bytes for every kind of frame of release 2, both sent and received.
 //!
 //! The fields are those of docs/WIRE.md: version and kind, group, number, sender, its status, the
 //! receiver's status, the other member, the sender's note, and then records.
@@ -139,7 +139,7 @@ fn statuses_have_the_released_bytes() {
     assert!(sent(&mut member, 100).contains(&(4, table)));
 }
 
-/// Members of commit a278bbd8 read such a frame as the end of the table.
+/// Members of release 2 read such a frame as the end of the table.
 #[test]
 fn table_without_room_for_a_record_names_the_next_member() {
     let fixture = include_str!("../../specimens/table-names-next.hex").trim();

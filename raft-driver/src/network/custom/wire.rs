@@ -17,9 +17,9 @@
 //! The *tag* is the 32-bit FNV-1a hash of the program's name. The *mark* has 16 bits, is never zero,
 //! and ties a frame to its session without making it longer.
 //!
-//! Releases up to commit 639d299d have only the last two messages. An announcement precedes their
-//! frames at most once a second, so that a node that joins or has moved can be answered. To those
-//! releases a part looks like an announcement that is not valid UTF-8, so they ignore it.
+//! Releases up to 4 have only the last two messages. An announcement precedes their frames at most
+//! once a second, so that a node that joins or has moved can be answered. To those releases a part
+//! looks like an announcement that is not valid UTF-8, so they ignore it.
 
 use std::boxed::Box;
 use std::collections::BTreeMap;

@@ -139,8 +139,7 @@ fn back_up(
 /// Extracts the path from the catalog's name for a backup, which is `LENGTH-CHECKSUM PATH`.
 ///
 /// The length and the checksum tell a repeated restore, at any host, from the restore of another
-/// backup under the same path. The earlier release 639d299d stores the file's time in place of the
-/// checksum.
+/// backup under the same path. Release 4 stores the file's time in place of the checksum.
 pub(super) fn path_of(backup: &str) -> PathBuf {
     backup
         .split_once(' ')

@@ -121,7 +121,7 @@ pub(super) struct ReviewContext<'a> {
     pub(super) pause: Duration,
     /// The random id of this start of the host.
     pub(super) start: u64,
-    /// Whether a host runs a release later than 639d299d, and so answers questions and can decode
+    /// Whether a host runs release 5 or later, and so answers questions and can decode
     /// `Command::Renew`.
     pub(super) answers_questions: &'a dyn Fn(u64) -> bool,
 }
@@ -325,8 +325,8 @@ impl Check {
             return Err(self.refusal(group, &why));
         }
 
-        // Wait for a finding only if some running member can give one. Hosts that run release
-        // 639d299d answer no question.
+        // Wait for a finding only if some running member can give one. Hosts that run release 4
+        // answer no question.
         let mut running = group
             .hosts()
             .map(NodeId::value)

@@ -195,7 +195,7 @@ impl Host {
     ///
     /// It is [`Handle::ok_to_stop`] for the catalog and for every group with a member there, so it
     /// wakes those groups. Make the call at any healthy host, and allow it more time if there are
-    /// thousands of groups. A group whose hosts all run the earlier release 639d299d cannot answer.
+    /// thousands of groups. A group whose hosts all run release 4 cannot answer.
     #[doc(alias("safe_to_stop", "preStop"))]
     pub fn ok_to_stop(&self, id: u64, small_groups: SmallGroups) -> Call<()> {
         self.submit(Ok(HostCall::Check(id, Purpose::Stop(small_groups))))

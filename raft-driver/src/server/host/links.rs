@@ -56,8 +56,7 @@ pub(super) enum Message {
     Answer(u64, u64, Answer),
     /// The factor by which the sender needs the clocks [to be slowed](super::pace).
     Slowdown(u8),
-    /// Asks whether some groups can do without a host. The earlier release 639d299d drops this
-    /// message and `Findings`.
+    /// Asks whether some groups can do without a host. Release 4 drops this message and `Findings`.
     Question(Question),
     /// The answer to the `Question` with this `call`.
     Findings((u64, u64), Findings),

@@ -30,7 +30,7 @@ pub(super) struct Heartbeat {
     /// The sender's *start id*, which is random and changes at each restart.
     pub(super) start: u64,
     /// The receiver's start id, as the sender has last heard it. It is zero while the sender does
-    /// not hear the receiver; release c936ef82 and earlier ones keep sending the last id.
+    /// not hear the receiver; release 5 and earlier ones keep sending the last id.
     echo: u64,
     /// The version of the sender's copy of the catalog.
     pub(super) version: u64,
@@ -41,8 +41,7 @@ pub(super) struct Heartbeat {
     /// The group ids of the replicas that have stopped recently.
     pub(super) stopped: Vec<u32>,
     /// Whether the sender can decode the catalog's commands that carry a planned placement. This is
-    /// sent as a byte after the message, which the earlier release 639d299d neither sends nor
-    /// reads.
+    /// sent as a byte after the message, which release 4 neither sends nor reads.
     #[serde(skip)]
     pub(super) reads_plans: bool,
 }

@@ -72,8 +72,8 @@ impl Replica {
                 }
                 Some(Committed::Snapshot(snapshot)) => {
                     let mut loaded = self.incoming.take_installed(env, &snapshot)?;
-                    // Keep the known version floor: a leader that runs the earlier release 14c6d6c0
-                    // writes none into its snapshots.
+                    // Keep the known version floor: a leader that runs release 3 writes none into
+                    // its snapshots.
                     loaded.roster.raise_floor(self.membership.roster.floor);
                     self.proposals.skip_to(snapshot.last);
                     self.membership.replace(loaded.roster);

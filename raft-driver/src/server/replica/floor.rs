@@ -7,9 +7,9 @@
 //! entry that raises it. Snapshots need no extra protection, because each records the version of
 //! its writer.
 //!
-//! The earlier release 14c6d6c0 of this library knows no floor. While a member may run that
-//! release, or `Settings::hold_version` is in use, the entry has a form that the release ignores.
-//! Otherwise it has a form at which the release stops, so that a rollback to it is safe too.
+//! Release 3 of this library knows no floor. While a member may run that release, or
+//! `Settings::hold_version` is in use, the entry has a form that the release ignores. Otherwise it
+//! has a form at which the release stops, so that a rollback to it is safe too.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -59,7 +59,7 @@ impl Floor {
             Readers::Current
         } else if all_know_floor || has_waited {
             // After the wait a follower proposes too, because it may have lost the floor in a
-            // snapshot from release 14c6d6c0.
+            // snapshot from release 3.
             Readers::All
         } else {
             return;

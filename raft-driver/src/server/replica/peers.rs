@@ -8,8 +8,8 @@
 //!
 //! A message is the byte [`KIND`], then a [`Summary`] encoded by postcard, then its fields
 //! `unheard` and `priority`. Those two are left out if they are empty and nothing follows, and
-//! later releases may append more. Release 14c6d6c0 (releases are named by their commits) drops
-//! summaries and sends none, so a member without a summary may be down, or may run that release.
+//! later releases may append more. Release 3 drops summaries and sends none, so a member without a
+//! summary may be down, or may run that release.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -50,7 +50,7 @@ pub(super) struct Summary {
     /// Whether it is computing a later digest.
     pub(super) is_digesting: bool,
     /// The set of members from which it has no current summary, with one [bit](bit_of) for each.
-    /// Release 639d299d does not send this field.
+    /// Release 4 does not send this field.
     #[serde(skip)]
     pub(super) unheard: u64,
     /// Its priority for leadership, once it [has been ready for a while](super::preference).

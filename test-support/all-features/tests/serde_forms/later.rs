@@ -1,4 +1,4 @@
-//! The types that have a serde form since 14c6d6c0 or later. Each release has one fixture.
+//! The types that have a serde form since release 3 or later. Each release has one fixture.
 
 use quorum::Majority;
 

@@ -1,4 +1,4 @@
-//! The journal of 8e32618 and a278bbd8, and histories that start with it.
+//! The journal of releases 1 and 2, and histories that start with it.
 
 use std::ops::Range;
 

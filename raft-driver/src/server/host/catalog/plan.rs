@@ -4,8 +4,8 @@
 //! inputs. A stored command then keeps its effect, whatever placement rule a later release has.
 //!
 //! The hosts of a new group fit into the `Create` command that all releases know. A drain or a
-//! rebalance becomes a [`Plan`], which the earlier release 639d299d cannot decode. The planner
-//! makes the same choices as [that release's rule](super::released).
+//! rebalance becomes a [`Plan`], which release 4 cannot decode. The planner makes the same choices
+//! as [that release's rule](super::released).
 
 use std::collections::BTreeMap;
 

@@ -19,7 +19,7 @@ fn first_catalog(random: &mut Random) -> Catalog {
     )
 }
 
-/// A random one of the commands that commit 639d299d has, and a number for its kind.
+/// A random one of the commands that release 4 has, and a number for its kind.
 fn random_command(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
     let host = random.between(1, 7);
     let other = random.between(1, 7);

@@ -85,8 +85,8 @@ impl Proposals {
         command: &'a [u8],
     ) -> DriverMessage<'a> {
         DriverMessage::Command {
-            // Clusters of bare commands may have nodes of release a278bbd8, which cannot read a
-            // message with a group id.
+            // Clusters of bare commands may have nodes of release 2, which cannot read a message
+            // with a group id.
             group: env.format.has_envelopes.then(|| raft.group()),
             term: raft.term(),
             number: Number {

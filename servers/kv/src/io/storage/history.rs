@@ -9,8 +9,8 @@
 //!   `lives`.
 //! - `bootstrap`: a flag file. The node has to give the members of an earlier group time to reach
 //!   it before it serves clients.
-//! - `lineage`: the group that a restore or a recovery has replaced. An earlier build (commit
-//!   639d299d) stored only that group's id, in hexadecimal, in `restored`.
+//! - `lineage`: the group that a restore or a recovery has replaced. Release 4 stored only that
+//!   group's id, in hexadecimal, in `restored`.
 //! - `decided`: the terms of the entries in the snapshot, which members compare to detect
 //!   divergence.
 //! - `pinned`: the peer address at which a recovered shard has to start first. It is empty for a
