@@ -1,4 +1,4 @@
-//! Boundary cases. Each test kills a mutant that once survived (docs/data/mutants.txt).
+//! Boundary cases. Each test kills a generated mutant that the other tests miss.
 
 use clocks::Instant;
 use quorum::NodeId;

@@ -57,9 +57,9 @@ fn each_invariant_finds_its_fault_alone() {
 #[test]
 fn the_document_has_the_table_of_invariants() {
     let table = proof_kit::law::table(&laws());
-    let page = include_str!("../../docs/data/invariants.txt");
+    let page = include_str!("../../docs/appendix/invariants.md");
     assert!(
         page.contains(&table),
-        "docs/data/invariants.txt lacks\n{table}"
+        "docs/appendix/invariants.md lacks\n{table}"
     );
 }

@@ -1,4 +1,4 @@
-//! Every public struct has its size in `docs/data/clock-sizes.txt` and implements `defmt::Format`.
+//! Every public struct has its size in `docs/appendix/clock-sizes.md` and implements `defmt::Format`.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -124,19 +124,19 @@ fn sizes_are_those_of_the_page() {
         "# Sizes of clock types\n\n\
          All memory of `clocks` is inside its values: nothing allocates, and nothing grows. This is how many bytes each takes on a\n\
          64-bit target, the larger ones for 8 processes or 4 servers; the documentation of a type says what it depends\n\
-         on. The [size report](flash-and-ram.md) has some of them on a Cortex-M0.\n\n\
+         on. The [size report](../flash-and-ram.md) has some of them on a Cortex-M0.\n\n\
          `UPDATE=1 cargo test -p clocks --features sync,itc,version,atomic,trace sizes_are` writes this page.\n\n\
          | structure | bytes |\n|---|---:|\n",
     );
     for (structure, bytes) in STRUCTURES.iter().chain(&STORAGES) {
         writeln!(page, "| `{structure}` | {bytes} |").unwrap();
     }
-    let path = root().join("../docs/data/clock-sizes.txt");
+    let path = root().join("../docs/appendix/clock-sizes.md");
     if env::var_os("UPDATE").is_some() {
         fs::write(&path, &page).unwrap();
     }
     let found = fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == page, "clock-sizes.txt is out of date:\n{page}");
+    assert!(found == page, "clock-sizes.md is out of date:\n{page}");
 }
 
 /// Collects both possible public paths of each `pub struct` under `path`, recursively.

@@ -1,4 +1,4 @@
-//! Keeps the tables of docs/data/faults.txt equal to what the simulations show.
+//! Keeps the tables of docs/appendix/faults.md equal to what the simulations show.
 
 use std::fs::{self, File};
 
@@ -8,7 +8,7 @@ use proof_kit::{Hazard, Judge, Process, Response, Seeds, determinism, restarts};
 /// Set this environment variable to rewrite the rows instead of comparing them.
 const WRITE: &str = "WRITE_FAULT_TABLE";
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/data/faults.txt");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/appendix/faults.md");
 
 /// The seeds `1..=count`, or others in a [soak test](crate::soak).
 pub fn seeds(count: u64) -> Seeds {
@@ -74,7 +74,7 @@ pub fn check(rows: &[String]) {
     let written: Vec<&str> = page.lines().filter(|row| name_of(row) == name).collect();
     assert_eq!(
         written, rows,
-        "docs/data/faults.txt: run this test with {WRITE}=1"
+        "docs/appendix/faults.md: run this test with {WRITE}=1"
     );
 }
 
