@@ -97,7 +97,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "ledger",
-        what: "flash, RAM and instructions on a microcontroller, compared with docs/data/flash-and-ram.txt: [--write]",
+        what: "flash, RAM and instructions on a microcontroller, compared with docs/appendix/size-report.md: [--write]",
         run: size_report::main,
     },
     Command {

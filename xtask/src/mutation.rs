@@ -33,7 +33,7 @@ pub(crate) use scratch::Copy;
 pub(crate) use trial::{Arms, TESTS, Trial};
 
 const MUTANTS: &str = "simulator/museum";
-const PAGE: &str = "docs/data/mutation-testing.txt";
+const PAGE: &str = "docs/appendix/mutation-testing.md";
 const RESULTS: &str = "simulator/mutation-results.tsv";
 const USAGE: &str = "cargo xtask mutation [--mutant N]... [--checker NAME]... [--trials K] [--seconds-max S] [--jobs J] [--ablate] [--write] [--known] [--smoke]";
 

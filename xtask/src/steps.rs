@@ -195,7 +195,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "bare-metal",
-        what: "the core crates compile without alloc, cannot panic, and take on a Cortex-M0 what docs/data/flash-and-ram.txt says",
+        what: "the core crates compile without alloc, cannot panic, and take on a Cortex-M0 what docs/appendix/size-report.md says",
         run: bare_metal,
     },
     Step {
@@ -210,7 +210,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "boards",
-        what: "the core crates run on six CPUs in QEMU, with the sizes and instruction counts of docs/data/flash-and-ram.txt",
+        what: "the core crates run on six CPUs in QEMU, with the sizes and instruction counts of docs/appendix/size-report.md",
         run: boards::step,
     },
     Step {

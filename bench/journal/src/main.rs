@@ -1,6 +1,6 @@
 //! node-io's journal beside the bare file operations, in one run.
 //!
-//! `docs/data/bench-libraries.txt` explains the tables.
+//! `docs/appendix/bench-libraries.md` explains the tables.
 
 mod append;
 mod recovery;
