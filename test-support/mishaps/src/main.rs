@@ -33,7 +33,7 @@ use columns::{COLUMNS, Column};
 use rows::{ROWS, Row};
 use table::Table;
 
-const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/data/mishaps.csv");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/mishaps.md");
 
 /// The number of parts that CI takes turns with. A part has one cell of each row, so a new column
 /// does not make CI longer.
@@ -79,8 +79,8 @@ fn main() -> ExitCode {
 }
 
 fn run(options: &Options) -> Result<ExitCode> {
-    let csv = fs::read_to_string(TABLE).with_context(|| format!("cannot read {TABLE}"))?;
-    let mut table = Table::parse(&csv);
+    let page = fs::read_to_string(PAGE).with_context(|| format!("cannot read {PAGE}"))?;
+    let mut table = Table::parse(&page);
     let waiting = Mutex::new(select(&options.names, options.part)?.into_iter());
     let next = || waiting.lock().ok()?.next();
     let work = || -> Vec<_> {
@@ -103,7 +103,8 @@ fn run(options: &Options) -> Result<ExitCode> {
         table.record(row.name, column.name, &String::from(word));
     }
     if options.write {
-        fs::write(TABLE, table.to_csv())?;
+        // The text around the table may have been edited while the cells ran.
+        fs::write(PAGE, table.replace_in(&fs::read_to_string(PAGE)?))?;
     }
     println!("   cells: {passed} passed, {failed} failed, {skipped} skipped");
     Ok(match (failed, skipped) {
@@ -189,7 +190,7 @@ fn judge(options: &Options, table: &Table, (row, column): Place) -> Result<Outco
         let (seen, stated) = (outcome.word(), table.text(row.name, column.name));
         ensure!(
             options.write || table.allows(row.name, column.name, seen),
-            "the outcome is \"{seen}\", but docs/data/mishaps.csv says \"{stated}\"; see --write"
+            "the outcome is \"{seen}\", but docs/mishaps.md says \"{stated}\"; see --write"
         );
         Ok(outcome)
     });
