@@ -79,7 +79,7 @@ fn write_history<D: Disk<Saved<Tape, 1, 1>>>(disk: impl Fn(u8) -> D) {
 }
 
 #[test]
-#[ignore = "writes the fixtures, which only commit a278bbd8 may do"]
+#[ignore = "writes the fixtures, which only release 2 may do"]
 fn fixtures_are_written() {
     let to = PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them"));
     write_history(|me| Files::open(to.join(format!("files/{me}"))).unwrap());

@@ -1,4 +1,4 @@
-//! Checks that `docs/data/histories.csv` and `docs/features.md` agree with the tests that they
+//! Checks that `docs/appendix/histories.md` and `docs/features.md` agree with the tests that they
 //! name, as `file::test`.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ fn page(name: &str) -> String {
 
 /// The known bugs of other implementations, one in each line.
 fn catalogue() -> String {
-    fs::read_to_string(root().join("docs/data/histories.csv")).expect("the catalogue")
+    page("appendix/histories.md")
 }
 
 /// The test names in backticks.
@@ -99,7 +99,7 @@ fn every_test_with_a_number_stands_in_its_row() {
                 for number in wanted.drain(..) {
                     let row = page
                         .lines()
-                        .find(|row| row.starts_with(&format!("{number},")));
+                        .find(|row| row.starts_with(&format!("| {number} |")));
                     let row = row.unwrap_or_else(|| panic!("no row {number}"));
                     let is_there = named(row).any(|name| name == (&stem, test));
                     assert!(is_there, "{number}: {stem}::{test} is missing");

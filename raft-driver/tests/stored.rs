@@ -225,7 +225,7 @@ fn write_history<D: Disk<List>>(disk: impl Fn(u64) -> D) -> String {
 }
 
 #[test]
-#[ignore = "writes the fixtures, which only commit a278bbd8 may do"]
+#[ignore = "writes the fixtures, which only release 2 may do"]
 fn fixtures_are_written() {
     let to = new_fixtures();
     let known = write_history(|id| Files::open(to.join(format!("files/{id}"))).unwrap());

@@ -29,7 +29,7 @@ const PAGE: &str = "docs/appendix/size-report.md";
 const COMMAND: &str = "cargo xtask size-report --write";
 
 const INTRODUCTION: &str = "\
-# Flash, RAM and stack
+# The size report
 
 What the core crates cost on a microcontroller. `cargo xtask size-report --write` writes this page; `cargo xtask bare-metal boards`
 fails when a figure changes, for better or worse.

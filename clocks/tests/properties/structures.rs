@@ -1,4 +1,5 @@
-//! Every public struct has its size in `docs/appendix/clock-sizes.md` and implements `defmt::Format`.
+//! Every public struct has its size in `docs/appendix/clock-sizes.md` and implements
+//! `defmt::Format`.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -124,7 +125,7 @@ fn sizes_are_those_of_the_page() {
         "# Sizes of clock types\n\n\
          All memory of `clocks` is inside its values: nothing allocates, and nothing grows. This is how many bytes each takes on a\n\
          64-bit target, the larger ones for 8 processes or 4 servers; the documentation of a type says what it depends\n\
-         on. The [size report](../flash-and-ram.md) has some of them on a Cortex-M0.\n\n\
+         on. The [size report](size-report.md) has some of them on a Cortex-M0.\n\n\
          `UPDATE=1 cargo test -p clocks --features sync,itc,version,atomic,trace sizes_are` writes this page.\n\n\
          | structure | bytes |\n|---|---:|\n",
     );

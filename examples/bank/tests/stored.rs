@@ -160,7 +160,7 @@ fn released_records_are_read_and_their_transfers_completed() {
 }
 
 #[test]
-#[ignore = "writes the fixtures, which only commit a278bbd8 may do"]
+#[ignore = "writes the fixtures, which only release 2 may do"]
 fn fixtures_are_written() {
     let mut processes = Processes::restore(&Default::default());
     (1..=4).for_each(|id| processes.order(id, |_| false));

@@ -148,7 +148,7 @@ async fn released_flash_files_are_read_and_written_to() {
 }
 
 #[tokio::test]
-#[ignore = "writes the fixtures, which only commit a278bbd8 may do"]
+#[ignore = "writes the fixtures, which only release 2 may do"]
 async fn fixtures_are_written() {
     let directory = tempfile::tempdir().expect("a directory");
     run_group(directory.path(), 1, 5).await;

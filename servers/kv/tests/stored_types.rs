@@ -19,7 +19,7 @@ for_both! {
     node_io_directories_keep_their_hashes_and_streams;
     a_released_backup_is_restored_with_its_hashes_and_streams;
     a_released_backup_of_strings_is_restored;
-    #[ignore = "writes the fixtures, which only commit a278bbd8 may do"] fixtures_are_written;
+    #[ignore = "writes the fixtures, which only release 2 may do"] fixtures_are_written;
     #[ignore = "writes fixtures, which never change"] node_io_directories_are_written;
 }
 

@@ -171,7 +171,7 @@ fn delete_values(node: &mut Node) {
 }
 
 #[test]
-#[ignore = "writes the fixtures, which only commit a278bbd8 may do"]
+#[ignore = "writes the fixtures, which only release 2 may do"]
 fn fixtures_are_written() {
     with_main_stack(|| {
         let root = tempfile::tempdir().unwrap();

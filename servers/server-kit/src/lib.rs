@@ -27,7 +27,7 @@ pub mod process;
 
 use std::sync::LazyLock;
 
-/// The number of this release. `docs/upgrading.md` maps the numbers to commits.
+/// The number of this release. `docs/releases.md` maps the numbers to commits.
 pub const RELEASE: u16 = 6;
 
 /// What a status shows for a node that reports no number, as none did before release 5.

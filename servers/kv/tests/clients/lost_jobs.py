@@ -1,4 +1,4 @@
-"""Counts the acknowledged jobs that queue libraries lose while leaders are killed. docs/appendix/lost-jobs.md has the method."""
+"""Counts the acknowledged jobs that queue libraries lose while leaders are killed. See docs/appendix/lost-jobs.md."""
 
 import argparse
 import os
