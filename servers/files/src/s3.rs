@@ -22,7 +22,6 @@ mod support;
 mod tags;
 mod uploads;
 
-use std::convert::identity;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -35,85 +34,62 @@ use crate::server::Node;
 pub(crate) use gate::{S3Handler, Signed, StallTimer};
 pub(crate) use hosts::MissingBuckets;
 
-/// The result of an operation, as `s3s` takes it.
+/// The result of a handler.
 type Reply<T> = S3Result<S3Response<T>>;
 
 /// The server, as the implementer of the traits through which `s3s` calls it.
 #[derive(Clone)]
 struct Api(Arc<Node>);
 
-/// Routes each operation to the handler of its name. `s3s` answers all others with 501. Each group
-/// begins with two functions: one takes from a request what its handlers need, and the other turns
-/// their results into responses.
+/// Routes each operation to the function of its name. `s3s` answers all others with 501.
 macro_rules! operations {
-    ($($take:path, $respond:path { $($module:ident::$name:ident($input:ident) -> $output:ident;)* })*) => {
+    ($($module:ident::$name:ident($input:ident) -> $output:ident;)*) => {
         #[async_trait::async_trait]
         impl s3s::S3 for Api {
-            $($(async fn $name(&self, request: S3Request<dto::$input>) -> Reply<dto::$output> {
-                $module::$name(&self.0, $take(request)).await.map($respond)
-            })*)*
+            $(async fn $name(&self, request: S3Request<dto::$input>) -> Reply<dto::$output> {
+                $module::$name(&self.0, request).await
+            })*
         }
     };
 }
 
-fn input<T>(request: S3Request<T>) -> T {
-    request.input
-}
-
-fn empty_response<T: Default>((): ()) -> S3Response<T> {
-    S3Response::new(T::default())
-}
-
 operations! {
-    // These return the output.
-    input, S3Response::new {
-        attributes::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
-        attributes::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
-        attributes::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
-        cors::get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput;
-        lists::create_bucket(CreateBucketInput) -> CreateBucketOutput;
-        lists::get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
-        lists::list_objects(ListObjectsInput) -> ListObjectsOutput;
-        lists::list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output;
-        lists::list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput;
-        lists::list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput;
-        tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
-        tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
-        uploads::list_parts(ListPartsInput) -> ListPartsOutput;
-    }
-    identity, S3Response::new {
-        lists::list_buckets(ListBucketsInput) -> ListBucketsOutput;
-        objects::put_object(PutObjectInput) -> PutObjectOutput;
-        objects::copy_object(CopyObjectInput) -> CopyObjectOutput;
-        objects::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
-        uploads::create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput;
-        uploads::upload_part(UploadPartInput) -> UploadPartOutput;
-        uploads::upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput;
-        uploads::complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput;
-    }
-    // These return `()`, because their output has nothing to say.
-    input, empty_response {
-        attributes::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
-        attributes::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
-        cors::delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput;
-        lists::head_bucket(HeadBucketInput) -> HeadBucketOutput;
-        lists::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
-        lists::get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
-        tags::delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput;
-        tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
-        uploads::abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput;
-    }
-    identity, empty_response {
-        cors::put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput;
-        objects::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
-        tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
-        tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
-    }
-    // These return the whole response, because it has headers of its own.
-    identity, identity {
-        objects::get_object(GetObjectInput) -> GetObjectOutput;
-        objects::head_object(HeadObjectInput) -> HeadObjectOutput;
-    }
+    attributes::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
+    attributes::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
+    attributes::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
+    attributes::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
+    attributes::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
+    cors::get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput;
+    cors::put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput;
+    cors::delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput;
+    lists::create_bucket(CreateBucketInput) -> CreateBucketOutput;
+    lists::head_bucket(HeadBucketInput) -> HeadBucketOutput;
+    lists::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
+    lists::get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
+    lists::get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
+    lists::list_buckets(ListBucketsInput) -> ListBucketsOutput;
+    lists::list_objects(ListObjectsInput) -> ListObjectsOutput;
+    lists::list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output;
+    lists::list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput;
+    lists::list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput;
+    objects::put_object(PutObjectInput) -> PutObjectOutput;
+    objects::get_object(GetObjectInput) -> GetObjectOutput;
+    objects::head_object(HeadObjectInput) -> HeadObjectOutput;
+    objects::copy_object(CopyObjectInput) -> CopyObjectOutput;
+    objects::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
+    objects::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
+    tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
+    tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
+    tags::delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput;
+    tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
+    tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
+    tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
+    uploads::create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput;
+    uploads::upload_part(UploadPartInput) -> UploadPartOutput;
+    uploads::upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput;
+    uploads::complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput;
+    uploads::abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput;
+    uploads::list_parts(ListPartsInput) -> ListPartsOutput;
 }
 
 /// An error with the status 400, and a code that `s3s` does not know.

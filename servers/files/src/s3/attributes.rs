@@ -5,13 +5,13 @@
 //! `private`. A request to set that ACL succeeds and changes nothing, and a request to grant more
 //! is refused.
 
-use s3s::S3Result;
 use s3s::dto::{self, ChecksumType};
+use s3s::{S3Request, S3Response, S3Result};
 
 use super::checksums::{fields, fill};
 use super::lists::{check_bucket, limit, owner};
 use super::objects::find;
-use super::{etag, name, timestamp, unsupported};
+use super::{Reply, etag, name, timestamp, unsupported};
 use crate::metadata::Object;
 use crate::server::Node;
 
@@ -42,8 +42,9 @@ fn parts(object: &Object, after: i32, limit: usize) -> dto::GetObjectAttributesP
 
 pub(super) async fn get_object_attributes(
     node: &Node,
-    input: dto::GetObjectAttributesInput,
-) -> S3Result<dto::GetObjectAttributesOutput> {
+    request: S3Request<dto::GetObjectAttributesInput>,
+) -> Reply<dto::GetObjectAttributesOutput> {
+    let input = request.input;
     let object = find(node, name!(input)).await?.0;
     let limit = limit(input.max_parts)?;
     let content = &object.content;
@@ -77,7 +78,7 @@ pub(super) async fn get_object_attributes(
             (other, _) => return Err(unsupported(format_args!("the attribute {other:?}"))),
         }
     }
-    Ok(output)
+    Ok(S3Response::new(output))
 }
 
 /// The grants of the ACL `private`: full control for the owner.
@@ -109,35 +110,42 @@ fn check_private(policy: Option<&dto::AccessControlPolicy>) -> S3Result {
 
 pub(super) async fn get_bucket_acl(
     node: &Node,
-    input: dto::GetBucketAclInput,
-) -> S3Result<dto::GetBucketAclOutput> {
-    check_bucket(node, &input.bucket).await?;
-    Ok(dto::GetBucketAclOutput {
+    request: S3Request<dto::GetBucketAclInput>,
+) -> Reply<dto::GetBucketAclOutput> {
+    check_bucket(node, &request.input.bucket).await?;
+    Ok(S3Response::new(dto::GetBucketAclOutput {
         grants: grants(),
         owner: owner(),
-    })
+    }))
 }
 
 pub(super) async fn get_object_acl(
     node: &Node,
-    input: dto::GetObjectAclInput,
-) -> S3Result<dto::GetObjectAclOutput> {
+    request: S3Request<dto::GetObjectAclInput>,
+) -> Reply<dto::GetObjectAclOutput> {
     // The lookup only checks that the object exists.
-    find(node, name!(input)).await?;
-    Ok(dto::GetObjectAclOutput {
+    find(node, name!(request.input)).await?;
+    Ok(S3Response::new(dto::GetObjectAclOutput {
         grants: grants(),
         owner: owner(),
         request_charged: None,
-    })
+    }))
 }
 
-pub(super) async fn put_bucket_acl(node: &Node, input: dto::PutBucketAclInput) -> S3Result {
-    check_private(input.access_control_policy.as_ref())?;
-    check_bucket(node, &input.bucket).await
+pub(super) async fn put_bucket_acl(
+    node: &Node,
+    request: S3Request<dto::PutBucketAclInput>,
+) -> Reply<dto::PutBucketAclOutput> {
+    check_private(request.input.access_control_policy.as_ref())?;
+    check_bucket(node, &request.input.bucket).await?;
+    Ok(S3Response::new(Default::default()))
 }
 
-pub(super) async fn put_object_acl(node: &Node, input: dto::PutObjectAclInput) -> S3Result {
-    check_private(input.access_control_policy.as_ref())?;
-    find(node, name!(input)).await?;
-    Ok(())
+pub(super) async fn put_object_acl(
+    node: &Node,
+    request: S3Request<dto::PutObjectAclInput>,
+) -> Reply<dto::PutObjectAclOutput> {
+    check_private(request.input.access_control_policy.as_ref())?;
+    find(node, name!(request.input)).await?;
+    Ok(S3Response::new(Default::default()))
 }

@@ -10,11 +10,11 @@ use hyper::header::{HeaderName, HeaderValue, VARY};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use s3s::dto::{self, CORSRule};
 use s3s::xml::{Deserialize as _, Deserializer};
-use s3s::{Body, S3Request, S3Result, s3_error};
+use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
 
 use super::headers::{set, text};
 use super::lists::{configure, setting};
-use super::{bad_request, checksums};
+use super::{Reply, bad_request, checksums};
 use crate::Error;
 use crate::metadata::Setting;
 use crate::server::Node;
@@ -58,7 +58,7 @@ fn parse(document: &str) -> S3Result<Vec<CORSRule>> {
 pub(super) async fn put_bucket_cors(
     node: &Node,
     request: S3Request<dto::PutBucketCorsInput>,
-) -> S3Result {
+) -> Reply<dto::PutBucketCorsOutput> {
     let document = String::from_utf8(checksums::document(&request)?);
     let document = document.map_err(|_| s3_error!(MalformedXML, "the rules are not UTF-8"))?;
     let rules = parse(&document)?;
@@ -74,17 +74,20 @@ pub(super) async fn put_bucket_cors(
 
 pub(super) async fn get_bucket_cors(
     node: &Node,
-    input: dto::GetBucketCorsInput,
-) -> S3Result<dto::GetBucketCorsOutput> {
-    let document = setting(node, &input.bucket, Setting::Cors).await?;
+    request: S3Request<dto::GetBucketCorsInput>,
+) -> Reply<dto::GetBucketCorsOutput> {
+    let document = setting(node, &request.input.bucket, Setting::Cors).await?;
     let document = document
         .ok_or_else(|| s3_error!(NoSuchCORSConfiguration, "the bucket has no CORS rules"))?;
     let cors_rules = Some(parse(&document)?);
-    Ok(dto::GetBucketCorsOutput { cors_rules })
+    Ok(S3Response::new(dto::GetBucketCorsOutput { cors_rules }))
 }
 
-pub(super) async fn delete_bucket_cors(node: &Node, input: dto::DeleteBucketCorsInput) -> S3Result {
-    configure(node, input.bucket, Setting::Cors, None).await
+pub(super) async fn delete_bucket_cors(
+    node: &Node,
+    request: S3Request<dto::DeleteBucketCorsInput>,
+) -> Reply<dto::DeleteBucketCorsOutput> {
+    configure(node, request.input.bucket, Setting::Cors, None).await
 }
 
 /// Whether `text` matches a pattern with at most one `*`.

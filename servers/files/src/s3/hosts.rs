@@ -22,7 +22,6 @@ use s3s::path::{ParseS3PathError, S3Path, check_bucket_name, parse_virtual_hoste
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
 use super::headers::{parameters, text};
-use super::support::has_word;
 use super::{Api, lists};
 use crate::lock;
 use crate::metadata::Rights;
@@ -31,8 +30,18 @@ use crate::server::Node;
 /// How long reads may assume that a bucket still does not exist. This saves each of them a query.
 const ABSENCE_AGE_MAX: Duration = Duration::from_secs(1);
 /// Only requests about a whole bucket have these parameters.
-const BUCKET_PARAMETERS: &str =
-    "cors delete delimiter list-type location marker max-keys prefix versioning versions";
+const BUCKET_PARAMETERS: [&str; 10] = [
+    "cors",
+    "delete",
+    "delimiter",
+    "list-type",
+    "location",
+    "marker",
+    "max-keys",
+    "prefix",
+    "versioning",
+    "versions",
+];
 
 /// The meaning of a `Host` header.
 enum Host {
@@ -123,7 +132,7 @@ fn is_own_name(node: &Node, host: &str) -> bool {
 fn is_path_style(request: &S3AccessContext<'_>) -> bool {
     let implies_path_style = |(name, value): &(String, String)| match request.s3_path() {
         S3Path::Root => name == "max-buckets" || name == "x-id" && value == "ListBuckets",
-        S3Path::Bucket { .. } => has_word(BUCKET_PARAMETERS, name),
+        S3Path::Bucket { .. } => BUCKET_PARAMETERS.contains(&name.as_str()),
         S3Path::Object { .. } => false,
     };
     parameters(request.uri()).iter().any(implies_path_style)
@@ -176,7 +185,7 @@ pub(super) async fn check(node: &Node, request: &S3AccessContext<'_>, rights: &R
                     Ok(())
                 }
                 Err(error) => Err(error),
-                Ok(()) => Err(s3_error!(
+                Ok(_) => Err(s3_error!(
                     InvalidRequest,
                     "the host name begins with the bucket {bucket}; start the server with \
                      --domain {} if that bucket is meant, or with --domain {host} if the bucket \

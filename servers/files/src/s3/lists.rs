@@ -8,10 +8,10 @@
 
 use base64_simd::URL_SAFE_NO_PAD as TOKEN;
 use s3s::dto::{self, CommonPrefix, EncodingType};
-use s3s::{S3Request, S3Result, s3_error};
+use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::uploads::{format_id, parse_id};
-use super::{access, etag, timestamp, unsupported};
+use super::{Reply, access, etag, timestamp, unsupported};
 use crate::Error;
 use crate::client::encode_path;
 use crate::metadata::{Change, Listing, PAGE_MAX, Page, Query, QueryResult, Setting, Summary};
@@ -35,12 +35,13 @@ async fn objects(node: &Node, listing: Listing) -> S3Result<Page<Summary>> {
 }
 
 /// Fails unless the bucket exists. It asks for an empty page of the bucket's objects.
-pub(super) async fn check_bucket(node: &Node, bucket: &str) -> S3Result {
+pub(super) async fn check_bucket(node: &Node, bucket: &str) -> Reply<()> {
     let listing = Listing {
         bucket: bucket.to_owned(),
         ..Listing::default()
     };
-    objects(node, listing).await.map(drop)
+    objects(node, listing).await?;
+    Ok(S3Response::new(()))
 }
 
 /// Reads a setting of a bucket. Returns `None` if it is not set.
@@ -54,15 +55,15 @@ pub(super) async fn setting(
 }
 
 /// Replaces a setting of a bucket, or removes it if `value` is `None`.
-pub(super) async fn configure(
+pub(super) async fn configure<T: Default>(
     node: &Node,
     bucket: String,
     setting: Setting,
     value: Option<String>,
-) -> S3Result {
+) -> Reply<T> {
     let change = Change::Configure(bucket, setting, value);
     node.agent.change(change).await?;
-    Ok(())
+    Ok(S3Response::new(T::default()))
 }
 
 /// Returns the region to store for a new bucket, if any. Clients read it back and sign their
@@ -78,8 +79,9 @@ fn region(constraint: dto::BucketLocationConstraint) -> Option<String> {
 /// stored, and has no effect on where the data is.
 pub(super) async fn create_bucket(
     node: &Node,
-    input: dto::CreateBucketInput,
-) -> S3Result<dto::CreateBucketOutput> {
+    request: S3Request<dto::CreateBucketInput>,
+) -> Reply<dto::CreateBucketOutput> {
+    let input = request.input;
     let configuration = input.create_bucket_configuration.unwrap_or_default();
     if configuration.bucket.is_some() || configuration.location.is_some() {
         return Err(unsupported("a directory bucket"));
@@ -106,42 +108,52 @@ pub(super) async fn create_bucket(
             answer => answer?,
         },
     };
-    Ok(dto::CreateBucketOutput { location })
+    Ok(S3Response::new(dto::CreateBucketOutput { location }))
 }
 
-pub(super) async fn delete_bucket(node: &Node, input: dto::DeleteBucketInput) -> S3Result {
+pub(super) async fn delete_bucket(
+    node: &Node,
+    request: S3Request<dto::DeleteBucketInput>,
+) -> Reply<dto::DeleteBucketOutput> {
     node.agent
-        .change(Change::DeleteBucket(input.bucket))
+        .change(Change::DeleteBucket(request.input.bucket))
         .await?;
-    Ok(())
+    Ok(S3Response::new(Default::default()))
 }
 
-pub(super) async fn head_bucket(node: &Node, input: dto::HeadBucketInput) -> S3Result {
-    check_bucket(node, &input.bucket).await
+pub(super) async fn head_bucket(
+    node: &Node,
+    request: S3Request<dto::HeadBucketInput>,
+) -> Reply<dto::HeadBucketOutput> {
+    Ok(check_bucket(node, &request.input.bucket)
+        .await?
+        .map_output(|()| Default::default()))
 }
 
 pub(super) async fn get_bucket_location(
     node: &Node,
-    input: dto::GetBucketLocationInput,
-) -> S3Result<dto::GetBucketLocationOutput> {
-    let location = setting(node, &input.bucket, Setting::Location).await?;
-    Ok(dto::GetBucketLocationOutput {
+    request: S3Request<dto::GetBucketLocationInput>,
+) -> Reply<dto::GetBucketLocationOutput> {
+    let location = setting(node, &request.input.bucket, Setting::Location).await?;
+    Ok(S3Response::new(dto::GetBucketLocationOutput {
         location_constraint: location.map(Into::into),
-    })
+    }))
 }
 
 /// Answers with an empty configuration, which means that versioning was never enabled.
 pub(super) async fn get_bucket_versioning(
     node: &Node,
-    input: dto::GetBucketVersioningInput,
-) -> S3Result {
-    check_bucket(node, &input.bucket).await
+    request: S3Request<dto::GetBucketVersioningInput>,
+) -> Reply<dto::GetBucketVersioningOutput> {
+    Ok(check_bucket(node, &request.input.bucket)
+        .await?
+        .map_output(|()| Default::default()))
 }
 
 pub(super) async fn list_buckets(
     node: &Node,
     request: S3Request<dto::ListBucketsInput>,
-) -> S3Result<dto::ListBucketsOutput> {
+) -> Reply<dto::ListBucketsOutput> {
     let rights = access::rights(node, request.credentials.as_ref())?;
     let input = request.input;
     let prefix = input.prefix.as_deref().unwrap_or("");
@@ -167,12 +179,12 @@ pub(super) async fn list_buckets(
         bucket_region: None,
     };
     let buckets = Some(buckets.into_iter().take(limit).map(to_dto).collect());
-    Ok(dto::ListBucketsOutput {
+    Ok(S3Response::new(dto::ListBucketsOutput {
         buckets,
         continuation_token,
         owner: owner(),
         prefix: input.prefix,
-    })
+    }))
 }
 
 /// The size of a page: the requested size, capped at `PAGE_MAX`, which is also the default.
@@ -269,11 +281,12 @@ fn next_marker<T>(page: &Page<T>) -> Option<&(String, Option<T>)> {
 
 pub(super) async fn list_objects(
     node: &Node,
-    input: dto::ListObjectsInput,
-) -> S3Result<dto::ListObjectsOutput> {
+    request: S3Request<dto::ListObjectsInput>,
+) -> Reply<dto::ListObjectsOutput> {
+    let input = request.input;
     let (listing, encoding) = listing!(input, input.marker, input.max_keys);
     let page = objects(node, listing.clone()).await?;
-    Ok(dto::ListObjectsOutput {
+    Ok(S3Response::new(dto::ListObjectsOutput {
         name: Some(input.bucket),
         prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
@@ -285,13 +298,14 @@ pub(super) async fn list_objects(
         common_prefixes: encoding.prefixes(&page),
         contents: encoding.objects(&page, owner()),
         ..Default::default()
-    })
+    }))
 }
 
 pub(super) async fn list_objects_v2(
     node: &Node,
-    input: dto::ListObjectsV2Input,
-) -> S3Result<dto::ListObjectsV2Output> {
+    request: S3Request<dto::ListObjectsV2Input>,
+) -> Reply<dto::ListObjectsV2Output> {
+    let input = request.input;
     let (mut listing, encoding) = listing!(input, input.start_after, input.max_keys);
 
     // A token is the last key of the previous page in base64. It overrides `start_after`.
@@ -309,7 +323,7 @@ pub(super) async fn list_objects_v2(
     }
 
     let page = objects(node, listing.clone()).await?;
-    Ok(dto::ListObjectsV2Output {
+    Ok(S3Response::new(dto::ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
@@ -323,17 +337,18 @@ pub(super) async fn list_objects_v2(
         common_prefixes: encoding.prefixes(&page),
         contents: encoding.objects(&page, owner().filter(|_| input.fetch_owner == Some(true))),
         ..Default::default()
-    })
+    }))
 }
 
 /// Lists each object once, with the version `null`, because there is no versioning.
 pub(super) async fn list_object_versions(
     node: &Node,
-    input: dto::ListObjectVersionsInput,
-) -> S3Result<dto::ListObjectVersionsOutput> {
+    request: S3Request<dto::ListObjectVersionsInput>,
+) -> Reply<dto::ListObjectVersionsOutput> {
+    let input = request.input;
     let (listing, encoding) = listing!(input, input.key_marker, input.max_keys);
     let page = objects(node, listing.clone()).await?;
-    Ok(dto::ListObjectVersionsOutput {
+    Ok(S3Response::new(dto::ListObjectVersionsOutput {
         name: Some(input.bucket),
         prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
@@ -357,13 +372,14 @@ pub(super) async fn list_object_versions(
             ..Default::default()
         }),
         ..Default::default()
-    })
+    }))
 }
 
 pub(super) async fn list_multipart_uploads(
     node: &Node,
-    input: dto::ListMultipartUploadsInput,
-) -> S3Result<dto::ListMultipartUploadsOutput> {
+    request: S3Request<dto::ListMultipartUploadsInput>,
+) -> Reply<dto::ListMultipartUploadsOutput> {
+    let input = request.input;
     let (listing, encoding) = listing!(input, input.key_marker, input.max_uploads);
     let after = input
         .upload_id_marker
@@ -376,7 +392,7 @@ pub(super) async fn list_multipart_uploads(
 
     let query = Query::Uploads(listing.clone(), after);
     let page = take!(QueryResult::Uploads, node.agent.query(query).await?);
-    Ok(dto::ListMultipartUploadsOutput {
+    Ok(S3Response::new(dto::ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
         prefix: encoding.encode(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
@@ -398,5 +414,5 @@ pub(super) async fn list_multipart_uploads(
             ..Default::default()
         }),
         ..Default::default()
-    })
+    }))
 }

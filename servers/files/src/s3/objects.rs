@@ -43,7 +43,7 @@ pub(super) async fn find(node: &Node, name: Name) -> crate::Result<(Arc<Object>,
 pub(super) async fn put_object(
     node: &Node,
     mut request: S3Request<dto::PutObjectInput>,
-) -> S3Result<dto::PutObjectOutput> {
+) -> Reply<dto::PutObjectOutput> {
     let source = Source::from_request(request.input.body.take(), &request)?;
     let name = name!(request.input);
     let claims = Claims::of(&request)?;
@@ -79,7 +79,7 @@ pub(super) async fn put_object(
     let stored = take!(Answer::Stored, node.agent.commit(&lease, put).await?);
     output.e_tag = etag(&stored.etag);
     output.size = offset.map(|_| stored.size as i64);
-    Ok(output)
+    Ok(S3Response::new(output))
 }
 
 /// Returns the byte range and the checksum of a part, or `None` if it does not exist. Parts are
@@ -225,7 +225,7 @@ pub(super) async fn find_copy_source<T>(
 pub(super) async fn copy_object(
     node: &Arc<Node>,
     request: S3Request<dto::CopyObjectInput>,
-) -> S3Result<dto::CopyObjectOutput> {
+) -> Reply<dto::CopyObjectOutput> {
     let (from, object, located) =
         find_copy_source(node, &request, &request.input.copy_source).await?;
     let name = name!(request.input);
@@ -291,10 +291,10 @@ pub(super) async fn copy_object(
     let stored = take!(Answer::Stored, answer);
     result.e_tag = etag(&stored.etag);
     result.last_modified = timestamp(stored.modified);
-    Ok(dto::CopyObjectOutput {
+    Ok(S3Response::new(dto::CopyObjectOutput {
         copy_object_result: Some(result),
         ..Default::default()
-    })
+    }))
 }
 
 /// Converts the conditions of a delete on the object's size and modification time.
@@ -336,18 +336,18 @@ async fn delete(
 pub(super) async fn delete_object(
     node: &Node,
     request: S3Request<dto::DeleteObjectInput>,
-) -> S3Result {
+) -> Reply<dto::DeleteObjectOutput> {
     let input = request.input;
     let expected = expected(input.if_match_size, input.if_match_last_modified_time)?;
     let keys = vec![(input.key, condition(&request.headers, ""), expected)];
     delete(node, input.bucket, keys).await?.pop().transpose()?;
-    Ok(())
+    Ok(S3Response::new(Default::default()))
 }
 
 pub(super) async fn delete_objects(
     node: &Node,
     request: S3Request<dto::DeleteObjectsInput>,
-) -> S3Result<dto::DeleteObjectsOutput> {
+) -> Reply<dto::DeleteObjectsOutput> {
     // Verify the checksum of the XML, and all keys, before deleting anything.
     checksums::document(&request)?;
     let dto::Delete { objects, quiet } = request.input.delete;
@@ -407,9 +407,9 @@ pub(super) async fn delete_objects(
             }
         }
     }
-    Ok(dto::DeleteObjectsOutput {
+    Ok(S3Response::new(dto::DeleteObjectsOutput {
         deleted: Some(deleted),
         errors: Some(errors),
         ..Default::default()
-    })
+    }))
 }

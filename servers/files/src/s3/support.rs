@@ -13,27 +13,78 @@ use super::{checksums, unsupported};
 
 /// The allowed query parameters besides `x-amz-*`, in lower case. `s3s` would ignore any other, and
 /// so mistake `PUT ?renameObject` for a put.
-const PARAMETERS: &str = "acl attributes \
-    awsaccesskeyid continuation-token cors delete delimiter encoding-type expires \
-    fetch-owner key-marker list-type location marker max-buckets max-keys max-parts max-uploads \
-    part-number-marker partnumber prefix response-cache-control response-content-disposition \
-    response-content-encoding response-content-language response-content-type response-expires \
-    signature start-after tagging upload-id-marker uploadid uploads version-id-marker versioning \
-    versions x-id";
+const PARAMETERS: [&str; 37] = [
+    "acl",
+    "attributes",
+    "awsaccesskeyid",
+    "continuation-token",
+    "cors",
+    "delete",
+    "delimiter",
+    "encoding-type",
+    "expires",
+    "fetch-owner",
+    "key-marker",
+    "list-type",
+    "location",
+    "marker",
+    "max-buckets",
+    "max-keys",
+    "max-parts",
+    "max-uploads",
+    "part-number-marker",
+    "partnumber",
+    "prefix",
+    "response-cache-control",
+    "response-content-disposition",
+    "response-content-encoding",
+    "response-content-language",
+    "response-content-type",
+    "response-expires",
+    "signature",
+    "start-after",
+    "tagging",
+    "upload-id-marker",
+    "uploadid",
+    "uploads",
+    "version-id-marker",
+    "versioning",
+    "versions",
+    "x-id",
+];
 
 /// The parameters that select something other than the plain object or bucket, such as its tags.
-const SUBRESOURCES: &str = "acl attributes cors delete location partnumber tagging uploadid \
-    uploads versioning versions";
+const SUBRESOURCES: [&str; 11] = [
+    "acl",
+    "attributes",
+    "cors",
+    "delete",
+    "location",
+    "partnumber",
+    "tagging",
+    "uploadid",
+    "uploads",
+    "versioning",
+    "versions",
+];
 
 /// An `x-amz-` header that contains one of these words asks for an unsupported feature, unless
 /// `is_supported` lists it. Matching by word also catches headers that S3 adds in future.
-const FEATURES: &str = "acl checksum copy encryption grant if lock offset owner redirect rename \
-    retention version";
-
-/// Whether `word` is in a list that is separated by spaces.
-pub(super) fn has_word(list: &str, word: &str) -> bool {
-    list.split(' ').any(|known| known == word)
-}
+const FEATURES: [&str; 13] = [
+    "acl",
+    "checksum",
+    "copy",
+    "encryption",
+    "grant",
+    "if",
+    "lock",
+    "offset",
+    "owner",
+    "redirect",
+    "rename",
+    "retention",
+    "version",
+];
 
 /// Fails with `NotImplemented` if `operation` does not support one of the parameters or headers.
 pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, String)]) -> S3Result {
@@ -48,11 +99,11 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, Stri
             "versionid" => value == "null",
             // `s3s` has not recognised the subresource, and would overwrite or delete the object or
             // bucket itself.
-            name if is_plain_write && has_word(SUBRESOURCES, name) => false,
+            name if is_plain_write && SUBRESOURCES.contains(&name) => false,
             // The parameter is part of the signature, or has become a header and is checked below.
             name if name.starts_with("x-amz-") => true,
             // boto3 repeats the signed headers in a presigned URL of version 2.
-            name => has_word(PARAMETERS, name) || text(headers, name) == Some(value),
+            name => PARAMETERS.contains(&name) || text(headers, name) == Some(value),
         };
         if !is_known {
             return Err(unsupported(format_args!(
@@ -120,6 +171,6 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
             !operation.contains("Copy") && operation != "CreateMultipartUpload"
         }
         _ if name.starts_with("meta-") => true,
-        _ => !name.split('-').any(|word| has_word(FEATURES, word)),
+        _ => !name.split('-').any(|word| FEATURES.contains(&word)),
     }
 }

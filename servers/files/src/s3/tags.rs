@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
 use s3s::dto;
-use s3s::{S3Request, S3Result, s3_error};
+use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::headers::{pairs, text};
 use super::lists::{configure, setting};
 use super::objects::find;
-use super::{checksums, name};
+use super::{Reply, checksums, name};
 use crate::metadata::{Change, Headers, Setting, TAGS};
 use crate::server::Node;
 
@@ -88,50 +88,50 @@ pub(super) fn stored(headers: &Headers) -> Option<&(String, String)> {
 
 pub(super) async fn get_object_tagging(
     node: &Node,
-    input: dto::GetObjectTaggingInput,
-) -> S3Result<dto::GetObjectTaggingOutput> {
-    let (object, _) = find(node, name!(input)).await?;
-    Ok(dto::GetObjectTaggingOutput {
+    request: S3Request<dto::GetObjectTaggingInput>,
+) -> Reply<dto::GetObjectTaggingOutput> {
+    let (object, _) = find(node, name!(request.input)).await?;
+    Ok(S3Response::new(dto::GetObjectTaggingOutput {
         tag_set: to_xml(stored(&object.headers).map_or("", |header| &header.1)),
         version_id: None,
-    })
+    }))
 }
 
 pub(super) async fn put_object_tagging(
     node: &Node,
     request: S3Request<dto::PutObjectTaggingInput>,
-) -> S3Result {
+) -> Reply<dto::PutObjectTaggingOutput> {
     // Verify the checksum of the XML.
     checksums::document(&request)?;
     let tags = from_xml(&request.input.tagging, OBJECT_TAGS_MAX)?;
     let change = Change::Tag(name!(request.input), tags);
     node.agent.change(change).await?;
-    Ok(())
+    Ok(S3Response::new(Default::default()))
 }
 
 pub(super) async fn delete_object_tagging(
     node: &Node,
-    input: dto::DeleteObjectTaggingInput,
-) -> S3Result {
-    let change = Change::Tag(name!(input), None);
+    request: S3Request<dto::DeleteObjectTaggingInput>,
+) -> Reply<dto::DeleteObjectTaggingOutput> {
+    let change = Change::Tag(name!(request.input), None);
     node.agent.change(change).await?;
-    Ok(())
+    Ok(S3Response::new(Default::default()))
 }
 
 pub(super) async fn get_bucket_tagging(
     node: &Node,
-    input: dto::GetBucketTaggingInput,
-) -> S3Result<dto::GetBucketTaggingOutput> {
-    let tags = setting(node, &input.bucket, Setting::Tags).await?;
+    request: S3Request<dto::GetBucketTaggingInput>,
+) -> Reply<dto::GetBucketTaggingOutput> {
+    let tags = setting(node, &request.input.bucket, Setting::Tags).await?;
     let tags = tags.ok_or_else(|| s3_error!(NoSuchTagSet, "the bucket has no tags"))?;
     let tag_set = to_xml(&tags);
-    Ok(dto::GetBucketTaggingOutput { tag_set })
+    Ok(S3Response::new(dto::GetBucketTaggingOutput { tag_set }))
 }
 
 pub(super) async fn put_bucket_tagging(
     node: &Node,
     request: S3Request<dto::PutBucketTaggingInput>,
-) -> S3Result {
+) -> Reply<dto::PutBucketTaggingOutput> {
     // Verify the checksum of the XML.
     checksums::document(&request)?;
     let tags = from_xml(&request.input.tagging, BUCKET_TAGS_MAX)?;
@@ -140,7 +140,7 @@ pub(super) async fn put_bucket_tagging(
 
 pub(super) async fn delete_bucket_tagging(
     node: &Node,
-    input: dto::DeleteBucketTaggingInput,
-) -> S3Result {
-    configure(node, input.bucket, Setting::Tags, None).await
+    request: S3Request<dto::DeleteBucketTaggingInput>,
+) -> Reply<dto::DeleteBucketTaggingOutput> {
+    configure(node, request.input.bucket, Setting::Tags, None).await
 }

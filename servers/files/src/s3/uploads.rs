@@ -9,13 +9,13 @@
 use std::sync::Arc;
 
 use s3s::dto::{self, ChecksumAlgorithm, ChecksumType, Range};
-use s3s::{S3Request, S3Result, s3_error};
+use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::bodies::{self, Source};
 use super::checksums::{self, Claims, Hashes, fields, fill, stated};
 use super::headers::{self, condition, text};
 use super::request_body::RequestBody;
-use super::{etag, lists, name, objects, timestamp};
+use super::{Reply, etag, lists, name, objects, timestamp};
 use crate::agent::Reader;
 use crate::metadata::{
     Algorithm, Answer, Change, Checksum, Completion, Content, Name, PARTS_MAX, Query, QueryResult,
@@ -58,7 +58,7 @@ async fn find(node: &Node, name: &Name, id: u64, after: u16, parts: usize) -> Re
 pub(super) async fn create_multipart_upload(
     node: &Node,
     request: S3Request<dto::CreateMultipartUploadInput>,
-) -> S3Result<dto::CreateMultipartUploadOutput> {
+) -> Reply<dto::CreateMultipartUploadOutput> {
     let checksum = match (
         Claims::of(&request)?.algorithm,
         text(&request.headers, "x-amz-checksum-type"),
@@ -86,7 +86,7 @@ pub(super) async fn create_multipart_upload(
         checksum,
     };
     let id = take!(Answer::Id, node.agent.change(begin).await?);
-    Ok(dto::CreateMultipartUploadOutput {
+    Ok(S3Response::new(dto::CreateMultipartUploadOutput {
         bucket: Some(request.input.bucket),
         key: key_for_xml(request.input.key),
         upload_id: Some(format_id(id)),
@@ -94,7 +94,7 @@ pub(super) async fn create_multipart_upload(
             .map(|(algorithm, _)| ChecksumAlgorithm::from_static(algorithm.name())),
         checksum_type: checksum.map(|(_, scope)| ChecksumType::from_static(scope.name())),
         ..Default::default()
-    })
+    }))
 }
 
 /// Stores an uploaded or copied part, and adds it to the upload. Returns the part's summary and its
@@ -136,7 +136,7 @@ async fn write_part(
 pub(super) async fn upload_part(
     node: &Node,
     mut request: S3Request<dto::UploadPartInput>,
-) -> S3Result<dto::UploadPartOutput> {
+) -> Reply<dto::UploadPartOutput> {
     let source = Source::from_request(request.input.body.take(), &request)?;
     let input = &request.input;
     let claims = Claims::of(&request)?;
@@ -155,13 +155,13 @@ pub(super) async fn upload_part(
         ..Default::default()
     };
     fill(fields!(output), checksum.as_ref());
-    Ok(output)
+    Ok(S3Response::new(output))
 }
 
 pub(super) async fn upload_part_copy(
     node: &Arc<Node>,
     request: S3Request<dto::UploadPartCopyInput>,
-) -> S3Result<dto::UploadPartCopyOutput> {
+) -> Reply<dto::UploadPartCopyOutput> {
     let input = &request.input;
     let (_, object, located) =
         objects::find_copy_source(node, &request, &input.copy_source).await?;
@@ -201,10 +201,10 @@ pub(super) async fn upload_part_copy(
         ..Default::default()
     };
     fill(fields!(result), checksum.as_ref());
-    Ok(dto::UploadPartCopyOutput {
+    Ok(S3Response::new(dto::UploadPartCopyOutput {
         copy_part_result: Some(result),
         ..Default::default()
-    })
+    }))
 }
 
 /// Checks the client's list against the stored parts, and returns the parts that it selects.
@@ -305,7 +305,7 @@ fn check_whole(
 pub(super) async fn complete_multipart_upload(
     node: &Node,
     request: S3Request<dto::CompleteMultipartUploadInput>,
-) -> S3Result<dto::CompleteMultipartUploadOutput> {
+) -> Reply<dto::CompleteMultipartUploadOutput> {
     // Only Content-MD5 is about the XML; the other checksums are about the object.
     Claims::of(&request)?.check(
         &Hashes::new(None)
@@ -375,7 +375,7 @@ pub(super) async fn complete_multipart_upload(
         ..Default::default()
     };
     fill(fields!(output), checksum.as_ref());
-    Ok(output)
+    Ok(S3Response::new(output))
 }
 
 /// The key to repeat in a response, or `None` if XML 1.0 cannot hold it, which is true of most
@@ -387,18 +387,19 @@ pub(super) fn key_for_xml(key: String) -> Option<String> {
 
 pub(super) async fn abort_multipart_upload(
     node: &Node,
-    input: dto::AbortMultipartUploadInput,
-) -> S3Result {
-    let name = name!(input);
-    let upload = parse_id(&input.upload_id)?;
+    request: S3Request<dto::AbortMultipartUploadInput>,
+) -> Reply<dto::AbortMultipartUploadOutput> {
+    let name = name!(request.input);
+    let upload = parse_id(&request.input.upload_id)?;
     node.agent.change(Change::Abort { name, upload }).await?;
-    Ok(())
+    Ok(S3Response::new(Default::default()))
 }
 
 pub(super) async fn list_parts(
     node: &Node,
-    input: dto::ListPartsInput,
-) -> S3Result<dto::ListPartsOutput> {
+    request: S3Request<dto::ListPartsInput>,
+) -> Reply<dto::ListPartsOutput> {
+    let input = request.input;
     let limit = lists::limit(input.max_parts)?;
     let after = input.part_number_marker.unwrap_or(0);
     let first = u16::try_from(after.max(0)).unwrap_or(u16::MAX);
@@ -425,7 +426,7 @@ pub(super) async fn list_parts(
         part
     });
     let parts: Vec<_> = parts.collect();
-    Ok(dto::ListPartsOutput {
+    Ok(S3Response::new(dto::ListPartsOutput {
         bucket: Some(input.bucket),
         key: key_for_xml(input.key),
         upload_id: Some(input.upload_id),
@@ -441,5 +442,5 @@ pub(super) async fn list_parts(
             .checksum
             .map(|(_, scope)| ChecksumType::from_static(scope.name())),
         ..Default::default()
-    })
+    }))
 }
