@@ -6,21 +6,19 @@
 //! Commands on keys are split into [`Task`]s of one key each, since each key may live on a
 //! different node. An [`Operation`] is what a command does to its key. A node that forwards a task
 //! sends the client's original arguments.
-//!
-//! An error is the text of its reply. Where Redis has the same error, the wording follows it,
-//! because clients and their tests compare the text.
 
+mod error;
 mod keys;
 mod peer;
 mod server;
 pub mod table;
 
 use core::str::FromStr;
-use std::borrow::Cow;
 
 use resp::Protocol;
 use resp::decode::Args;
 
+pub use error::CommandError;
 pub use peer::Peer;
 
 use crate::members::Members;
@@ -30,13 +28,8 @@ use crate::wire;
 /// The name of the command with which nodes forward tasks.
 pub const DO: &[u8] = b"CACHE.DO";
 
-/// The error for options that do not exist or contradict each other.
-const SYNTAX: &str = "ERR syntax error";
-/// The most bytes of an invalid argument that an error message quotes.
-const SHOWN_LEN_MAX: usize = 128;
-
-/// A command, or the error reply to a request that is none.
-pub type Parsed<'a> = Result<Command<'a>, String>;
+/// A command, or why a request is none.
+pub type Parsed<'a> = Result<Command<'a>, CommandError>;
 
 /// An operation on one key.
 #[derive(Clone, Copy, Debug)]
@@ -179,10 +172,9 @@ pub enum Server {
 /// The request is not a valid command. Nothing was executed.
 pub fn parse(args: Args<'_>) -> Parsed<'_> {
     let name = argument(args, 0);
-    let row =
-        table::find(name).ok_or_else(|| format!("ERR unknown command '{}'", printable(name)))?;
+    let row = table::find(name).ok_or_else(|| CommandError::unknown(name))?;
     if !row.accepts(args.len()) {
-        return Err(wrong_arity(row.name));
+        return Err(CommandError::Arity(row.name));
     }
     (row.parse)(args)
 }
@@ -195,16 +187,6 @@ fn argument(args: Args<'_>, index: usize) -> &[u8] {
 /// Parses the argument at `index` as text.
 fn parse_argument<T: FromStr>(args: Args<'_>, index: usize) -> Option<T> {
     str::from_utf8(args.at(index)?).ok()?.parse().ok()
-}
-
-/// The error for too few or too many arguments.
-fn wrong_arity(name: &str) -> String {
-    format!("ERR wrong number of arguments for '{name}' command")
-}
-
-/// Shortens a client's argument and makes it valid UTF-8, so that an error can quote it.
-fn printable(word: &[u8]) -> Cow<'_, str> {
-    String::from_utf8_lossy(word.get(..SHOWN_LEN_MAX).unwrap_or(word))
 }
 
 #[cfg(test)]

@@ -304,7 +304,7 @@ impl Connection {
             Ok(Command::Describe(question)) => {
                 self.encode(|encoder| table::answer(question, encoder))
             }
-            Err(text) => error_reply(text),
+            Err(error) => error_reply(error.to_string()),
         }
     }
 

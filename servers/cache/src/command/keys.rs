@@ -7,23 +7,23 @@
 use resp::decode::Args;
 
 use super::table::KEY_LEN_MAX;
-use super::{Command, ForwardArgs, Gather, Parsed, SYNTAX, Task, argument, printable, wrong_arity};
+use super::{Command, CommandError, ForwardArgs, Gather, Parsed, Task, argument};
 use crate::now;
-use crate::operation::{Condition, ExpireCondition, Expiry, NOT_AN_INTEGER, Operation, number};
+use crate::operation::{Condition, ExpireCondition, Expiry, Operation, Unit, number};
 use crate::record::Millis;
 
 /// A time to live of this many milliseconds or more, about 8,900 years, is refused.
 const TTL_MILLIS_MAX: i64 = 1 << 48;
 
-fn checked_key(key: &[u8]) -> Result<&[u8], String> {
+fn checked_key(key: &[u8]) -> Result<&[u8], CommandError> {
     match key.len() {
         0..=KEY_LEN_MAX => Ok(key),
-        _ => Err("ERR the key is too long".into()),
+        _ => Err(CommandError::KeyLength),
     }
 }
 
 /// A command whose only key is its first argument.
-pub(super) fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
+fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
     Ok(Command::One(Task {
         operation,
         key: checked_key(argument(args, 1))?,
@@ -46,7 +46,10 @@ fn multi_key<'a>(
             forward_args: ForwardArgs::One([name, key]),
         })
     });
-    Ok(Command::Many(gather, tasks.collect::<Result<_, String>>()?))
+    Ok(Command::Many(
+        gather,
+        tasks.collect::<Result<_, CommandError>>()?,
+    ))
 }
 
 pub(super) fn get_many(args: Args<'_>) -> Parsed<'_> {
@@ -82,7 +85,7 @@ pub(super) fn set(args: Args<'_>) -> Parsed<'_> {
             (b"KEEPTTL", Expiry::Never, _) => expiry = Expiry::Keep,
             (b"EX", Expiry::Never, _) => expiry = parse_expiry(options.next(), 1000, "set")?,
             (b"PX", Expiry::Never, _) => expiry = parse_expiry(options.next(), 1, "set")?,
-            _ => return Err(SYNTAX.into()),
+            _ => return Err(CommandError::Syntax),
         }
     }
 
@@ -100,7 +103,7 @@ pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
     let mut tasks = Vec::with_capacity(args.len() / 2);
     let mut rest = args.iter().skip(1);
     while let Some(key) = rest.next() {
-        let value = rest.next().ok_or_else(|| wrong_arity("mset"))?;
+        let value = rest.next().ok_or(CommandError::Arity("mset"))?;
         tasks.push(Task {
             operation: Operation::Set {
                 value,
@@ -114,8 +117,16 @@ pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
     Ok(Command::Many(Gather::Ok, tasks))
 }
 
+pub(super) fn set_seconds(args: Args<'_>) -> Parsed<'_> {
+    set_for(args, 1000, "setex")
+}
+
+pub(super) fn set_millis(args: Args<'_>) -> Parsed<'_> {
+    set_for(args, 1, "psetex")
+}
+
 /// Parses `SETEX` or `PSETEX`. `unit` is in milliseconds, and `name` is for error messages.
-pub(super) fn set_for<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
+fn set_for<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
     let expiry = parse_expiry(args.at(2), unit, name)?;
     let operation = Operation::Set {
         value: argument(args, 3),
@@ -125,31 +136,34 @@ pub(super) fn set_for<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
     single_key(args, operation)
 }
 
-/// The error of the command `name` for an expiry that is not positive, or is too far away.
-fn invalid_time(name: &str) -> String {
-    format!("ERR invalid expire time in '{name}' command")
-}
-
 /// Parses a time to live, which must be positive, in units of `unit` milliseconds.
-fn parse_expiry(arg: Option<&[u8]>, unit: i64, name: &str) -> Result<Expiry, String> {
-    let span = number(arg.ok_or(SYNTAX)?).ok_or(NOT_AN_INTEGER)?;
+fn parse_expiry(arg: Option<&[u8]>, unit: i64, name: &'static str) -> Result<Expiry, CommandError> {
+    let span = number(arg.ok_or(CommandError::Syntax)?).ok_or(CommandError::NotAnInteger)?;
     match span {
         1.. => Ok(Expiry::At(time_from_now(span, unit, name)?)),
-        _ => Err(invalid_time(name)),
+        _ => Err(CommandError::ExpireTime(name)),
     }
 }
 
 /// The time that is `span` units of `unit` milliseconds from now. A negative span is in the past.
-fn time_from_now(span: i64, unit: i64, name: &str) -> Result<Millis, String> {
+fn time_from_now(span: i64, unit: i64, name: &'static str) -> Result<Millis, CommandError> {
     let span = span.checked_mul(unit).filter(|span| *span < TTL_MILLIS_MAX);
-    let span = span.ok_or_else(|| invalid_time(name))?;
+    let span = span.ok_or(CommandError::ExpireTime(name))?;
     Ok(now().saturating_add_signed(span))
+}
+
+pub(super) fn expire_seconds(args: Args<'_>) -> Parsed<'_> {
+    expire(args, 1000, "expire")
+}
+
+pub(super) fn expire_millis(args: Args<'_>) -> Parsed<'_> {
+    expire(args, 1, "pexpire")
 }
 
 /// Parses `EXPIRE` or `PEXPIRE`, with the options `NX`, `XX`, `GT` and `LT`. `unit` is in
 /// milliseconds, and `name` is for error messages.
-pub(super) fn expire<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
-    let span = number(argument(args, 2)).ok_or(NOT_AN_INTEGER)?;
+fn expire<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
+    let span = number(argument(args, 2)).ok_or(CommandError::NotAnInteger)?;
     let at = time_from_now(span, unit, name)?;
 
     let mut condition = ExpireCondition::default();
@@ -159,34 +173,53 @@ pub(super) fn expire<'a>(args: Args<'a>, unit: i64, name: &str) -> Parsed<'a> {
             b"XX" => condition.if_expiring = true,
             b"GT" => condition.if_later = true,
             b"LT" => condition.if_earlier = true,
-            _ => return Err(format!("ERR Unsupported option {}", printable(option))),
+            _ => return Err(CommandError::expire_option(option)),
         }
     }
 
-    let exclusive = |words| {
-        Err(format!(
-            "ERR {words} options at the same time are not compatible"
-        ))
-    };
     if condition.if_persistent
         && (condition.if_expiring || condition.if_later || condition.if_earlier)
     {
-        return exclusive("NX and XX, GT or LT");
+        return Err(CommandError::ExpireOptions("NX and XX, GT or LT"));
     }
     if condition.if_later && condition.if_earlier {
-        return exclusive("GT and LT");
+        return Err(CommandError::ExpireOptions("GT and LT"));
     }
 
     single_key(args, Operation::ExpireAt(at, condition))
 }
 
 pub(super) fn increment_by(args: Args<'_>) -> Parsed<'_> {
-    let step = number(argument(args, 2)).ok_or(NOT_AN_INTEGER)?;
+    let step = number(argument(args, 2)).ok_or(CommandError::NotAnInteger)?;
     single_key(args, Operation::Add(step))
 }
 
 pub(super) fn decrement_by(args: Args<'_>) -> Parsed<'_> {
-    let step = number(argument(args, 2)).ok_or(NOT_AN_INTEGER)?;
-    let step = step.checked_neg().ok_or("ERR decrement would overflow")?;
+    let step = number(argument(args, 2)).ok_or(CommandError::NotAnInteger)?;
+    let step = step.checked_neg().ok_or(CommandError::DecrementOverflow)?;
     single_key(args, Operation::Add(step))
+}
+
+pub(super) fn get(args: Args<'_>) -> Parsed<'_> {
+    single_key(args, Operation::Get)
+}
+
+pub(super) fn persist(args: Args<'_>) -> Parsed<'_> {
+    single_key(args, Operation::Persist)
+}
+
+pub(super) fn lifetime_seconds(args: Args<'_>) -> Parsed<'_> {
+    single_key(args, Operation::Lifetime(Unit::Seconds))
+}
+
+pub(super) fn lifetime_millis(args: Args<'_>) -> Parsed<'_> {
+    single_key(args, Operation::Lifetime(Unit::Millis))
+}
+
+pub(super) fn increment(args: Args<'_>) -> Parsed<'_> {
+    single_key(args, Operation::Add(1))
+}
+
+pub(super) fn decrement(args: Args<'_>) -> Parsed<'_> {
+    single_key(args, Operation::Add(-1))
 }

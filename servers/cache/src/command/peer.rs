@@ -7,9 +7,8 @@
 
 use resp::decode::Args;
 
-use super::{Command, Parsed, SYNTAX, Task, argument, parse, parse_argument};
+use super::{Command, CommandError, Parsed, Task, argument, parse, parse_argument};
 use crate::members::Members;
-use crate::operation::NOT_AN_INTEGER;
 use crate::ranges::Ranges;
 use crate::record::{Record, Version};
 use crate::wire;
@@ -86,53 +85,61 @@ pub enum Peer<'a> {
 pub(super) fn forwarded(args: Args<'_>) -> Parsed<'_> {
     match parse(args.skip(1))? {
         Command::One(task) => Ok(Command::Peer(Peer::Do(task))),
-        _ => Err(SYNTAX.into()),
+        _ => Err(CommandError::Syntax),
     }
 }
 
 pub(super) fn put(args: Args<'_>) -> Parsed<'_> {
-    let (record, idle) = wire::record(argument(args, 2), argument(args, 3)).ok_or(SYNTAX)?;
+    let (record, idle) =
+        wire::record(argument(args, 2), argument(args, 3)).ok_or(CommandError::Syntax)?;
     let key = argument(args, 1);
     Ok(Command::Peer(Peer::Put { key, record, idle }))
 }
 
 pub(super) fn drop_all(args: Args<'_>) -> Parsed<'_> {
-    let first = wire::version(parse_argument(args, 1).ok_or(NOT_AN_INTEGER)?, 0);
-    let last = wire::version(parse_argument(args, 2).ok_or(NOT_AN_INTEGER)?, u16::MAX);
+    let first = wire::version(
+        parse_argument(args, 1).ok_or(CommandError::NotAnInteger)?,
+        0,
+    );
+    let last = wire::version(
+        parse_argument(args, 2).ok_or(CommandError::NotAnInteger)?,
+        u16::MAX,
+    );
     Ok(Command::Peer(Peer::Drop { first, last }))
 }
 
 pub(super) fn via(args: Args<'_>) -> Parsed<'_> {
-    let to = parse_argument(args, 1).ok_or(NOT_AN_INTEGER)?;
+    let to = parse_argument(args, 1).ok_or(CommandError::NotAnInteger)?;
     if !matches!(argument(args, 2), b"CACHE.PUT" | b"CACHE.DROP") {
-        return Err(SYNTAX.into());
+        return Err(CommandError::Syntax);
     }
     let request = wire::request(&Vec::from_iter(args.iter().skip(2)));
     Ok(Command::Peer(Peer::Via { to, request }))
 }
 
 pub(super) fn lend(args: Args<'_>) -> Parsed<'_> {
-    let (record, _) = wire::record(argument(args, 2), argument(args, 3)).ok_or(SYNTAX)?;
+    let (record, _) =
+        wire::record(argument(args, 2), argument(args, 3)).ok_or(CommandError::Syntax)?;
     let key = argument(args, 1);
     Ok(Command::Peer(Peer::Lend { key, record }))
 }
 
 pub(super) fn borrow(args: Args<'_>) -> Parsed<'_> {
     let key = argument(args, 1);
-    let by = parse_argument(args, 2).ok_or(NOT_AN_INTEGER)?;
+    let by = parse_argument(args, 2).ok_or(CommandError::NotAnInteger)?;
     Ok(Command::Peer(Peer::Borrow { key, by }))
 }
 
 pub(super) fn pull(args: Args<'_>) -> Parsed<'_> {
-    let cursor = parse_argument(args, 1).ok_or(NOT_AN_INTEGER)?;
-    let ranges = Ranges::from_bytes(argument(args, 2)).ok_or(SYNTAX)?;
+    let cursor = parse_argument(args, 1).ok_or(CommandError::NotAnInteger)?;
+    let ranges = Ranges::from_bytes(argument(args, 2)).ok_or(CommandError::Syntax)?;
     Ok(Command::Peer(Peer::Pull { cursor, ranges }))
 }
 
 pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
-    let from = parse_argument(args, 1).ok_or(NOT_AN_INTEGER)?;
-    let is_heard = parse_argument::<u8>(args, 2).ok_or(NOT_AN_INTEGER)? != 0;
-    let members = Members::parse(argument(args, 3)).ok_or(SYNTAX)?;
+    let from = parse_argument(args, 1).ok_or(CommandError::NotAnInteger)?;
+    let is_heard = parse_argument::<u8>(args, 2).ok_or(CommandError::NotAnInteger)? != 0;
+    let members = Members::parse(argument(args, 3)).ok_or(CommandError::Syntax)?;
     Ok(Command::Peer(Peer::Beat {
         from,
         is_heard,
@@ -142,6 +149,20 @@ pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
 
 /// Parses `CACHE.MEET cluster members`, the handshake that begins each connection between nodes.
 pub(super) fn meet(args: Args<'_>) -> Parsed<'_> {
-    let members = Members::parse(argument(args, 2)).ok_or(SYNTAX)?;
+    let members = Members::parse(argument(args, 2)).ok_or(CommandError::Syntax)?;
     Ok(Command::Meet(argument(args, 1), members))
+}
+
+pub(super) fn read(args: Args<'_>) -> Parsed<'_> {
+    let key = argument(args, 1);
+    Ok(Command::Peer(Peer::Read(key)))
+}
+
+pub(super) fn touch(args: Args<'_>) -> Parsed<'_> {
+    let key = argument(args, 1);
+    Ok(Command::Peer(Peer::Touch(key)))
+}
+
+pub(super) fn view(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Peer(Peer::View))
 }

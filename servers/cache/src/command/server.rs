@@ -8,19 +8,8 @@ use resp::Protocol;
 use resp::decode::Args;
 
 use super::{
-    Command, Describe, Parsed, SYNTAX, Server, Session, argument, parse_argument, printable,
+    Batch, Command, CommandError, Describe, Parsed, Server, Session, argument, parse_argument,
 };
-
-/// The error for `AUTH`, alone or in `HELLO`.
-pub(super) const NO_PASSWORD: &str = "ERR AUTH called without any password configured";
-/// The error for an argument that names no node.
-const NO_NODE: &str = "ERR expected HOST:PORT, or the number of a node";
-
-/// The error for an unknown subcommand in argument 1.
-fn unknown_subcommand(args: Args<'_>) -> String {
-    let name = printable(argument(args, 1));
-    format!("ERR unknown subcommand '{name}'. Try COMMAND.")
-}
 
 /// The argument at `index` in upper case. It is empty if there is no such argument.
 fn keyword(args: Args<'_>, index: usize) -> Vec<u8> {
@@ -33,12 +22,12 @@ pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
         None => None,
         Some(b"2") => Some(Protocol::Resp2),
         Some(b"3") => Some(Protocol::Resp3),
-        Some(_) => return Err("NOPROTO unsupported protocol version".into()),
+        Some(_) => return Err(CommandError::Protocol),
     };
     match args.at(2).map(|_| keyword(args, 2)).as_deref() {
         None | Some(b"SETNAME") => Ok(Command::Session(Session::Hello(protocol))),
-        Some(b"AUTH") => Err(NO_PASSWORD.into()),
-        Some(_) => Err(SYNTAX.into()),
+        Some(b"AUTH") => Err(CommandError::NoPassword),
+        Some(_) => Err(CommandError::Syntax),
     }
 }
 
@@ -46,7 +35,7 @@ pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
 pub(super) fn select(args: Args<'_>) -> Parsed<'_> {
     match args.at(1) {
         Some(b"0") => Ok(Command::Session(Session::Ignored)),
-        _ => Err("ERR DB index is out of range".into()),
+        _ => Err(CommandError::Database),
     }
 }
 
@@ -56,7 +45,7 @@ pub(super) fn client(args: Args<'_>) -> Parsed<'_> {
         b"SETNAME" | b"SETINFO" | b"NO-EVICT" | b"NO-TOUCH" => Session::Ignored,
         b"GETNAME" => Session::Null,
         b"ID" => Session::Id,
-        _ => return Err(unknown_subcommand(args)),
+        _ => return Err(CommandError::subcommand(argument(args, 1))),
     };
     Ok(Command::Session(session))
 }
@@ -68,7 +57,7 @@ pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
         (_, b"INFO") => Describe::Rows(args.skip(2)),
         (_, b"DOCS") => Describe::Docs(args.skip(2)),
         (_, b"COUNT") => Describe::Count,
-        _ => return Err(unknown_subcommand(args)),
+        _ => return Err(CommandError::subcommand(argument(args, 1))),
     };
     Ok(Command::Describe(question))
 }
@@ -77,7 +66,7 @@ pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
 pub(super) fn config(args: Args<'_>) -> Parsed<'_> {
     match keyword(args, 1).as_slice() {
         b"GET" => Ok(Command::Session(Session::Nothing)),
-        _ => Err(unknown_subcommand(args)),
+        _ => Err(CommandError::subcommand(argument(args, 1))),
     }
 }
 
@@ -85,11 +74,59 @@ pub(super) fn config(args: Args<'_>) -> Parsed<'_> {
 pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
     let text = str::from_utf8(argument(args, 1)).ok();
     let text = text.filter(|text| text.contains(':'));
-    Ok(Command::Join(text.ok_or(NO_NODE)?))
+    Ok(Command::Join(text.ok_or(CommandError::Node)?))
 }
 
 /// `CACHE.LEAVE [id]`. Without an id, this node leaves.
 pub(super) fn leave(args: Args<'_>) -> Parsed<'_> {
-    let id = args.at(1).map(|_| parse_argument(args, 1).ok_or(NO_NODE));
+    let id = args
+        .at(1)
+        .map(|_| parse_argument(args, 1).ok_or(CommandError::Node));
     Ok(Command::Server(Server::Leave(id.transpose()?)))
+}
+
+pub(super) fn multi(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Batch(Batch::Begin))
+}
+
+pub(super) fn exec(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Batch(Batch::Run))
+}
+
+pub(super) fn discard(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Batch(Batch::Discard))
+}
+
+pub(super) fn ping(args: Args<'_>) -> Parsed<'_> {
+    let text = args.at(1);
+    Ok(Command::Session(Session::Ping(text)))
+}
+
+pub(super) fn echo(args: Args<'_>) -> Parsed<'_> {
+    let text = argument(args, 1);
+    Ok(Command::Session(Session::Echo(text)))
+}
+
+pub(super) fn auth(_: Args<'_>) -> Parsed<'_> {
+    Err(CommandError::NoPassword)
+}
+
+pub(super) fn quit(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Session(Session::Quit))
+}
+
+pub(super) fn info(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Server(Server::Info))
+}
+
+pub(super) fn database_size(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Server(Server::DbSize))
+}
+
+pub(super) fn clear(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Server(Server::FlushAll))
+}
+
+pub(super) fn nodes(_: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Server(Server::Nodes))
 }

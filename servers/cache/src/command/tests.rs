@@ -25,7 +25,7 @@ fn assert_operation(words: &[&str], expected: Operation<'_>) {
 #[track_caller]
 fn assert_refused(words: &[&str], text: &str) {
     with_parsed(words, |command| {
-        assert_eq!(command.unwrap_err(), text, "{words:?}");
+        assert_eq!(command.unwrap_err().to_string(), text, "{words:?}");
     });
 }
 

@@ -52,7 +52,7 @@ impl Queued {
                 self.parts.push(Part::Request(request));
                 return Some(Answers::Encoded(b"+QUEUED\r\n".to_vec()));
             }
-            Err(text) => text.as_str(),
+            Err(error) => &error.to_string(),
         };
         self.is_aborted = true;
         Some(error_reply(refusal))
