@@ -213,17 +213,19 @@ pub(super) fn bootstrap(
     }
 
     proposal.postpone(&claim);
-    forget_members(store);
 
     let directory = NewDirectory::open(target.directory)?;
     let create = || {
         directory.begin_bootstrap()?;
         directory.store(|folder| phase.store(folder))?;
-        directory.store(|folder| offset::create(folder, origin.offset))?;
-        match target.protocol {
-            Protocol::Raft => bootstrap_raft(&directory, settings, proposal, store),
-            Protocol::Paxos => bootstrap_paxos(&directory, settings, proposal, store),
-        }
+        create_group(
+            &directory,
+            settings,
+            target.protocol,
+            origin,
+            proposal,
+            store,
+        )
     };
     // After a failure, remove the files that were created.
     create().inspect_err(|_| directory.undo()).map(|()| outcome)
@@ -237,13 +239,27 @@ pub(crate) fn restore_unasked(
     protocol: Protocol,
     (origin, mut store): (Origin, Store),
 ) -> anyhow::Result<()> {
-    forget_members(&mut store);
     let directory = NewDirectory::open(directory)?;
-    directory.store(|folder| offset::create(folder, origin.offset))?;
     let proposal = Lineage::propose(None);
+    create_group(
+        &directory, settings, protocol, &origin, proposal, &mut store,
+    )
+}
+
+/// Creates a group of one node, with the map and the clock offset of a backup.
+fn create_group(
+    directory: &NewDirectory,
+    settings: &Settings,
+    protocol: Protocol,
+    origin: &Origin,
+    proposal: Lineage,
+    store: &mut Store,
+) -> anyhow::Result<()> {
+    forget_members(store);
+    directory.store(|folder| offset::create(folder, origin.offset))?;
     match protocol {
-        Protocol::Raft => bootstrap_raft(&directory, settings, proposal, &mut store),
-        Protocol::Paxos => bootstrap_paxos(&directory, settings, proposal, &mut store),
+        Protocol::Raft => bootstrap_raft(directory, settings, proposal, store),
+        Protocol::Paxos => bootstrap_paxos(directory, settings, proposal, store),
     }
 }
 
