@@ -24,10 +24,39 @@ pub const TOO_LARGE: &str = "ERR the reply is too large; ask for fewer keys";
 /// The default `COUNT` of a `SCAN`. It is higher than in Redis, because each step asks all nodes.
 const SCAN_COUNT: u32 = 100;
 /// The commands that read or write keys.
-const KEYED: &str = "SET GET INCR DEL SADD SREM MSET MGET DECR INCRBY DECRBY TYPE SMEMBERS SCARD \
-    SISMEMBER UNLINK EXISTS SCAN MESH.SIBLINGS MESH.DUMP";
+const KEYED: [&str; 20] = [
+    "SET",
+    "GET",
+    "INCR",
+    "DEL",
+    "SADD",
+    "SREM",
+    "MSET",
+    "MGET",
+    "DECR",
+    "INCRBY",
+    "DECRBY",
+    "TYPE",
+    "SMEMBERS",
+    "SCARD",
+    "SISMEMBER",
+    "UNLINK",
+    "EXISTS",
+    "SCAN",
+    "MESH.SIBLINGS",
+    "MESH.DUMP",
+];
 /// Other commands with a fixed number of arguments. The list serves only to choose an error text.
-const UNKEYED: &str = "PING ECHO SELECT READONLY READWRITE DBSIZE MESH.NODES MESH.REMOVE";
+const UNKEYED: [&str; 8] = [
+    "PING",
+    "ECHO",
+    "SELECT",
+    "READONLY",
+    "READWRITE",
+    "DBSIZE",
+    "MESH.NODES",
+    "MESH.REMOVE",
+];
 
 /// How the answers to a command's operations are combined into its reply.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +85,7 @@ pub enum ReplyShape {
 pub fn needs_barrier(request: Request<'_>) -> bool {
     let name = request.args.at(0).unwrap_or_default();
     KEYED
-        .split(' ')
+        .iter()
         .any(|keyed| name.eq_ignore_ascii_case(keyed.as_bytes()))
 }
 
@@ -222,7 +251,7 @@ impl<'a> Call<'a> {
     fn usage_error(&self) -> String {
         let typed = self.arg(0);
         let typed = typed[..typed.len().min(64)].escape_ascii();
-        let mut commands = KEYED.split(' ').chain(UNKEYED.split(' '));
+        let mut commands = KEYED.iter().chain(&UNKEYED);
         if commands.any(|known| known.as_bytes() == self.name) {
             format!("ERR wrong number of arguments for '{typed}' command")
         } else {

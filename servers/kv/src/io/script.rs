@@ -212,7 +212,13 @@ impl Scripts {
 /// and the rest of the script.
 fn split_flags(text: &[u8]) -> Result<(bool, &[u8]), String> {
     // The flags of Redis. All are accepted, but only `no-writes` has an effect.
-    const FLAGS: &str = "no-writes allow-oom allow-stale no-cluster allow-cross-slot-keys";
+    const FLAGS: [&str; 5] = [
+        "no-writes",
+        "allow-oom",
+        "allow-stale",
+        "no-cluster",
+        "allow-cross-slot-keys",
+    ];
     if !text.starts_with(b"#!") {
         return Ok((false, text));
     }
@@ -232,7 +238,7 @@ fn split_flags(text: &[u8]) -> Result<(bool, &[u8]), String> {
             return Err(format!("ERR Unknown lua shebang option: {word}"));
         };
         for flag in flags.split(',').filter(|flag| !flag.is_empty()) {
-            if !FLAGS.split(' ').any(|known| known == flag) {
+            if !FLAGS.contains(&flag) {
                 return Err(format!("ERR Unexpected flag in script shebang: {flag}"));
             }
             is_read_only |= flag == "no-writes";

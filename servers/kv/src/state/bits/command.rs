@@ -13,14 +13,14 @@ use crate::state::operation::Change;
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
     "setbit" 4 Bitmap Write First "" set, "Sets or clears a bit, and returns what it was.";
-    "getbit" 3 Bitmap ReadOnly First "" |mut words| read(words.word()?, BitRead::Get(offset(words.word()?, 1)?)), "Returns a bit.";
+    "getbit" 3 Bitmap ReadOnly First "" get_bit, "Returns a bit.";
     "bitcount" -2 Bitmap ReadOnly First "BYTE BIT" count, "Counts the bits that are set.";
     "bitpos" -3 Bitmap ReadOnly First "BYTE BIT" find, "Finds the first bit that is set or clear.";
     "bitop" -4 Bitmap Write AllButFirst "AND OR XOR NOT" combine, "Combines strings bit by bit, and stores the result.";
     "bitfield" -2 Bitmap Write First "GET SET INCRBY OVERFLOW" fields::<true>, "Reads and changes whole numbers of any width in a string.";
     "bitfield_ro" -2 Bitmap ReadOnly First "GET" fields::<false>, "Reads whole numbers of any width in a string.";
     "pfadd" -2 HyperLogLog Write First "" observe, "Counts elements in a HyperLogLog.";
-    "pfcount" -2 HyperLogLog ReadOnly All "" |mut words| read(words.word()?, BitRead::Distinct(words.rest())), "Estimates how many distinct elements HyperLogLogs have counted.";
+    "pfcount" -2 HyperLogLog ReadOnly All "" count_distinct, "Estimates how many distinct elements HyperLogLogs have counted.";
     "pfmerge" -2 HyperLogLog Write All "" merge, "Adds to a HyperLogLog what others have counted.";
 };
 
@@ -131,4 +131,16 @@ fn merge(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let sources = words.rest().into();
     write(key, BitChange::Merge { sources })
+}
+
+fn get_bit(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let offset = offset(words.word()?, 1)?;
+    read(key, BitRead::Get(offset))
+}
+
+fn count_distinct(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let other_keys = words.rest();
+    read(key, BitRead::Distinct(other_keys))
 }

@@ -7,7 +7,7 @@
 
 use super::{
     Backup, Cluster, Command, CommandError, Credentials, Describe, Parsed, Protocol, Raft, Session,
-    Words, help_or_unknown, integer, is, shard, signed, unsigned,
+    Transaction, Words, help_or_unknown, integer, is, shard, signed, unsigned,
 };
 use crate::state::operation::Strings;
 
@@ -197,4 +197,76 @@ pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
 /// `RAFT.UPGRADE` commits an entry that raises the log's version, and with it the size limits.
 pub(super) fn raft_upgrade(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::RaiseBounds))
+}
+
+pub(super) fn multi(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Transaction(Transaction::Multi))
+}
+
+pub(super) fn exec(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Transaction(Transaction::Exec))
+}
+
+pub(super) fn discard(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Transaction(Transaction::Discard))
+}
+
+pub(super) fn watch(words: Words<'_>) -> Parsed<'_> {
+    let keys = words.rest();
+    Ok(Command::Transaction(Transaction::Watch(keys)))
+}
+
+pub(super) fn unwatch(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Transaction(Transaction::Unwatch))
+}
+
+pub(super) fn echo(mut words: Words<'_>) -> Parsed<'_> {
+    let text = words.word()?;
+    Ok(Command::Session(Session::Echo(text)))
+}
+
+pub(super) fn read_only(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Session(Session::ReadOnly))
+}
+
+pub(super) fn read_write(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Session(Session::ReadWrite))
+}
+
+pub(super) fn asking(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Session(Session::Asking))
+}
+
+pub(super) fn quit(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Session(Session::Quit))
+}
+
+pub(super) fn reset(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Session(Session::Reset))
+}
+
+pub(super) fn info(words: Words<'_>) -> Parsed<'_> {
+    let sections = words.rest();
+    Ok(Command::Info(sections))
+}
+
+pub(super) fn role(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Role)
+}
+
+pub(super) fn time(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Time)
+}
+
+pub(super) fn raft_info(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Raft(Raft::Info))
+}
+
+pub(super) fn raft_status(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Raft(Raft::Status))
+}
+
+#[cfg(feature = "trial")]
+pub(super) fn raft_trial(_: Words<'_>) -> Parsed<'_> {
+    super::untimed(crate::state::operation::Change::Trial)
 }

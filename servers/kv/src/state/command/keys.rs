@@ -126,12 +126,16 @@ fn parse_expiry_amount(
         .ok_or_else(|| CommandError::expire_time(name))
 }
 
+pub(super) fn set_new(words: Words<'_>) -> Parsed<'_> {
+    set_with(words, Condition::IfAbsent, Answer::Count)
+}
+
+pub(super) fn swap(words: Words<'_>) -> Parsed<'_> {
+    set_with(words, Condition::Always, Answer::Previous)
+}
+
 /// Parses `SETNX` or `GETSET`, whose names imply the options of `SET`.
-pub(super) fn set_with<'a>(
-    mut words: Words<'a>,
-    condition: Condition<'a>,
-    answer: Answer,
-) -> Parsed<'a> {
+fn set_with<'a>(mut words: Words<'a>, condition: Condition<'a>, answer: Answer) -> Parsed<'a> {
     Ok(Command::Write(Write::Set {
         key: words.word()?,
         value: words.word()?,
@@ -141,8 +145,16 @@ pub(super) fn set_with<'a>(
     }))
 }
 
+pub(super) fn set_seconds(words: Words<'_>) -> Parsed<'_> {
+    set_expiring(words, Unit::Seconds, "setex")
+}
+
+pub(super) fn set_millis(words: Words<'_>) -> Parsed<'_> {
+    set_expiring(words, Unit::Millis, "psetex")
+}
+
 /// Parses `SETEX` or `PSETEX`. `name` is the command's name, for the error.
-pub(super) fn set_expiring<'a>(mut words: Words<'a>, unit: Unit, name: &str) -> Parsed<'a> {
+fn set_expiring<'a>(mut words: Words<'a>, unit: Unit, name: &str) -> Parsed<'a> {
     Ok(Command::Write(Write::Set {
         key: words.word()?,
         expiry: parse_expiry_amount(&mut words, unit, name)?,
@@ -216,8 +228,16 @@ pub(super) fn delete(words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Delete(words.rest().into())))
 }
 
+pub(super) fn increment(words: Words<'_>) -> Parsed<'_> {
+    add(words, 1)
+}
+
+pub(super) fn decrement(words: Words<'_>) -> Parsed<'_> {
+    add(words, -1)
+}
+
 /// Parses `INCR` or `DECR`.
-pub(super) fn add(mut words: Words<'_>, by: i64) -> Parsed<'_> {
+fn add(mut words: Words<'_>, by: i64) -> Parsed<'_> {
     let key = words.word()?;
     untimed(Change::Add { key, by })
 }
@@ -235,8 +255,24 @@ pub(super) fn decrement_by(mut words: Words<'_>) -> Parsed<'_> {
     untimed(Change::Add { key, by })
 }
 
+pub(super) fn expire_seconds(words: Words<'_>) -> Parsed<'_> {
+    expire(words, Unit::Seconds, "expire")
+}
+
+pub(super) fn expire_millis(words: Words<'_>) -> Parsed<'_> {
+    expire(words, Unit::Millis, "pexpire")
+}
+
+pub(super) fn expire_at_seconds(words: Words<'_>) -> Parsed<'_> {
+    expire(words, Unit::UnixSeconds, "expireat")
+}
+
+pub(super) fn expire_at_millis(words: Words<'_>) -> Parsed<'_> {
+    expire(words, Unit::UnixMillis, "pexpireat")
+}
+
 /// Parses `EXPIRE` and its variants. Unlike in `SET`, the amount may be zero or negative.
-pub(super) fn expire<'a>(mut words: Words<'a>, unit: Unit, name: &str) -> Parsed<'a> {
+fn expire<'a>(mut words: Words<'a>, unit: Unit, name: &str) -> Parsed<'a> {
     let key = words.word()?;
     let at = unit.when(words.integer()?);
     let at = at.ok_or_else(|| CommandError::expire_time(name))?;
@@ -330,4 +366,82 @@ impl<'a> Scan<'a> {
         }
         Ok(scan)
     }
+}
+
+pub(super) fn get(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Ok(Command::Read(Read::Get(key)))
+}
+
+pub(super) fn get_many(words: Words<'_>) -> Parsed<'_> {
+    let keys = words.rest();
+    Ok(Command::Read(Read::GetMany(keys)))
+}
+
+pub(super) fn set_many(words: Words<'_>) -> Parsed<'_> {
+    let pairs = pairs(words, "mset")?;
+    untimed(Change::SetMany(pairs))
+}
+
+pub(super) fn persist(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    untimed(Change::Persist { key })
+}
+
+pub(super) fn ttl_seconds(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Ok(Command::Read(Read::Expiry(key, Unit::Seconds)))
+}
+
+pub(super) fn ttl_millis(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Ok(Command::Read(Read::Expiry(key, Unit::Millis)))
+}
+
+pub(super) fn set_many_new(words: Words<'_>) -> Parsed<'_> {
+    let pairs = pairs(words, "msetnx")?;
+    untimed(Change::SetManyNew(pairs))
+}
+
+pub(super) fn take(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    untimed(Change::Take { key })
+}
+
+pub(super) fn length(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Ok(Command::Read(Read::Length(key)))
+}
+
+pub(super) fn value_type(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Ok(Command::Read(Read::Type(key)))
+}
+
+pub(super) fn expiry_time_seconds(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Ok(Command::Read(Read::Expiry(key, Unit::UnixSeconds)))
+}
+
+pub(super) fn expiry_time_millis(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Ok(Command::Read(Read::Expiry(key, Unit::UnixMillis)))
+}
+
+pub(super) fn count(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Read(Read::Size))
+}
+
+pub(super) fn random(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Read(Read::RandomKey))
+}
+
+pub(super) fn matching(mut words: Words<'_>) -> Parsed<'_> {
+    let pattern = words.word()?;
+    Ok(Command::Read(Read::Keys(pattern)))
+}
+
+pub(super) fn scan(words: Words<'_>) -> Parsed<'_> {
+    let scan = Scan::parse(words, Some("TYPE"))?;
+    Ok(Command::Read(Read::Scan(scan)))
 }

@@ -33,14 +33,38 @@ pub enum PubSub<'a> {
     CountPatterns,
 }
 
+pub(super) fn unsubscribe_channels(words: Words<'_>) -> Parsed<'_> {
+    unsubscribe(words, SubscriptionKind::Channel)
+}
+
+pub(super) fn unsubscribe_patterns(words: Words<'_>) -> Parsed<'_> {
+    unsubscribe(words, SubscriptionKind::Pattern)
+}
+
+pub(super) fn unsubscribe_sharded(words: Words<'_>) -> Parsed<'_> {
+    unsubscribe(words, SubscriptionKind::Shard)
+}
+
 /// Parses `UNSUBSCRIBE`, `PUNSUBSCRIBE` or `SUNSUBSCRIBE`.
-pub(super) fn unsubscribe(words: Words<'_>, kind: SubscriptionKind) -> Parsed<'_> {
+fn unsubscribe(words: Words<'_>, kind: SubscriptionKind) -> Parsed<'_> {
     Ok(Command::PubSub(PubSub::Unsubscribe(kind, words.rest())))
+}
+
+pub(super) fn subscribe_channels(words: Words<'_>) -> Parsed<'_> {
+    subscribe(words, SubscriptionKind::Channel)
+}
+
+pub(super) fn subscribe_patterns(words: Words<'_>) -> Parsed<'_> {
+    subscribe(words, SubscriptionKind::Pattern)
+}
+
+pub(super) fn subscribe_sharded(words: Words<'_>) -> Parsed<'_> {
+    subscribe(words, SubscriptionKind::Shard)
 }
 
 /// Parses `SUBSCRIBE`, `PSUBSCRIBE` or `SSUBSCRIBE`. Refuses patterns that would be too costly to
 /// match.
-pub(super) fn subscribe(words: Words<'_>, kind: SubscriptionKind) -> Parsed<'_> {
+fn subscribe(words: Words<'_>, kind: SubscriptionKind) -> Parsed<'_> {
     // Patterns are matched while an entry is applied, so their cost must be bounded. The tail, from
     // the first `*` on, is tried at each byte of a channel's name.
     const TAIL_BYTES_MAX: usize = 256;

@@ -43,12 +43,29 @@ pub enum Source<'a> {
     Digest(&'a [u8]),
 }
 
+pub(super) fn eval_digest(mut words: Words<'_>) -> Parsed<'_> {
+    let digest = words.word()?;
+    call::<false>(Source::Digest(digest), words)
+}
+
+pub(super) fn eval(mut words: Words<'_>) -> Parsed<'_> {
+    let text = words.word()?;
+    call::<false>(Source::Text(text), words)
+}
+
+pub(super) fn eval_read_only(mut words: Words<'_>) -> Parsed<'_> {
+    let text = words.word()?;
+    call::<true>(Source::Text(text), words)
+}
+
+pub(super) fn eval_digest_read_only(mut words: Words<'_>) -> Parsed<'_> {
+    let digest = words.word()?;
+    call::<true>(Source::Digest(digest), words)
+}
+
 /// Parses the rest of `EVAL` or `EVALSHA` after `source`, or of their `_RO` forms if
 /// `IS_READ_ONLY`: the number of keys, which splits the remaining arguments into `KEYS` and `ARGV`.
-pub(super) fn call<'a, const IS_READ_ONLY: bool>(
-    source: Source<'a>,
-    mut words: Words<'a>,
-) -> Parsed<'a> {
+fn call<'a, const IS_READ_ONLY: bool>(source: Source<'a>, mut words: Words<'a>) -> Parsed<'a> {
     let count = words.integer()?;
     let rest = words.rest();
     match usize::try_from(count) {

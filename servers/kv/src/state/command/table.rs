@@ -9,16 +9,10 @@
 
 use std::sync::LazyLock;
 
-use super::SubscriptionKind::{Channel, Pattern, Shard};
-use super::keys::Unit;
-use super::{
-    Command, CommandError, Describe, Parsed, Raft, Read, Scan, Script, Session, Source,
-    Transaction, Words, untimed,
-};
+use super::{Command, CommandError, Describe, Parsed, Script, Words};
 use super::{admin, client, inspect, keys, pubsub, script, sentinel, value};
 use crate::base::timestamp::Now;
 use crate::state::answer::{bulks, clamped};
-use crate::state::operation::{Answer, Change, Condition};
 use crate::state::{bits, types};
 use resp::decode::Args;
 use resp::encode::Encoder;
@@ -266,9 +260,9 @@ impl Specification {
 }
 
 /// Builds table rows. The columns are name, arity, group, access, keys, options, parser and
-/// summary. A parser of one expression stands in its row.
+/// summary.
 macro_rules! rows {
-    ($($(#[$more:meta])* $name:literal $arity:literal $group:ident $access:ident $keys:ident $options:literal $parse:expr, $summary:literal;)*) => {{
+    ($($(#[$more:meta])* $name:literal $arity:literal $group:ident $access:ident $keys:ident $options:literal $parse:path, $summary:literal;)*) => {{
         use $crate::state::command::table::{Access, Group, Keys, Specification};
         &[$($(#[$more])* Specification {
             name: $name,
@@ -284,111 +278,107 @@ macro_rules! rows {
 }
 pub(crate) use rows as commands;
 
-fn read(read: Read<'_>) -> Parsed<'_> {
-    Ok(Command::Read(read))
-}
-
 /// The commands that belong to no value type.
 static GENERAL: &[Specification] = rows! {
-    "get" 2 String ReadOnly First "" |mut words| read(Read::Get(words.word()?)), "Returns the value of a key.";
+    "get" 2 String ReadOnly First "" keys::get, "Returns the value of a key.";
     "set" -3 String Write First "NX XX IFEQ IFNE GET EX PX EXAT PXAT KEEPTTL" keys::set, "Gives a key a value.";
-    "incr" 2 String Write First "" |words| keys::add(words, 1), "Adds one to the number a key holds.";
-    "evalsha" -3 Scripting Write Counted "" |mut words| script::call::<false>(Source::Digest(words.word()?), words), "Runs a script by its digest.";
-    "multi" 1 Transactions Fast None "" |_| Ok(Command::Transaction(Transaction::Multi)), "Begins a transaction: what follows waits for EXEC.";
-    "exec" 1 Transactions Fast None "" |_| Ok(Command::Transaction(Transaction::Exec)), "Lets the commands of a transaction take place, all or none.";
+    "incr" 2 String Write First "" keys::increment, "Adds one to the number a key holds.";
+    "evalsha" -3 Scripting Write Counted "" script::eval_digest, "Runs a script by its digest.";
+    "multi" 1 Transactions Fast None "" admin::multi, "Begins a transaction: what follows waits for EXEC.";
+    "exec" 1 Transactions Fast None "" admin::exec, "Lets the commands of a transaction take place, all or none.";
     "del" -2 Generic Write All "" keys::delete, "Removes keys.";
-    "mget" -2 String ReadOnly All "" |words| read(Read::GetMany(words.rest())), "Returns the values of keys.";
-    "mset" -3 String Write EveryOther "" |words| untimed(Change::SetMany(keys::pairs(words, "mset")?)), "Gives keys values, all at once.";
+    "mget" -2 String ReadOnly All "" keys::get_many, "Returns the values of keys.";
+    "mset" -3 String Write EveryOther "" keys::set_many, "Gives keys values, all at once.";
     "ping" -1 Connection Fast None "" admin::ping, "Answers PONG, or the argument.";
     "exists" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
-    "expire" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::Seconds, "expire"), "Lets a key go away after seconds.";
-    "pexpire" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::Millis, "pexpire"), "Lets a key go away after milliseconds.";
-    "expireat" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::UnixSeconds, "expireat"), "Lets a key go away at a Unix time in seconds.";
-    "pexpireat" -3 Generic Write First "NX XX GT LT" |words| keys::expire(words, Unit::UnixMillis, "pexpireat"), "Lets a key go away at a Unix time in milliseconds.";
-    "persist" 2 Generic Write First "" |mut words| untimed(Change::Persist { key: words.word()? }), "Lets a key stay.";
-    "ttl" 2 Generic ReadOnly First "" |mut words| read(Read::Expiry(words.word()?, Unit::Seconds)), "Returns how many seconds a key stays.";
-    "pttl" 2 Generic ReadOnly First "" |mut words| read(Read::Expiry(words.word()?, Unit::Millis)), "Returns how many milliseconds a key stays.";
-    "decr" 2 String Write First "" |words| keys::add(words, -1), "Subtracts one from the number a key holds.";
+    "expire" -3 Generic Write First "NX XX GT LT" keys::expire_seconds, "Lets a key go away after seconds.";
+    "pexpire" -3 Generic Write First "NX XX GT LT" keys::expire_millis, "Lets a key go away after milliseconds.";
+    "expireat" -3 Generic Write First "NX XX GT LT" keys::expire_at_seconds, "Lets a key go away at a Unix time in seconds.";
+    "pexpireat" -3 Generic Write First "NX XX GT LT" keys::expire_at_millis, "Lets a key go away at a Unix time in milliseconds.";
+    "persist" 2 Generic Write First "" keys::persist, "Lets a key stay.";
+    "ttl" 2 Generic ReadOnly First "" keys::ttl_seconds, "Returns how many seconds a key stays.";
+    "pttl" 2 Generic ReadOnly First "" keys::ttl_millis, "Returns how many milliseconds a key stays.";
+    "decr" 2 String Write First "" keys::decrement, "Subtracts one from the number a key holds.";
     "incrby" 3 String Write First "" keys::increment_by, "Adds to the number a key holds.";
     "decrby" 3 String Write First "" keys::decrement_by, "Subtracts from the number a key holds.";
-    "setnx" 3 String Write First "" |words| keys::set_with(words, Condition::IfAbsent, Answer::Count), "Gives a key a value unless it has one.";
-    "setex" 4 String Write First "" |words| keys::set_expiring(words, Unit::Seconds, "setex"), "Gives a key a value for seconds.";
-    "psetex" 4 String Write First "" |words| keys::set_expiring(words, Unit::Millis, "psetex"), "Gives a key a value for milliseconds.";
-    "msetnx" -3 String Write EveryOther "" |words| untimed(Change::SetManyNew(keys::pairs(words, "msetnx")?)), "Gives keys values, unless one of them has one.";
+    "setnx" 3 String Write First "" keys::set_new, "Gives a key a value unless it has one.";
+    "setex" 4 String Write First "" keys::set_seconds, "Gives a key a value for seconds.";
+    "psetex" 4 String Write First "" keys::set_millis, "Gives a key a value for milliseconds.";
+    "msetnx" -3 String Write EveryOther "" keys::set_many_new, "Gives keys values, unless one of them has one.";
     "append" 3 String Write First "" keys::append, "Adds to the value of a key.";
-    "getdel" 2 String Write First "" |mut words| untimed(Change::Take { key: words.word()? }), "Removes a key and returns its value.";
+    "getdel" 2 String Write First "" keys::take, "Removes a key and returns its value.";
     "getex" -2 String Write First "EX PX EXAT PXAT PERSIST" keys::get_and_expire, "Returns the value of a key and sets how long it stays.";
     "delex" -2 String Write First "IFEQ IFNE" keys::delete_if, "Removes a key if its value is equal or different.";
     "delifeq" 3 String Write First "" keys::delete_if_equal, "Removes a key if its value is equal.";
-    "getset" 3 String Write First "" |words| keys::set_with(words, Condition::Always, Answer::Previous), "Gives a key a value and returns the one before.";
+    "getset" 3 String Write First "" keys::swap, "Gives a key a value and returns the one before.";
     "unlink" -2 Generic Write All "" keys::delete, "Removes keys.";
-    "strlen" 2 String ReadOnly First "" |mut words| read(Read::Length(words.word()?)), "Returns how long the value of a key is.";
-    "type" 2 Generic ReadOnly First "" |mut words| read(Read::Type(words.word()?)), "Returns the type of what a key holds.";
-    "expiretime" 2 Generic ReadOnly First "" |mut words| read(Read::Expiry(words.word()?, Unit::UnixSeconds)), "Returns at which Unix time in seconds a key goes away.";
-    "pexpiretime" 2 Generic ReadOnly First "" |mut words| read(Read::Expiry(words.word()?, Unit::UnixMillis)), "Returns at which Unix time in milliseconds a key goes away.";
+    "strlen" 2 String ReadOnly First "" keys::length, "Returns how long the value of a key is.";
+    "type" 2 Generic ReadOnly First "" keys::value_type, "Returns the type of what a key holds.";
+    "expiretime" 2 Generic ReadOnly First "" keys::expiry_time_seconds, "Returns at which Unix time in seconds a key goes away.";
+    "pexpiretime" 2 Generic ReadOnly First "" keys::expiry_time_millis, "Returns at which Unix time in milliseconds a key goes away.";
     "incrbyfloat" 3 String Write First "" value::add_decimal, "Adds to the decimal number a key holds.";
     "getrange" 4 String ReadOnly First "" value::range, "Returns a part of the value of a key.";
     "setrange" 4 String Write First "" value::overwrite, "Overwrites a part of the value of a key.";
     "rename" 3 Generic Write FirstTwo "" value::rename::<true>, "Moves a value to another key.";
     "renamenx" 3 Generic Write FirstTwo "" value::rename::<false>, "Moves a value to another key unless that has one.";
     "copy" -3 Generic Write FirstTwo "DB REPLACE" value::copy, "Copies a value to another key.";
-    "dump" 2 Generic ReadOnly First "" |mut words| read(Read::Dump(words.word()?)), "Returns the value of a key, encoded for RESTORE.";
+    "dump" 2 Generic ReadOnly First "" value::dump, "Returns the value of a key, encoded for RESTORE.";
     "restore" -4 Generic Write First "REPLACE ABSTTL IDLETIME FREQ" value::restore, "Gives a key a value that DUMP returned.";
     "touch" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
     "object" -2 Generic ReadOnly Second "ENCODING FREQ IDLETIME REFCOUNT" inspect::object, "Describes the value of a key in the terms of Redis.";
     "memory" -2 Server ReadOnly Second "USAGE" inspect::memory, "Returns how many bytes a key takes.";
     "slowlog" -2 Server Admin None "GET LEN RESET" inspect::slow_log, "Lists what has kept this node busy for long.";
-    "dbsize" 1 Server ReadOnly None "" |_| read(Read::Size), "Counts the keys.";
-    "randomkey" 1 Generic ReadOnly None "" |_| read(Read::RandomKey), "Returns a random key.";
-    "keys" 2 Generic ReadOnly None "" |mut words| read(Read::Keys(words.word()?)), "Returns all keys that look like a pattern.";
-    "scan" -2 Generic ReadOnly None "MATCH COUNT TYPE" |words| read(Read::Scan(Scan::parse(words, Some("TYPE"))?)), "Returns some keys, and where to go on.";
+    "dbsize" 1 Server ReadOnly None "" keys::count, "Counts the keys.";
+    "randomkey" 1 Generic ReadOnly None "" keys::random, "Returns a random key.";
+    "keys" 2 Generic ReadOnly None "" keys::matching, "Returns all keys that look like a pattern.";
+    "scan" -2 Generic ReadOnly None "MATCH COUNT TYPE" keys::scan, "Returns some keys, and where to go on.";
     "flushall" -1 Server Write None "ASYNC SYNC" keys::clear, "Removes every key.";
     "flushdb" -1 Server Write None "ASYNC SYNC" keys::clear, "Removes every key.";
-    "discard" 1 Transactions Fast None "" |_| Ok(Command::Transaction(Transaction::Discard)), "Ends a transaction of which nothing takes place.";
-    "watch" -2 Transactions Fast All "" |words| Ok(Command::Transaction(Transaction::Watch(words.rest()))), "Lets the next transaction take place only if nobody touches keys before.";
-    "unwatch" 1 Transactions Fast None "" |_| Ok(Command::Transaction(Transaction::Unwatch)), "Watches no keys any more.";
-    "echo" 2 Connection Fast None "" |mut words| Ok(Command::Session(Session::Echo(words.word()?))), "Answers the argument.";
+    "discard" 1 Transactions Fast None "" admin::discard, "Ends a transaction of which nothing takes place.";
+    "watch" -2 Transactions Fast All "" admin::watch, "Lets the next transaction take place only if nobody touches keys before.";
+    "unwatch" 1 Transactions Fast None "" admin::unwatch, "Watches no keys any more.";
+    "echo" 2 Connection Fast None "" admin::echo, "Answers the argument.";
     "hello" -1 Connection Fast None "AUTH SETNAME" admin::hello, "Chooses the protocol version, authenticates, names the connection.";
     "auth" -2 Connection Fast None "" admin::auth, "Authenticates the connection.";
     "select" 2 Connection Fast None "" admin::select, "Chooses database 0, the only one.";
-    "readonly" 1 Cluster Fast None "" |_| Ok(Command::Session(Session::ReadOnly)), "Lets reads be answered by this node, possibly with old values.";
-    "readwrite" 1 Cluster Fast None "" |_| Ok(Command::Session(Session::ReadWrite)), "Makes reads linearizable again.";
-    "asking" 1 Cluster Fast None "" |_| Ok(Command::Session(Session::Asking)), "Accepted; slots move whole, so ASK is never sent.";
-    "quit" -1 Connection Fast None "" |_| Ok(Command::Session(Session::Quit)), "Closes the connection.";
-    "reset" 1 Connection Fast None "" |_| Ok(Command::Session(Session::Reset)), "Makes the connection as new.";
+    "readonly" 1 Cluster Fast None "" admin::read_only, "Lets reads be answered by this node, possibly with old values.";
+    "readwrite" 1 Cluster Fast None "" admin::read_write, "Makes reads linearizable again.";
+    "asking" 1 Cluster Fast None "" admin::asking, "Accepted; slots move whole, so ASK is never sent.";
+    "quit" -1 Connection Fast None "" admin::quit, "Closes the connection.";
+    "reset" 1 Connection Fast None "" admin::reset, "Makes the connection as new.";
     "client" -2 Connection Fast None "GETNAME ID INFO KILL LIST NO-EVICT NO-TOUCH SETINFO SETNAME" client::client, "Names the connection, lists clients, ends connections.";
     "cluster" -2 Cluster Fast None "COUNTKEYSINSLOT GETKEYSINSLOT INFO KEYSLOT MYID NODES SHARDS SLOTS" admin::cluster, "Says which node serves what.";
     "command" -1 Server Fast None "COUNT DOCS GETKEYS INFO LIST" admin::describe, "Describes commands.";
     "config" -2 Server Admin None "GET SET" admin::config, "Reads settings.";
-    "info" -1 Server Fast None "" |words| Ok(Command::Info(words.rest())), "Returns facts about this node.";
-    "eval" -3 Scripting Write Counted "" |mut words| script::call::<false>(Source::Text(words.word()?), words), "Runs a script in Lua, as one transaction.";
-    "eval_ro" -3 Scripting ReadOnly Counted "" |mut words| script::call::<true>(Source::Text(words.word()?), words), "Runs a script that only reads.";
-    "evalsha_ro" -3 Scripting ReadOnly Counted "" |mut words| script::call::<true>(Source::Digest(words.word()?), words), "Runs a script that only reads, by its digest.";
+    "info" -1 Server Fast None "" admin::info, "Returns facts about this node.";
+    "eval" -3 Scripting Write Counted "" script::eval, "Runs a script in Lua, as one transaction.";
+    "eval_ro" -3 Scripting ReadOnly Counted "" script::eval_read_only, "Runs a script that only reads.";
+    "evalsha_ro" -3 Scripting ReadOnly Counted "" script::eval_digest_read_only, "Runs a script that only reads, by its digest.";
     "script" -2 Scripting Fast None "EXISTS FLUSH KILL LOAD" script::script, "Lets this node remember scripts, or forget them.";
     "publish" 3 PubSub Write None "" pubsub::publish::<false>, "Sends a message to the subscribers of a channel, on all nodes.";
-    "subscribe" -2 PubSub Fast None "" |words| pubsub::subscribe(words, Channel), "Listens to channels, or to the changes of keys.";
-    "unsubscribe" -1 PubSub Fast None "" |words| pubsub::unsubscribe(words, Channel), "Stops listening to channels.";
-    "psubscribe" -2 PubSub Fast None "" |words| pubsub::subscribe(words, Pattern), "Listens to the channels that look like patterns.";
-    "punsubscribe" -1 PubSub Fast None "" |words| pubsub::unsubscribe(words, Pattern), "Stops listening to patterns.";
+    "subscribe" -2 PubSub Fast None "" pubsub::subscribe_channels, "Listens to channels, or to the changes of keys.";
+    "unsubscribe" -1 PubSub Fast None "" pubsub::unsubscribe_channels, "Stops listening to channels.";
+    "psubscribe" -2 PubSub Fast None "" pubsub::subscribe_patterns, "Listens to the channels that look like patterns.";
+    "punsubscribe" -1 PubSub Fast None "" pubsub::unsubscribe_patterns, "Stops listening to patterns.";
     "spublish" 3 PubSub Write First "" pubsub::publish::<true>, "Sends a message to the subscribers of a sharded channel.";
-    "ssubscribe" -2 PubSub Fast All "" |words| pubsub::subscribe(words, Shard), "Listens to sharded channels.";
-    "sunsubscribe" -1 PubSub Fast All "" |words| pubsub::unsubscribe(words, Shard), "Stops listening to sharded channels.";
+    "ssubscribe" -2 PubSub Fast All "" pubsub::subscribe_sharded, "Listens to sharded channels.";
+    "sunsubscribe" -1 PubSub Fast All "" pubsub::unsubscribe_sharded, "Stops listening to sharded channels.";
     "pubsub" -2 PubSub Fast None "CHANNELS NUMPAT NUMSUB SHARDCHANNELS SHARDNUMSUB" pubsub::pubsub, "Says what the clients of this node listen to.";
-    "role" 1 Server Fast None "" |_| Ok(Command::Role), "Returns whether this node is the master, and who the others are.";
+    "role" 1 Server Fast None "" admin::role, "Returns whether this node is the master, and who the others are.";
     "sentinel" -2 Server Fast None "GET-MASTER-ADDR-BY-NAME MASTER MASTERS MYID REPLICAS SENTINELS SLAVES" sentinel::sentinel, "Says where the leader is, as Redis Sentinel does.";
     "wait" 3 Server Fast None "" sentinel::wait, "Waits until followers hold the earlier writes.";
-    "time" 1 Server Fast None "" |_| Ok(Command::Time), "Returns the time of this node's clock.";
+    "time" 1 Server Fast None "" admin::time, "Returns the time of this node's clock.";
     "shard" -2 Cluster Admin None "ADOPT CREATE FORGET JOIN LEAVE MEET MOVE PAUSE SIZES STATUS STOP" super::shard::shard, "Does for kv cluster what concerns this shard.";
     "raft.node" -3 Raft Admin None "ADD REMOVE DEMOTE PROMOTE" admin::raft_node, "Adds a node to the group or removes one.";
     "raft.transfer_leader" -1 Raft Admin None "" admin::raft_transfer_leader, "Lets another node lead.";
     "raft.backup" -1 Raft Admin None "" admin::raft_backup, "Lends the map to kv backup.";
-    "raft.info" 1 Raft Admin None "" |_| Ok(Command::Raft(Raft::Info)), "Returns what this node knows of the group, as RedisRaft does.";
-    "raft.status" 1 Raft Admin None "" |_| Ok(Command::Raft(Raft::Status)), "Returns what this node knows of the group.";
+    "raft.info" 1 Raft Admin None "" admin::raft_info, "Returns what this node knows of the group, as RedisRaft does.";
+    "raft.status" 1 Raft Admin None "" admin::raft_status, "Returns what this node knows of the group.";
     "raft.noop" 1 Raft Write None "" admin::raft_noop, "Commits an entry that changes nothing.";
     "raft.upgrade" 1 Raft Write None "" admin::raft_upgrade, "Raises the log to the latest version, which older nodes cannot read.";
     // For tests of upgrades: builds without the feature cannot decode this entry.
     #[cfg(feature = "trial")]
-    "raft.trial" 1 Raft Write None "" |_| untimed(Change::Trial), "Writes an entry that only a later release reads.";
+    "raft.trial" 1 Raft Write None "" admin::raft_trial, "Writes an entry that only a later release reads.";
 };
 
 /// Every command.

@@ -90,3 +90,8 @@ pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {
     let dump = Dump { payload, replaces };
     Ok(Command::Write(Write::Restore(key, at, dump)))
 }
+
+pub(super) fn dump(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Ok(Command::Read(Read::Dump(key)))
+}

@@ -12,20 +12,20 @@ use crate::state::types::Registered;
 use resp::decode::Args;
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
-    "hget" 3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Get(words.word()?)), "Returns the value of a field.";
+    "hget" 3 Hash ReadOnly First "" get, "Returns the value of a field.";
     "hset" -4 Hash Write First "" set::<true>, "Gives fields values.";
-    "hgetall" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::All(Shown::Both)), "Returns all fields and their values.";
-    "hmget" -3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::GetMany(words.rest())), "Returns the values of fields.";
+    "hgetall" 2 Hash ReadOnly First "" get_all, "Returns all fields and their values.";
+    "hmget" -3 Hash ReadOnly First "" get_many, "Returns the values of fields.";
     "hmset" -4 Hash Write First "" set::<false>, "Gives fields values.";
     "hsetnx" 4 Hash Write First "" set_new, "Gives a field a value unless it has one.";
     "hdel" -3 Hash Write First "" delete, "Removes fields.";
     "hincrby" 4 Hash Write First "" add, "Adds to the whole number in a field.";
     "hincrbyfloat" 4 Hash Write First "" add_decimal, "Adds to the decimal number in a field.";
-    "hexists" 3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Exists(words.word()?)), "Returns whether there is such a field.";
-    "hlen" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Size), "Counts the fields.";
-    "hstrlen" 3 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::Length(words.word()?)), "Returns how long the value of a field is.";
-    "hkeys" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::All(Shown::Field)), "Returns all fields.";
-    "hvals" 2 Hash ReadOnly First "" |mut words| Hash::read(words.word()?, HashRead::All(Shown::Value)), "Returns the values of all fields.";
+    "hexists" 3 Hash ReadOnly First "" exists, "Returns whether there is such a field.";
+    "hlen" 2 Hash ReadOnly First "" size, "Counts the fields.";
+    "hstrlen" 3 Hash ReadOnly First "" length, "Returns how long the value of a field is.";
+    "hkeys" 2 Hash ReadOnly First "" fields, "Returns all fields.";
+    "hvals" 2 Hash ReadOnly First "" values, "Returns the values of all fields.";
     "hscan" -3 Hash ReadOnly First "MATCH COUNT NOVALUES" scan, "Returns some fields, and where to go on.";
     "hrandfield" -2 Hash ReadOnly First "WITHVALUES" sample, "Returns fields by chance.";
 };
@@ -132,4 +132,48 @@ fn scan(mut words: Words<'_>) -> Parsed<'_> {
         words.word()?,
         HashRead::Scan(Scan::parse(words, Some("NOVALUES"))?),
     )
+}
+
+fn get(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let field = words.word()?;
+    Hash::read(key, HashRead::Get(field))
+}
+
+fn get_all(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Hash::read(key, HashRead::All(Shown::Both))
+}
+
+fn get_many(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let fields = words.rest();
+    Hash::read(key, HashRead::GetMany(fields))
+}
+
+fn exists(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let field = words.word()?;
+    Hash::read(key, HashRead::Exists(field))
+}
+
+fn size(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Hash::read(key, HashRead::Size)
+}
+
+fn length(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let field = words.word()?;
+    Hash::read(key, HashRead::Length(field))
+}
+
+fn fields(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Hash::read(key, HashRead::All(Shown::Field))
+}
+
+fn values(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Hash::read(key, HashRead::All(Shown::Value))
 }

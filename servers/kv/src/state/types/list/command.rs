@@ -11,22 +11,22 @@ use crate::state::types::Registered;
 use End::{Back, Front};
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
-    "lpush" -3 List Write First "" |words| push::<true>(words, Front), "Adds items at the left.";
-    "rpush" -3 List Write First "" |words| push::<true>(words, Back), "Adds items at the right.";
-    "lpushx" -3 List Write First "" |words| push::<false>(words, Front), "Adds items at the left of a list that exists.";
-    "rpushx" -3 List Write First "" |words| push::<false>(words, Back), "Adds items at the right of a list that exists.";
-    "lpop" -2 List Write First "" |words| pop(words, Front), "Removes and returns items at the left.";
-    "rpop" -2 List Write First "" |words| pop(words, Back), "Removes and returns items at the right.";
-    "blpop" -3 List Write AllButLast "" |words| pop_waiting(words, Front), "Pops an item at the left, or waits for one.";
-    "brpop" -3 List Write AllButLast "" |words| pop_waiting(words, Back), "Pops an item at the right, or waits for one.";
+    "lpush" -3 List Write First "" push_front, "Adds items at the left.";
+    "rpush" -3 List Write First "" push_back, "Adds items at the right.";
+    "lpushx" -3 List Write First "" push_front_existing, "Adds items at the left of a list that exists.";
+    "rpushx" -3 List Write First "" push_back_existing, "Adds items at the right of a list that exists.";
+    "lpop" -2 List Write First "" pop_front, "Removes and returns items at the left.";
+    "rpop" -2 List Write First "" pop_back, "Removes and returns items at the right.";
+    "blpop" -3 List Write AllButLast "" pop_front_waiting, "Pops an item at the left, or waits for one.";
+    "brpop" -3 List Write AllButLast "" pop_back_waiting, "Pops an item at the right, or waits for one.";
     "lmpop" -4 List Write Counted "LEFT RIGHT COUNT" pop_many::<false>, "Pops items from the first list that has some.";
     "blmpop" -5 List Write Counted "LEFT RIGHT COUNT" pop_many::<true>, "Pops items from the first list that has some, or waits.";
-    "lmove" 5 List Write FirstTwo "LEFT RIGHT" |words| move_item(words, None), "Moves an item to another list.";
-    "blmove" 6 List Write FirstTwo "LEFT RIGHT" |words| move_item(words, None), "Moves an item to another list, or waits for one.";
-    "rpoplpush" 3 List Write FirstTwo "" |words| move_item(words, Some((Back, Front))), "Moves the last item to the left of another list.";
-    "brpoplpush" 4 List Write FirstTwo "" |words| move_item(words, Some((Back, Front))), "Moves the last item to another list, or waits for one.";
-    "llen" 2 List ReadOnly First "" |mut words| List::read(words.word()?, ListRead::Size), "Counts the items.";
-    "lindex" 3 List ReadOnly First "" |mut words| List::read(words.word()?, ListRead::Get(words.integer()?)), "Returns the item at an index.";
+    "lmove" 5 List Write FirstTwo "LEFT RIGHT" move_between_ends, "Moves an item to another list.";
+    "blmove" 6 List Write FirstTwo "LEFT RIGHT" move_between_ends, "Moves an item to another list, or waits for one.";
+    "rpoplpush" 3 List Write FirstTwo "" move_back_to_front, "Moves the last item to the left of another list.";
+    "brpoplpush" 4 List Write FirstTwo "" move_back_to_front, "Moves the last item to another list, or waits for one.";
+    "llen" 2 List ReadOnly First "" size, "Counts the items.";
+    "lindex" 3 List ReadOnly First "" get, "Returns the item at an index.";
     "lrange" 4 List ReadOnly First "" range, "Returns the items between two indexes.";
     "lpos" -3 List ReadOnly First "RANK COUNT MAXLEN" search, "Returns the indexes of an item.";
     "lset" 4 List Write First "" set, "Replaces the item at an index.";
@@ -40,6 +40,22 @@ const ENDS: &[(&str, End)] = &[("LEFT", Front), ("RIGHT", Back)];
 const RANK_ZERO: &str = "RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
     or use negative to start from the end of the list";
 
+fn push_front(words: Words<'_>) -> Parsed<'_> {
+    push::<true>(words, Front)
+}
+
+fn push_back(words: Words<'_>) -> Parsed<'_> {
+    push::<true>(words, Back)
+}
+
+fn push_front_existing(words: Words<'_>) -> Parsed<'_> {
+    push::<false>(words, Front)
+}
+
+fn push_back_existing(words: Words<'_>) -> Parsed<'_> {
+    push::<false>(words, Back)
+}
+
 /// `LPUSH` and `RPUSH`, or, without `CREATES`, `LPUSHX` and `RPUSHX`.
 fn push<const CREATES: bool>(mut words: Words<'_>, end: End) -> Parsed<'_> {
     let key = words.word()?;
@@ -51,6 +67,14 @@ fn push<const CREATES: bool>(mut words: Words<'_>, end: End) -> Parsed<'_> {
     List::write(key, change)
 }
 
+fn pop_front(words: Words<'_>) -> Parsed<'_> {
+    pop(words, Front)
+}
+
+fn pop_back(words: Words<'_>) -> Parsed<'_> {
+    pop(words, Back)
+}
+
 /// `LPOP` and `RPOP`: a key, and an optional count.
 fn pop(mut words: Words<'_>, end: End) -> Parsed<'_> {
     if words.len() > 2 {
@@ -60,6 +84,14 @@ fn pop(mut words: Words<'_>, end: End) -> Parsed<'_> {
     let key = words.word()?;
     let count = words.pop_count()?;
     List::write(key, ListChange::Pop { end, count })
+}
+
+fn pop_front_waiting(words: Words<'_>) -> Parsed<'_> {
+    pop_waiting(words, Front)
+}
+
+fn pop_back_waiting(words: Words<'_>) -> Parsed<'_> {
+    pop_waiting(words, Back)
 }
 
 /// `BLPOP` and `BRPOP`: keys, and then a timeout.
@@ -88,6 +120,14 @@ fn pop_many<const WAITS: bool>(mut words: Words<'_>) -> Parsed<'_> {
         None => List::write(key, change),
         Some(timeout) => List::blocking(key, change, timeout?),
     }
+}
+
+fn move_between_ends(words: Words<'_>) -> Parsed<'_> {
+    move_item(words, None)
+}
+
+fn move_back_to_front(words: Words<'_>) -> Parsed<'_> {
+    move_item(words, Some((Back, Front)))
 }
 
 /// `LMOVE`, `RPOPLPUSH` and their blocking forms. `ends` is given if the command's name implies the
@@ -168,4 +208,15 @@ fn trim(mut words: Words<'_>) -> Parsed<'_> {
     let first = words.integer()?;
     let last = words.integer()?;
     List::write(key, ListChange::Trim { first, last })
+}
+
+fn size(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    List::read(key, ListRead::Size)
+}
+
+fn get(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let index = words.integer()?;
+    List::read(key, ListRead::Get(index))
 }

@@ -17,19 +17,19 @@ pub(crate) const COMMANDS: &[Specification] = commands! {
     "srem" -3 Set Write First "" remove, "Removes members.";
     "spop" -2 Set Write First "" pop, "Removes and returns random members.";
     "smove" 4 Set Write FirstTwo "" move_member, "Moves a member to another set.";
-    "scard" 2 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::Size), "Counts the members.";
-    "smembers" 2 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::All), "Returns all members.";
-    "sismember" 3 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::Has(words.word()?)), "Returns whether there is such a member.";
-    "smismember" -3 Set ReadOnly First "" |mut words| Set::read(words.word()?, SetRead::HasEach(words.rest())), "Returns for each member whether it is there.";
+    "scard" 2 Set ReadOnly First "" size, "Counts the members.";
+    "smembers" 2 Set ReadOnly First "" members, "Returns all members.";
+    "sismember" 3 Set ReadOnly First "" has, "Returns whether there is such a member.";
+    "smismember" -3 Set ReadOnly First "" has_each, "Returns for each member whether it is there.";
     "srandmember" -2 Set ReadOnly First "" sample, "Returns random members.";
     "sscan" -3 Set ReadOnly First "MATCH COUNT" scan, "Returns some members, and where to go on.";
-    "sunion" -2 Set ReadOnly All "" |words| combine(words, Union), "Returns the union of sets.";
-    "sinter" -2 Set ReadOnly All "" |words| combine(words, Intersection), "Returns the intersection of sets.";
-    "sdiff" -2 Set ReadOnly All "" |words| combine(words, Difference), "Returns the members that only the first set has.";
+    "sunion" -2 Set ReadOnly All "" union, "Returns the union of sets.";
+    "sinter" -2 Set ReadOnly All "" intersection, "Returns the intersection of sets.";
+    "sdiff" -2 Set ReadOnly All "" difference, "Returns the members that only the first set has.";
     "sintercard" -3 Set ReadOnly Counted "LIMIT" count_common, "Counts the intersection of sets.";
-    "sunionstore" -3 Set Write All "" |words| store(words, Union), "Stores the union of sets.";
-    "sinterstore" -3 Set Write All "" |words| store(words, Intersection), "Stores the intersection of sets.";
-    "sdiffstore" -3 Set Write All "" |words| store(words, Difference), "Stores the members that only the first set has.";
+    "sunionstore" -3 Set Write All "" store_union, "Stores the union of sets.";
+    "sinterstore" -3 Set Write All "" store_intersection, "Stores the intersection of sets.";
+    "sdiffstore" -3 Set Write All "" store_difference, "Stores the members that only the first set has.";
 };
 
 fn add(mut words: Words<'_>) -> Parsed<'_> {
@@ -78,6 +78,18 @@ fn scan(mut words: Words<'_>) -> Parsed<'_> {
     Set::read(words.word()?, SetRead::Scan(Scan::parse(words, None)?))
 }
 
+fn union(words: Words<'_>) -> Parsed<'_> {
+    combine(words, Union)
+}
+
+fn intersection(words: Words<'_>) -> Parsed<'_> {
+    combine(words, Intersection)
+}
+
+fn difference(words: Words<'_>) -> Parsed<'_> {
+    combine(words, Difference)
+}
+
 /// `SUNION`, `SINTER` and `SDIFF`.
 fn combine(mut words: Words<'_>, operator: Operator) -> Parsed<'_> {
     // The operands include the first key.
@@ -97,9 +109,43 @@ fn count_common(mut words: Words<'_>) -> Parsed<'_> {
     Set::read(key, SetRead::CountCommon(keys, words.count_limit()?))
 }
 
+fn store_union(words: Words<'_>) -> Parsed<'_> {
+    store(words, Union)
+}
+
+fn store_intersection(words: Words<'_>) -> Parsed<'_> {
+    store(words, Intersection)
+}
+
+fn store_difference(words: Words<'_>) -> Parsed<'_> {
+    store(words, Difference)
+}
+
 /// `SUNIONSTORE`, `SINTERSTORE` and `SDIFFSTORE`. The first key is the destination.
 fn store(mut words: Words<'_>, operator: Operator) -> Parsed<'_> {
     let key = words.word()?;
     let sources = words.rest().into();
     Set::write(key, SetChange::Store { operator, sources })
+}
+
+fn size(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Set::read(key, SetRead::Size)
+}
+
+fn members(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Set::read(key, SetRead::All)
+}
+
+fn has(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let member = words.word()?;
+    Set::read(key, SetRead::Has(member))
+}
+
+fn has_each(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let members = words.rest();
+    Set::read(key, SetRead::HasEach(members))
 }

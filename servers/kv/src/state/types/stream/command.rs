@@ -22,7 +22,7 @@ pub(crate) const COMMANDS: &[Specification] = commands! {
     "xreadgroup" -7 Stream Write Streams "COUNT BLOCK NOACK" read_group, "Hands entries to one consumer of a group.";
     "xack" -4 Stream Write First "" group_command::acknowledge, "Says that a consumer is done with entries.";
     "xread" -4 Stream ReadOnly Streams "COUNT BLOCK" follow, "Returns the entries behind an id, or waits for some.";
-    "xlen" 2 Stream ReadOnly First "" |mut words| Stream::read(words.word()?, StreamRead::Size), "Counts the entries.";
+    "xlen" 2 Stream ReadOnly First "" size, "Counts the entries.";
     "xrange" -4 Stream ReadOnly First "COUNT" range, "Returns the entries between two ids, oldest first.";
     "xrevrange" -4 Stream ReadOnly First "COUNT" reversed, "Returns the entries between two ids, newest first.";
     "xtrim" -4 Stream Write First "MAXLEN MINID LIMIT" trim, "Removes the oldest entries.";
@@ -430,4 +430,9 @@ fn meaningless_start(sign: char) -> CommandError {
          this consumer by specifying a proper ID, or use the > ID to get new messages. The {sign} ID would \
          just return an empty result set."
     ))
+}
+
+fn size(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    Stream::read(key, StreamRead::Size)
 }

@@ -20,39 +20,35 @@ pub(crate) const COMMANDS: &[Specification] = commands! {
     "zadd" -4 SortedSet Write First "NX XX GT LT CH INCR" add, "Gives members scores.";
     "zincrby" 4 SortedSet Write First "" increment, "Adds to the score of a member.";
     "zrem" -3 SortedSet Write First "" remove, "Removes members.";
-    "zcard" 2 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Size), "Counts the members.";
-    "zscore" 3 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Score(words.word()?)), "Returns the score of a member.";
-    "zmscore" -3 SortedSet ReadOnly First "" |mut words| SortedSet::read(words.word()?, Read::Scores(words.rest())), "Returns the scores of members.";
-    "zrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Front), "Counts the members before one.";
-    "zrevrank" 3 SortedSet ReadOnly First "" |words| rank(words, End::Back), "Counts the members after one.";
-    "zcount" 4 SortedSet ReadOnly First "" |words| count(words, By::Score), "Counts the members between two scores.";
-    "zlexcount" 4 SortedSet ReadOnly First "" |words| count(words, By::Name), "Counts the members between two names.";
-    "zrange" -4 SortedSet ReadOnly First "BYSCORE BYLEX REV LIMIT WITHSCORES" |words| range(words, None), "Returns a range of members.";
-    "zrevrange" -4 SortedSet ReadOnly First "WITHSCORES" |words| range(words, Some((By::Rank, End::Back))), "Is ZRANGE REV.";
-    "zrangebyscore" -4 SortedSet ReadOnly First "LIMIT WITHSCORES" |words| range(words, Some((By::Score, End::Front))), "Is ZRANGE BYSCORE.";
-    "zrevrangebyscore" -4 SortedSet ReadOnly First "LIMIT WITHSCORES"
-        |words| range(words, Some((By::Score, End::Back))), "Is ZRANGE BYSCORE REV.";
-    "zrangebylex" -4 SortedSet ReadOnly First "LIMIT" |words| range(words, Some((By::Name, End::Front))), "Is ZRANGE BYLEX.";
-    "zrevrangebylex" -4 SortedSet ReadOnly First "LIMIT" |words| range(words, Some((By::Name, End::Back))), "Is ZRANGE BYLEX REV.";
+    "zcard" 2 SortedSet ReadOnly First "" size, "Counts the members.";
+    "zscore" 3 SortedSet ReadOnly First "" score, "Returns the score of a member.";
+    "zmscore" -3 SortedSet ReadOnly First "" scores, "Returns the scores of members.";
+    "zrank" 3 SortedSet ReadOnly First "" rank_ascending, "Counts the members before one.";
+    "zrevrank" 3 SortedSet ReadOnly First "" rank_descending, "Counts the members after one.";
+    "zcount" 4 SortedSet ReadOnly First "" count_by_score, "Counts the members between two scores.";
+    "zlexcount" 4 SortedSet ReadOnly First "" count_by_name, "Counts the members between two names.";
+    "zrange" -4 SortedSet ReadOnly First "BYSCORE BYLEX REV LIMIT WITHSCORES" range_by_options, "Returns a range of members.";
+    "zrevrange" -4 SortedSet ReadOnly First "WITHSCORES" reversed_by_rank, "Is ZRANGE REV.";
+    "zrangebyscore" -4 SortedSet ReadOnly First "LIMIT WITHSCORES" range_by_score, "Is ZRANGE BYSCORE.";
+    "zrevrangebyscore" -4 SortedSet ReadOnly First "LIMIT WITHSCORES" reversed_by_score, "Is ZRANGE BYSCORE REV.";
+    "zrangebylex" -4 SortedSet ReadOnly First "LIMIT" range_by_name, "Is ZRANGE BYLEX.";
+    "zrevrangebylex" -4 SortedSet ReadOnly First "LIMIT" reversed_by_name, "Is ZRANGE BYLEX REV.";
     "zrangestore" -5 SortedSet Write FirstTwo "BYSCORE BYLEX REV LIMIT" store_range, "Stores a range of members.";
-    "zremrangebyrank" 4 SortedSet Write First "" |words| remove_range(words, By::Rank), "Removes the members between two ranks.";
-    "zremrangebyscore" 4 SortedSet Write First "" |words| remove_range(words, By::Score), "Removes the members between two scores.";
-    "zremrangebylex" 4 SortedSet Write First "" |words| remove_range(words, By::Name), "Removes the members between two names.";
-    "zpopmin" -2 SortedSet Write First "" |words| pop(words, End::Front), "Takes the members with the lowest scores.";
-    "zpopmax" -2 SortedSet Write First "" |words| pop(words, End::Back), "Takes the members with the highest scores.";
-    "bzpopmin" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Front), "Takes the lowest member, or waits for one.";
-    "bzpopmax" -3 SortedSet Write AllButLast "" |words| pop_or_wait(words, End::Back), "Takes the highest member, or waits for one.";
+    "zremrangebyrank" 4 SortedSet Write First "" remove_by_rank, "Removes the members between two ranks.";
+    "zremrangebyscore" 4 SortedSet Write First "" remove_by_score, "Removes the members between two scores.";
+    "zremrangebylex" 4 SortedSet Write First "" remove_by_name, "Removes the members between two names.";
+    "zpopmin" -2 SortedSet Write First "" pop_min, "Takes the members with the lowest scores.";
+    "zpopmax" -2 SortedSet Write First "" pop_max, "Takes the members with the highest scores.";
+    "bzpopmin" -3 SortedSet Write AllButLast "" pop_min_or_wait, "Takes the lowest member, or waits for one.";
+    "bzpopmax" -3 SortedSet Write AllButLast "" pop_max_or_wait, "Takes the highest member, or waits for one.";
     "zmpop" -4 SortedSet Write Counted "MIN MAX COUNT" pop_many::<false>, "Takes members from the first key that has any.";
     "bzmpop" -5 SortedSet Write Counted "MIN MAX COUNT" pop_many::<true>, "Takes members from the first key that has any, or waits.";
-    "zunion" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES"
-        |words| combine(words, Operator::Union, "zunion"), "Returns a union.";
-    "zinter" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES"
-        |words| combine(words, Operator::Intersection, "zinter"), "Returns an intersection.";
-    "zdiff" -3 SortedSet ReadOnly Counted "WITHSCORES" |words| combine(words, Operator::Difference, "zdiff"), "Returns a difference.";
-    "zunionstore" -4 SortedSet Write Counted "WEIGHTS AGGREGATE" |words| store(words, Operator::Union, "zunionstore"), "Stores a union.";
-    "zinterstore" -4 SortedSet Write Counted "WEIGHTS AGGREGATE"
-        |words| store(words, Operator::Intersection, "zinterstore"), "Stores an intersection.";
-    "zdiffstore" -4 SortedSet Write Counted "" |words| store(words, Operator::Difference, "zdiffstore"), "Stores a difference.";
+    "zunion" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES" union, "Returns a union.";
+    "zinter" -3 SortedSet ReadOnly Counted "WEIGHTS AGGREGATE WITHSCORES" intersection, "Returns an intersection.";
+    "zdiff" -3 SortedSet ReadOnly Counted "WITHSCORES" difference, "Returns a difference.";
+    "zunionstore" -4 SortedSet Write Counted "WEIGHTS AGGREGATE" store_union, "Stores a union.";
+    "zinterstore" -4 SortedSet Write Counted "WEIGHTS AGGREGATE" store_intersection, "Stores an intersection.";
+    "zdiffstore" -4 SortedSet Write Counted "" store_difference, "Stores a difference.";
     "zintercard" -3 SortedSet ReadOnly Counted "LIMIT" count_common, "Counts the members of an intersection.";
     "zrandmember" -2 SortedSet ReadOnly First "WITHSCORES" sample, "Returns random members.";
     "zscan" -3 SortedSet ReadOnly First "MATCH COUNT" scan, "Returns some members, and where to go on.";
@@ -149,8 +145,24 @@ fn remove(mut words: Words<'_>) -> Parsed<'_> {
     SortedSet::write(key, Change::Remove { members })
 }
 
+fn rank_ascending(words: Words<'_>) -> Parsed<'_> {
+    rank(words, End::Front)
+}
+
+fn rank_descending(words: Words<'_>) -> Parsed<'_> {
+    rank(words, End::Back)
+}
+
 fn rank(mut words: Words<'_>, from: End) -> Parsed<'_> {
     SortedSet::read(words.word()?, Read::Rank(words.word()?, from))
+}
+
+fn count_by_score(words: Words<'_>) -> Parsed<'_> {
+    count(words, By::Score)
+}
+
+fn count_by_name(words: Words<'_>) -> Parsed<'_> {
+    count(words, By::Name)
 }
 
 /// `ZCOUNT` and `ZLEXCOUNT`.
@@ -158,6 +170,18 @@ fn count(mut words: Words<'_>, by: By) -> Parsed<'_> {
     let key = words.word()?;
     let interval = interval(by, words.word()?, words.word()?)?;
     SortedSet::read(key, Read::Count(interval))
+}
+
+fn remove_by_rank(words: Words<'_>) -> Parsed<'_> {
+    remove_range(words, By::Rank)
+}
+
+fn remove_by_score(words: Words<'_>) -> Parsed<'_> {
+    remove_range(words, By::Score)
+}
+
+fn remove_by_name(words: Words<'_>) -> Parsed<'_> {
+    remove_range(words, By::Name)
 }
 
 fn remove_range(mut words: Words<'_>, by: By) -> Parsed<'_> {
@@ -192,6 +216,30 @@ fn cut(by: By, word: &[u8], end: End) -> Checked<Cut<'_>> {
         (_, [b'(' | b'[', name @ ..]) => Ok(Cut::Name { name, is_behind }),
         _ => Err("min or max not valid string range item".into()),
     }
+}
+
+fn range_by_options(words: Words<'_>) -> Parsed<'_> {
+    range(words, None)
+}
+
+fn reversed_by_rank(words: Words<'_>) -> Parsed<'_> {
+    range(words, Some((By::Rank, End::Back)))
+}
+
+fn range_by_score(words: Words<'_>) -> Parsed<'_> {
+    range(words, Some((By::Score, End::Front)))
+}
+
+fn reversed_by_score(words: Words<'_>) -> Parsed<'_> {
+    range(words, Some((By::Score, End::Back)))
+}
+
+fn range_by_name(words: Words<'_>) -> Parsed<'_> {
+    range(words, Some((By::Name, End::Front)))
+}
+
+fn reversed_by_name(words: Words<'_>) -> Parsed<'_> {
+    range(words, Some((By::Name, End::Back)))
 }
 
 /// `ZRANGE` and its older forms. Their names imply the kind of range and its direction, which are
@@ -268,6 +316,14 @@ fn selection(
     Ok((selection, shown))
 }
 
+fn pop_min(words: Words<'_>) -> Parsed<'_> {
+    pop(words, End::Front)
+}
+
+fn pop_max(words: Words<'_>) -> Parsed<'_> {
+    pop(words, End::Back)
+}
+
 /// `ZPOPMIN` and `ZPOPMAX`: a key, and an optional count.
 fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
     let key = words.word()?;
@@ -285,6 +341,14 @@ fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
         shape,
     };
     SortedSet::write(key, change)
+}
+
+fn pop_min_or_wait(words: Words<'_>) -> Parsed<'_> {
+    pop_or_wait(words, End::Front)
+}
+
+fn pop_max_or_wait(words: Words<'_>) -> Parsed<'_> {
+    pop_or_wait(words, End::Back)
 }
 
 /// `BZPOPMIN` and `BZPOPMAX`: keys, and then a timeout.
@@ -318,6 +382,18 @@ fn pop_many<const WAITS: bool>(mut words: Words<'_>) -> Parsed<'_> {
     }
 }
 
+fn union(words: Words<'_>) -> Parsed<'_> {
+    combine(words, Operator::Union, "zunion")
+}
+
+fn intersection(words: Words<'_>) -> Parsed<'_> {
+    combine(words, Operator::Intersection, "zinter")
+}
+
+fn difference(words: Words<'_>) -> Parsed<'_> {
+    combine(words, Operator::Difference, "zdiff")
+}
+
 /// `ZUNION`, `ZINTER` and `ZDIFF`. `name` is the command's name, for errors.
 fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &str) -> Parsed<'a> {
     let (key, mut combination) = operands(&mut words, operator, name)?;
@@ -330,6 +406,18 @@ fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &str) -> Parsed<'
         }
     }
     SortedSet::read(key, Read::Combine(combination, shown))
+}
+
+fn store_union(words: Words<'_>) -> Parsed<'_> {
+    store(words, Operator::Union, "zunionstore")
+}
+
+fn store_intersection(words: Words<'_>) -> Parsed<'_> {
+    store(words, Operator::Intersection, "zinterstore")
+}
+
+fn store_difference(words: Words<'_>) -> Parsed<'_> {
+    store(words, Operator::Difference, "zdiffstore")
 }
 
 /// `ZUNIONSTORE`, `ZINTERSTORE` and `ZDIFFSTORE`. The first key is the destination.
@@ -422,4 +510,21 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
     SortedSet::read(words.word()?, Read::Scan(Scan::parse(words, None)?))
+}
+
+fn size(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    SortedSet::read(key, Read::Size)
+}
+
+fn score(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let member = words.word()?;
+    SortedSet::read(key, Read::Score(member))
+}
+
+fn scores(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let members = words.rest();
+    SortedSet::read(key, Read::Scores(members))
 }

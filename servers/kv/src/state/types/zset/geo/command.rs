@@ -19,8 +19,8 @@ use crate::state::types::zset::{Score, SortedSet, SortedSetRead};
 
 pub(crate) const COMMANDS: &[Specification] = commands! {
     "geoadd" -5 Geo Write First "NX XX CH" add, "Adds places to a sorted set.";
-    "geopos" -2 Geo ReadOnly First "" |mut words| read(words.word()?, GeoRead::Positions(words.rest())), "Returns the coordinates of places.";
-    "geohash" -2 Geo ReadOnly First "" |mut words| read(words.word()?, GeoRead::Hashes(words.rest())), "Returns the geohashes of places.";
+    "geopos" -2 Geo ReadOnly First "" positions, "Returns the coordinates of places.";
+    "geohash" -2 Geo ReadOnly First "" hashes, "Returns the geohashes of places.";
     "geodist" -4 Geo ReadOnly First "M KM FT MI" distance, "Returns the distance between two places.";
     "geosearch" -7 Geo ReadOnly First "FROMMEMBER FROMLONLAT BYRADIUS BYBOX ASC DESC COUNT ANY WITHCOORD WITHDIST WITHHASH"
         search, "Returns the places in a circle or a box.";
@@ -140,4 +140,16 @@ pub(super) fn options(args: Args<'_>) -> Checked<Search<'_>> {
     refuse_if(search.reach.is_none(), error)?;
     let error = "the ANY argument requires COUNT argument";
     refuse_if(search.takes_any && search.count.is_none(), error).map(|()| search)
+}
+
+fn positions(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let members = words.rest();
+    read(key, GeoRead::Positions(members))
+}
+
+fn hashes(mut words: Words<'_>) -> Parsed<'_> {
+    let key = words.word()?;
+    let members = words.rest();
+    read(key, GeoRead::Hashes(members))
 }
