@@ -188,10 +188,8 @@ impl S3Handler {
                     .into();
             }
             // Large XML counts against the pool until it has been sent.
-            *response.body_mut() = match pool.try_take(xml.len().saturating_sub(FREE_BYTES)) {
-                Ok(permit) => with_permit(xml, permit).into(),
-                Err(busy) => return Err(busy.into()),
-            };
+            let permit = pool.try_take(xml.len().saturating_sub(FREE_BYTES))?;
+            *response.body_mut() = with_permit(xml, permit).into();
         }
         Ok(response)
     }

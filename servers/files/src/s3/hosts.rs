@@ -185,7 +185,7 @@ pub(super) async fn check(node: &Node, request: &S3AccessContext<'_>, rights: &R
                     Ok(())
                 }
                 Err(error) => Err(error),
-                Ok(_) => Err(s3_error!(
+                Ok(()) => Err(s3_error!(
                     InvalidRequest,
                     "the host name begins with the bucket {bucket}; start the server with \
                      --domain {} if that bucket is meant, or with --domain {host} if the bucket \

@@ -35,13 +35,13 @@ async fn objects(node: &Node, listing: Listing) -> S3Result<Page<Summary>> {
 }
 
 /// Fails unless the bucket exists. It asks for an empty page of the bucket's objects.
-pub(super) async fn check_bucket(node: &Node, bucket: &str) -> Reply<()> {
+pub(super) async fn check_bucket(node: &Node, bucket: &str) -> S3Result {
     let listing = Listing {
         bucket: bucket.to_owned(),
         ..Listing::default()
     };
     objects(node, listing).await?;
-    Ok(S3Response::new(()))
+    Ok(())
 }
 
 /// Reads a setting of a bucket. Returns `None` if it is not set.
@@ -125,9 +125,8 @@ pub(super) async fn head_bucket(
     node: &Node,
     request: S3Request<dto::HeadBucketInput>,
 ) -> Reply<dto::HeadBucketOutput> {
-    Ok(check_bucket(node, &request.input.bucket)
-        .await?
-        .map_output(|()| Default::default()))
+    check_bucket(node, &request.input.bucket).await?;
+    Ok(S3Response::new(Default::default()))
 }
 
 pub(super) async fn get_bucket_location(
@@ -145,9 +144,8 @@ pub(super) async fn get_bucket_versioning(
     node: &Node,
     request: S3Request<dto::GetBucketVersioningInput>,
 ) -> Reply<dto::GetBucketVersioningOutput> {
-    Ok(check_bucket(node, &request.input.bucket)
-        .await?
-        .map_output(|()| Default::default()))
+    check_bucket(node, &request.input.bucket).await?;
+    Ok(S3Response::new(Default::default()))
 }
 
 pub(super) async fn list_buckets(
