@@ -13,6 +13,7 @@ use crate::book::{Book, Stage, is_saga};
 use crate::packet::{COORDINATOR, Packet, Peer, RETRY_TIMEOUT, Role, TRANSACTIONS, Work, write};
 
 /// One of the two banks.
+#[derive(Debug)]
 pub struct Bank {
     book: Book,
     participant: Participant<TRANSACTIONS>,

@@ -19,7 +19,7 @@ const TRIES: u8 = 3;
 const STEPS: u16 = 2;
 
 /// All that must not be forgotten.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Journal {
     /// How often the process has started. Numbers of transactions begin with it, so none is used twice.
     starts: u32,
@@ -32,6 +32,7 @@ struct Journal {
 }
 
 /// A saga, and what it waits for: the task, when it is asked for again, and how often it was.
+#[derive(Debug)]
 struct Running {
     order: Order,
     saga: Saga,
@@ -39,6 +40,7 @@ struct Running {
 }
 
 /// Carries out the orders of all clients.
+#[derive(Debug)]
 pub struct Coordinator {
     journal: Journal,
     commit: commit::Coordinator<TRANSACTIONS>,

@@ -39,6 +39,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 const LOOKS_MAX: usize = 300;
 
 /// What became of the transfers of one protocol.
+#[derive(Debug)]
 struct Act {
     way: Way,
     told: Vec<Told>,

@@ -35,7 +35,7 @@ pub enum Frame {
 }
 
 /// Where each node listens. A node without an address is cut off. Clones share the addresses.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Addresses(Arc<Mutex<BTreeMap<u64, Option<SocketAddr>>>>);
 
 impl Addresses {
@@ -50,6 +50,7 @@ impl Addresses {
 }
 
 /// One node's end of the network.
+#[derive(Debug)]
 pub struct Link {
     /// Where it listens.
     pub address: SocketAddr,

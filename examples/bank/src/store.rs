@@ -56,6 +56,7 @@ impl Header {
 }
 
 /// The value of one process.
+#[derive(Debug)]
 pub struct Store {
     nodes: Vec<SocketAddr>,
     turn: usize,

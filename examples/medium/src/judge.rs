@@ -11,7 +11,7 @@ use raft_core::{Entry, EntryId, EntryKind, LogIndex, Term};
 type Applied = (u32, u64);
 
 /// All that devices said they did, compared.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Judge {
     leaders: BTreeMap<u32, usize>,
     applied: BTreeMap<u64, Applied>,

@@ -1,7 +1,7 @@
 //! Draws a run as a timeline, with one row for each device.
 
 /// The times at which something began and ended. The last one may not have ended yet.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Spans(Vec<(u64, Option<u64>)>);
 
 impl Spans {
@@ -19,7 +19,7 @@ impl Spans {
 }
 
 /// What one device did.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Lane {
     pub(crate) up: Spans,
     pub(crate) leads: Spans,
@@ -28,6 +28,7 @@ pub(crate) struct Lane {
 }
 
 /// What the devices did, to be drawn.
+#[derive(Debug)]
 pub struct Picture {
     /// Each with the name of its device.
     pub(crate) lanes: Vec<(&'static str, Lane)>,

@@ -45,7 +45,7 @@ impl Device {
 }
 
 /// Which kind of station.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub enum Kind {
     /// In this process.
     Native,

@@ -24,7 +24,7 @@ const QUIET_TIME: u64 = 10 * SECOND;
 const OPERATIONS_MAX: u64 = 60;
 
 /// The parameters of a run. The first station bootstraps the group.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
     /// `native`, or MACHINE=FIRMWARE for a board under emulation; once for each device.
     #[arg(long = "station", default_values = ["native", "native", "native"])]

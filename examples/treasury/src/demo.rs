@@ -17,7 +17,7 @@ use treasury::ledger::{FORTUNE, Ledger, PAYEES, REFUSED, RELEASED, order};
 use treasury::line::{Card, Report, Roster};
 use treasury::{COMMAND_BYTES, Clock, FRAME_BYTES, MEMBERS, group, random};
 
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// The Byzantine member, 0 to 3. Member 0 is the first primary.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..i64::from(MEMBERS)))]

@@ -11,7 +11,7 @@ use treasury::{FRAME_BYTES, MEMBERS, group};
 /// What the thief would like the clerk to have ordered.
 const THEFT: [u8; 5] = order(PAYEES.len() as u8 - 1, FORTUNE / 2);
 
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Lie {
     /// Signs one thing for one member, and another for the next.
     TwoFaced,

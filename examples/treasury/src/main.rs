@@ -17,7 +17,7 @@ use clap::Parser;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 /// Four processes that release money only together, while one of them is Byzantine.
-#[derive(Parser)]
+#[derive(Debug, Parser)]
 #[command(version)]
 enum Word {
     /// Runs four members and a clerk on this machine, and compares the ledgers.

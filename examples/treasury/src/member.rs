@@ -46,7 +46,7 @@ const WAITING_TIME_MAX: Duration = Duration::from_secs(5);
 const CURE: &str = "while the other three members are sound, put a copy of this member's file \
                     `secret` into an empty directory, and run `treasury rejoin` on it";
 
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     #[arg(value_parser = clap::value_parser!(u8).range(0..i64::from(MEMBERS)))]
     me: u8,

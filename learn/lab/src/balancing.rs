@@ -20,7 +20,7 @@ use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, percent};
 
 /// Options of `load-balancing`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The load, as a percentage of what all servers together can do.
     #[arg(long, default_value_t = 70, value_parser = crate::within(1..=150))]
@@ -47,6 +47,7 @@ const SERVERS: usize = 10;
 const SERVICE: u64 = 10_000;
 const ERROR: u64 = 100;
 
+#[derive(Debug)]
 struct Tally {
     latencies: Summary,
     /// The requests that went to the first server.
@@ -191,6 +192,7 @@ fn answer(rows: &[Row], requests: u64) -> Result<()> {
     Ok(())
 }
 
+#[derive(Debug)]
 enum Event {
     Arrival(u64),
     Reply(usize, Request<u8>, Outcome),

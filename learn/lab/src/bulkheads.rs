@@ -17,7 +17,7 @@ use crate::summary::percent;
 use crate::time;
 
 /// Options of `bulkheads`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The shop's worker threads: 1 to 1,000.
     #[arg(long, default_value_t = 24, value_parser = value_parser!(u16).range(1..=1_000))]
@@ -48,13 +48,14 @@ enum Defence {
     Fallback,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Answer {
     Full,
     Degraded,
     Error,
 }
 
+#[derive(Debug)]
 struct Request {
     at_ms: u64,
     is_checkout: bool,
@@ -145,7 +146,7 @@ fn run(arguments: &Arguments, defence: Defence) -> (Vec<Request>, Range<u64>) {
 }
 
 /// What became of the requests that arrived during the outage.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Tally {
     checkouts: u64,
     checkouts_failed: u64,

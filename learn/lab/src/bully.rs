@@ -17,7 +17,7 @@ use crate::time;
 use cluster::{Cluster, Elector, LIMIT, Split};
 
 /// Options of `bully`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Nodes of the largest cluster.
     #[arg(long, default_value_t = 16, value_parser = crate::within(4..=64))]

@@ -21,7 +21,7 @@ use crate::eventual::{Eventual, GOSSIP};
 use crate::time;
 
 /// Options of `cap`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Chooses the history.
     #[arg(long, default_value_t = 1)]

@@ -22,7 +22,7 @@ use judge::Tally;
 use world::{Happened, Setting};
 
 /// Options of `clocks`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Processes of the history that is shown: 3 to 7.
     #[arg(long, default_value_t = 3, value_parser = crate::within(3..=7))]

@@ -18,7 +18,7 @@ use crate::summary::{Summary, ms, seeds};
 use crate::time;
 
 /// Options of `commit`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Payments for each row.
     #[arg(long, default_value_t = 500, value_parser = crate::within(1..))]

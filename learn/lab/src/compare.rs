@@ -20,7 +20,7 @@ use crate::summary::{Summary, ms, seeds};
 use crate::time;
 
 /// Options of `compare`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Clusters of each protocol for each fault.
     #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]

@@ -26,7 +26,7 @@ use replica::{Dotted, LastWriter, OneVector, Replica};
 use runs::{Tally, measure};
 
 /// Options of `conflicts`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Random histories.
     #[arg(long, default_value_t = 200, value_parser = crate::within(1..))]

@@ -16,7 +16,7 @@ use crate::time;
 use database::{CLIENTS_MAX, END, LOCKS_EACH, Policy, Tally};
 
 /// Options of `deadlock`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Clients, each of which runs one transaction after another.
     #[arg(long, default_value_t = 8, value_parser = crate::within(1..=CLIENTS_MAX as u64))]

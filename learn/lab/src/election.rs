@@ -18,7 +18,7 @@ use crate::summary::{Summary, ms, seeds};
 use crate::time;
 
 /// Options of `election`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// One-way latencies, which vary by half. A bare number is microseconds.
     #[arg(long, num_args = 1.., value_delimiter = ',', default_value = "100us,1ms,2ms,5ms,10ms,20ms,30ms,45ms",

@@ -20,7 +20,7 @@ use sites::{Site, majority_round_trip};
 use world::{Latencies, WRITE, Workload};
 
 /// Options of `epaxos`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Commands of each site, in each run.
     #[arg(long, default_value_t = 400, value_parser = crate::within(1..=100_000))]

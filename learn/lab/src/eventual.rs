@@ -18,7 +18,7 @@ pub(crate) const GOSSIP: Duration = Duration::from_millis(20);
 pub(crate) type Stamp = (u64, usize);
 
 /// The registers of one node.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 struct Replica {
     clock: u64,
     registers: BTreeMap<u64, (Stamp, u64)>,

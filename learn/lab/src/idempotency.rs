@@ -13,7 +13,7 @@ use crate::report::{Table, conclude, only_if, say};
 use service::{CLIENTS, Design, TIMEOUT, Tally};
 
 /// Options of `idempotency`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Payments of each client.
     #[arg(long, default_value_t = 125, value_parser = crate::within(1..=100_000))]

@@ -20,7 +20,7 @@ use crate::time;
 use edge::Edge;
 
 /// Options of `locality`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The percentage of requests that come from their key's home region.
     #[arg(long, default_value_t = 80, value_parser = crate::within(0..=100))]
@@ -53,7 +53,7 @@ const NODES_PER_REGION: u32 = 3;
 const LAST_MILE: u64 = 5_000;
 const GAP: u64 = 2_000;
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Design {
     Central,
     Hashed,
@@ -70,6 +70,7 @@ const DESIGNS: [(Design, &str); 5] = [
     (Design::Cdn, "one region and a CDN"),
 ];
 
+#[derive(Debug)]
 struct Tally {
     reads: Summary,
     writes: Summary,

@@ -19,7 +19,7 @@ use crate::summary::seeds;
 use crate::time;
 
 /// Options of `locks`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Histories for each row.
     #[arg(long, default_value_t = 20, value_parser = crate::within(1..))]
@@ -50,7 +50,7 @@ const REBOOT: Duration = Duration::from_secs(5);
 const IDLE_STEPS_MAX: u32 = 1_000_000;
 
 /// What keeps the clients apart.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Guard {
     Nothing,
     Lock,
@@ -66,7 +66,7 @@ const GUARDS: [(Guard, &str); 4] = [
 ];
 
 /// What came of all writes.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Figures {
     written: u64,
     /// Writes over something that the writer had not read.
@@ -191,7 +191,7 @@ fn total(arguments: &Arguments, guard: Guard, paused: u64) -> Result<Figures> {
 }
 
 /// What a client does next.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum Step {
     /// Wants the lock.
     Ask,

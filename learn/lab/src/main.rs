@@ -47,7 +47,7 @@ use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 /// Experiments on distributed systems, run and measured in deterministic simulation.
 ///
 /// The same seeds give the same numbers on every machine. Time is simulated.
-#[derive(Parser)]
+#[derive(Debug, Parser)]
 #[command(version, mut_subcommands = with_output)]
 struct Arguments {
     /// How tables are written.
@@ -57,7 +57,7 @@ struct Arguments {
     word: Word,
 }
 
-#[derive(Subcommand)]
+#[derive(Debug, Subcommand)]
 enum Word {
     /// The leader crashes. How long does an election take, at different network latencies?
     #[command(visible_aliases = ["raft", "leader-election", "failover"])]

@@ -16,7 +16,7 @@ use crate::time::in_ms;
 use watch::{Conditions, Detector, Figures, INTERVAL};
 
 /// Options of `members`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Simulated hours in which one sender is watched.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]

@@ -13,7 +13,7 @@ use crate::report::{Table, conclude, say};
 use methods::{Cost, FRAME_BYTES, LEAVES, METHODS, Replica, bucket_of, hash_bucket};
 
 /// Options of `merkle`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Keys on each replica: 1,000 to 1,000,000.
     #[arg(long, default_value_t = 20_000, value_parser = crate::within(1_000..=1_000_000))]

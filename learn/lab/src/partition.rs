@@ -18,7 +18,7 @@ use crate::summary::{Summary, seeds};
 use crate::time;
 
 /// Options of `partition`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// How many groups are cut in two.
     #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]
@@ -41,7 +41,7 @@ const ASK: Duration = Duration::from_millis(5);
 
 /// What happened to one cluster. Times count from the start of the partition, and are `None` for
 /// what did not happen while it lasted. Arrays have the old leader's side first.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Cut {
     stepped_down: Option<Duration>,
     /// When the other side had a leader, and when it committed a command.

@@ -27,7 +27,7 @@ use network::Links;
 use timeout::Electorate;
 
 /// Options of `paxos`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Duels, and crashes, for each line.
     #[arg(long, default_value_t = 200, value_parser = crate::within(1..))]

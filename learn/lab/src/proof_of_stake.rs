@@ -14,7 +14,7 @@ use crate::report::{Table, conclude, only_if, say};
 use network::{Network, VALIDATORS};
 
 /// Options of `proof-of-stake`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// How many of the nine validators are Byzantine: 0 to 7.
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(..=7))]

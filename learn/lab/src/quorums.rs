@@ -22,7 +22,7 @@ use runs::{Answers, BIN, Tally, contradictions, measure};
 use world::{Quorums, REQUEST_TIMEOUT};
 
 /// Options of `quorums`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Random histories of each choice.
     #[arg(long, default_value_t = 100, value_parser = crate::within(1..))]

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 
 /// How tables are written.
-#[derive(Clone, Copy, PartialEq, Default, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Default, ValueEnum)]
 pub(crate) enum Format {
     /// For people, in 80 columns.
     #[default]

@@ -18,7 +18,7 @@ use crate::summary::seeds;
 use ways::{Event, Placed, WAYS, Way};
 
 /// Options of `ring`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Nodes in the beginning.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(2..=500))]
@@ -153,7 +153,7 @@ fn agreements() -> String {
 }
 
 /// Keys that are looked up, one after the other.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 struct Keys {
     first: u64,
     count: u64,
@@ -166,6 +166,7 @@ impl Keys {
 }
 
 /// What a way to place keys comes to.
+#[derive(Debug)]
 struct Figures {
     bytes: usize,
     nanos: f64,

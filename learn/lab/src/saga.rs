@@ -16,7 +16,7 @@ use crate::time;
 use booking::{Booking, Design, End, TIMEOUT};
 
 /// Options of `saga`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Bookings for each row.
     #[arg(long, default_value_t = 1_000, value_parser = crate::within(1..))]

@@ -14,7 +14,7 @@ use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 
 /// Options of `sharding`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// What the keys are.
     #[arg(long, value_enum, default_value_t = Keys::Timestamps)]
@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
     seed: u64,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, Debug, ValueEnum)]
 enum Keys {
     /// Each key is above all earlier ones.
     Timestamps,

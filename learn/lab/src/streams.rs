@@ -16,7 +16,7 @@ use crate::time;
 use operator::{Count, Event, Recovery, WINDOW};
 
 /// Options of `streams`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The longest delay of an event: up to 10s.
     #[arg(long, default_value = "3s", value_parser = time::millis(0..=10_000))]

@@ -3,7 +3,7 @@
 use clocks::Duration;
 
 /// A sample, sorted.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Summary(Vec<u64>);
 
 impl Summary {

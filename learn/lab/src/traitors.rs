@@ -13,7 +13,7 @@ use self::camp::{Camp, Outcome};
 use crate::report::{self, Table, conclude, raw, say};
 
 /// What to vary.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// How many traitors there are in the table, the commander included.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]

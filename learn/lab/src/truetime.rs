@@ -15,7 +15,7 @@ use crate::summary::{Summary, percent, seeds};
 use crate::time;
 
 /// Options of `truetime`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The error that the time service declares, either way. A bare number is milliseconds.
     #[arg(long, default_value = "4ms", value_parser = time::millis(0..=1_000))]
@@ -70,6 +70,7 @@ impl Node {
     }
 }
 
+#[derive(Debug)]
 struct Tally {
     /// Transactions whose timestamp is not above that of their predecessor.
     inverted: u64,

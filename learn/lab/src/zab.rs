@@ -14,7 +14,7 @@ use crate::report::{Table, conclude, say};
 use cluster::{Cluster, Mode, Plain};
 
 /// Options of `zab`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The updates that the first primary has in flight when it is cut off: 1 to 8.
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u8).range(1..=8))]

@@ -13,6 +13,7 @@ use crate::group::{Flight, Role};
 const AHEAD_MAX: u64 = 1 << 32;
 
 /// The latest event of a node up to some moment.
+#[derive(Debug)]
 pub(crate) struct Event {
     pub(crate) at: u64,
     pub(crate) words: String,

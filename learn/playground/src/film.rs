@@ -10,7 +10,7 @@ use crate::scenario::Kind;
 use crate::{Play, Story};
 
 /// What changes at some moment of a film.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 enum Change {
     Node(usize, Shown),
     Off(usize),
@@ -22,7 +22,7 @@ enum Change {
 }
 
 /// What is shown of a node.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 struct Shown {
     look: Look,
     base: u64,

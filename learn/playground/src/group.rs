@@ -15,7 +15,7 @@ pub(crate) enum Role {
 }
 
 /// What is shown of a node in the history.
-#[derive(Clone, Copy, PartialEq, Default)]
+#[derive(Clone, Copy, Debug, PartialEq, Default)]
 pub(crate) struct Look {
     pub(crate) role: Role,
     /// Its term, or the round of its ballot.
@@ -23,6 +23,7 @@ pub(crate) struct Look {
 }
 
 /// What else is shown of a node that is up.
+#[derive(Debug)]
 pub(crate) struct View {
     pub(crate) commit: u64,
     /// What its snapshot covers.
@@ -33,14 +34,14 @@ pub(crate) struct View {
 }
 
 /// An entry as it is shown.
-#[derive(Clone, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Cell {
     pub(crate) term: u32,
     pub(crate) label: String,
 }
 
 /// A message. Times are ticks.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Flight {
     pub(crate) from: usize,
     pub(crate) to: usize,
@@ -61,6 +62,7 @@ pub(crate) struct Place {
 }
 
 /// What became of a read.
+#[derive(Debug)]
 pub(crate) enum Answer {
     Waits,
     /// The read has failed.

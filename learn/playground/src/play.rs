@@ -36,6 +36,7 @@ pub(crate) enum Fate {
 }
 
 /// A client request.
+#[derive(Debug)]
 pub(crate) struct Wish {
     /// What is written; of a read, nothing.
     pub(crate) label: String,

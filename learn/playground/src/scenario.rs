@@ -144,6 +144,7 @@ fn decoded(text: &str) -> String {
 }
 
 /// A scenario, the playback position, and the version of the code that made the link.
+#[derive(Debug)]
 pub(crate) struct Link<'a> {
     pub(crate) story: Story,
     pub(crate) at: u64,

@@ -4,6 +4,7 @@
 //! [`Answer`] for each task, and the [connection](crate::connection) keeps them in [`Answers`],
 //! which combines them into the single reply that the client expects.
 
+use core::fmt;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 
@@ -39,7 +40,17 @@ impl Answer {
     }
 }
 
+impl fmt::Debug for Answer {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Now(outcome) => write!(formatter, "Now({outcome:?})"),
+            Self::Later(_) => formatter.write_str("Later"),
+        }
+    }
+}
+
 /// The answers that make up the reply to one request.
+#[derive(Debug)]
 pub enum Answers {
     /// A single answer, which is the reply.
     One(Answer),

@@ -34,7 +34,7 @@ const REPLICAS: usize = 2;
 const RECORD_BYTES: usize = 440;
 
 /// The size and duration of the demo.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct Scale {
     /// The number of keys that the clients request.
     pub keys: usize,

@@ -9,6 +9,7 @@
 //! [node](crate::node) keeps two links to each peer.
 
 use core::cell::{Cell, RefCell};
+use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -38,7 +39,7 @@ const UNANSWERED_MAX: usize = 64 * 1024;
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// Why a request will get no answer.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub enum Lost {
     /// The request was not sent.
     Unsent,
@@ -75,7 +76,7 @@ struct Waiting {
     deadline: Instant,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum State {
     /// The first connection attempt is running. Requests are queued until it ends.
     Connecting,
@@ -103,6 +104,12 @@ pub struct Link {
     waiting: RefCell<VecDeque<Waiting>>,
     /// Tells the connection's task that `unsent` has grown.
     wake: Notify,
+}
+
+impl fmt::Debug for Link {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "Link({}, {:?})", self.address, self.state.get())
+    }
 }
 
 impl Link {

@@ -15,7 +15,7 @@ use server_kit::process;
 use tracing_subscriber::EnvFilter;
 
 /// A distributed cache that speaks the Redis protocol.
-#[derive(Parser)]
+#[derive(Debug, Parser)]
 #[command(version = server_kit::VERSION.as_str())]
 enum Command {
     /// Run a node.

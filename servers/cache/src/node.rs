@@ -59,7 +59,7 @@ pub use watch::DOWN_AFTER;
 use watch::Peer;
 
 /// The settings of a node.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct Settings {
     /// Its id, which is unique in the cluster.
     pub id: u16,
@@ -72,7 +72,7 @@ pub struct Settings {
 }
 
 /// A node's statistics since it started.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Counters {
     /// Tasks that this node received from its clients.
     pub asked: Cell<u64>,

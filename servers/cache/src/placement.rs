@@ -70,6 +70,7 @@ impl FromIterator<u16> for Nodes {
 }
 
 /// The live members and the resulting placement. It is immutable: a change creates a new view.
+#[derive(Debug)]
 pub struct View {
     /// `None` if no member is up.
     ring: Option<Ring>,

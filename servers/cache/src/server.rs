@@ -33,7 +33,7 @@ const JOIN_TRIES: usize = 20;
 const JOIN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How to run a node.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
     /// The node's id, unique in its cluster.
     #[arg(long)]

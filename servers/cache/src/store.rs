@@ -19,6 +19,7 @@ pub const OVERHEAD: usize = 160;
 /// The slot index that marks an end of the LRU list.
 const NONE: u32 = u32::MAX;
 
+#[derive(Debug)]
 struct Slot {
     key: Bytes,
     record: Record,
@@ -31,7 +32,7 @@ struct Slot {
 }
 
 /// The counts of removed records, by cause.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Removals {
     /// Values that were evicted to make room.
     pub evicted: u64,
@@ -40,6 +41,7 @@ pub struct Removals {
 }
 
 /// The records of one node.
+#[derive(Debug)]
 pub struct Store {
     bytes_max: usize,
     /// The bytes of the budget that are in use. See [`size`].

@@ -72,8 +72,8 @@ pub(crate) fn has(text: &str, words: &str) {
 }
 
 #[track_caller]
-pub(crate) fn refused<T>(result: Result<T>, words: &str) {
-    has(&format!("{:#}", result.err().expect(words)), words);
+pub(crate) fn refused<T: std::fmt::Debug>(result: Result<T>, words: &str) {
+    has(&format!("{:#}", result.expect_err(words)), words);
 }
 
 pub(crate) fn texts(xml: &[u8], name: &str) -> Vec<String> {

@@ -29,7 +29,7 @@ use server_kit::parse::{self, MIB};
 pub(crate) use import::source::hide_urls;
 
 /// A replicated key-value server that speaks the Redis protocol.
-#[derive(Parser)]
+#[derive(Debug, Parser)]
 #[command(version = server_kit::VERSION.as_str())]
 pub(crate) enum Command {
     /// Bootstrap a group: create the data directory of its first node.
@@ -189,7 +189,7 @@ pub(crate) enum Command {
 }
 
 /// A group as its clients reach it.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Member {
     /// The client address of any member.
     #[arg(long, value_name = "ADDRESS")]
@@ -244,7 +244,7 @@ fn window(text: &str) -> Result<usize, String> {
 }
 
 // The data directory, id and addresses of a new node.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct NewNode {
     /// The data directory; it must not exist or be empty.
     #[arg(long, value_name = "DIRECTORY")]
@@ -302,7 +302,7 @@ impl NewNode {
 }
 
 // The TLS options of a node.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct TlsOptions {
     /// The certificate of this node, in PEM: it names node-ID.kv and the addresses that clients use.
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
@@ -361,7 +361,7 @@ fn trust(insecure: bool) -> Trust {
 }
 
 // The password option.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Secret {
     /// A file whose first line is the password that clients have to give.
     #[arg(long, value_name = "FILE")]

@@ -21,7 +21,7 @@ pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
 
 /// A mesh as its clients reach it.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Member {
     /// Where any node of the mesh serves clients.
     #[arg(long, value_name = "ADDRESS")]

@@ -33,7 +33,7 @@ use crate::{access, slots, state};
 const MAGIC: &[u8] = b"mesh backup 1\n";
 
 /// The arguments of `mesh backup`.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Backup {
     #[command(flatten)]
     member: access::Member,
@@ -43,7 +43,7 @@ pub struct Backup {
 }
 
 /// The arguments of `mesh restore`.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Restore {
     /// The data directory of the first node of the new mesh. It must not hold a node's data, and is
     /// created if it is missing.

@@ -59,7 +59,7 @@ const UNKEYED: [&str; 8] = [
 ];
 
 /// How the answers to a command's operations are combined into its reply.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplyShape {
     /// A single answer.
     One,

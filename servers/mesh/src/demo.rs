@@ -32,7 +32,7 @@ Name it with --kv PROGRAM, or build both programs in a checkout:
   cargo build --release --bin mesh --bin kv";
 
 /// How the demonstration is run.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
     /// The minimum duration of the partition.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]

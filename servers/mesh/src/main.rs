@@ -15,7 +15,7 @@ use server_kit::completions::Completions;
 use server_kit::process::{block_on, report};
 
 /// An eventually consistent store that speaks the Redis protocol.
-#[derive(Parser)]
+#[derive(Debug, Parser)]
 #[command(version = server_kit::VERSION.as_str(), next_line_help = true)]
 enum Command {
     /// Run a node.

@@ -56,7 +56,7 @@ const REPLACE: &str = "run MESH.REMOVE for its id at another node, and start it 
                        an empty directory and --join";
 
 /// How a node behaves as long as it knows no other node.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
     /// It forms a mesh of its own.
     Bootstrap,
@@ -65,6 +65,7 @@ pub enum Start {
 }
 
 /// The state of a node.
+#[derive(Debug)]
 pub struct Node<D = Folder> {
     /// The id that the operator gave this node.
     pub id: Id,

@@ -15,7 +15,7 @@ use crate::roster::Id;
 use crate::storage::PROGRAM;
 
 /// How a node is run.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
     /// The data directory. It is created if it is missing.
     #[arg(long, value_name = "DIRECTORY")]

@@ -47,6 +47,7 @@ const JOINING_TIME_MAX: Duration = Duration::from_secs(30);
 const EARLY_BYTES_MAX: usize = 1 << 20;
 
 /// The connections of a node.
+#[derive(Debug)]
 pub struct Peers {
     /// The state that `node-io` shares between all connections.
     shared: peer::Peers,
@@ -56,6 +57,7 @@ pub struct Peers {
 }
 
 /// The handle of the task that keeps one peer connected.
+#[derive(Debug)]
 struct Task {
     /// Passes on the connections that the peer has dialled.
     accepted: mpsc::Sender<Link>,

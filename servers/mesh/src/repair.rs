@@ -26,7 +26,7 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The state of anti-entropy with one peer.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Repair {
     /// Bit `n` is set while the strays in segment `n` have not been sent.
     strays: u64,
@@ -49,7 +49,7 @@ pub struct Repair {
     stale_answers: u32,
 }
 
-#[derive(Default, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 enum Phase {
     /// Between two rounds.
     #[default]

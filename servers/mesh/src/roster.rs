@@ -236,6 +236,7 @@ impl Roster {
 }
 
 /// Places keys on nodes, by rendezvous hashing.
+#[derive(Debug)]
 pub struct Owners {
     /// The sets of nodes in the roster that this placement was made from.
     pub view: View,

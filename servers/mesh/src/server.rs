@@ -46,6 +46,7 @@ const TLS_TIME_MAX: Duration = Duration::from_secs(5);
 const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\r\n";
 
 /// The state that all tasks of the process share.
+#[derive(Debug)]
 pub struct Server {
     /// The node. It is never borrowed across an `await`.
     pub node: RefCell<Node>,

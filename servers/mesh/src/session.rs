@@ -13,6 +13,7 @@ use crate::command::ReplyShape;
 const NOAUTH: &str = "NOAUTH Authentication required.";
 
 /// The authentication state of one client.
+#[derive(Debug)]
 pub struct Session<'a> {
     password: Option<&'a Password>,
     is_authenticated: bool,

@@ -164,6 +164,7 @@ impl<'a> State<'a> for Set<'a> {
 }
 
 /// The outcome of joining a peer's record.
+#[derive(Debug)]
 pub enum Joined {
     /// The states were merged normally.
     Plain,

@@ -50,6 +50,7 @@ pub fn identity(meta: &Meta) -> Identity {
 }
 
 /// The state that is recovered from a directory.
+#[derive(Debug)]
 pub struct Contents {
     /// Whether the directory has no journal of any release.
     pub is_new: bool,
@@ -132,6 +133,7 @@ fn append_records(frames: &mut Vec<u8>, store: &Store, cursor: u64, limit: usize
 }
 
 /// A compaction in progress.
+#[derive(Debug)]
 struct Compaction {
     /// Where [`Store::walk`] continues.
     cursor: u64,
@@ -140,6 +142,7 @@ struct Compaction {
 }
 
 /// The open journal of a node.
+#[derive(Debug)]
 pub struct Storage<D> {
     journal: Journal<D>,
     /// The frames of the next batch.

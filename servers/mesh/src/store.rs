@@ -27,6 +27,7 @@ const BUCKETS: usize = 1 << 16;
 const CURSOR_SHIFT: u32 = 16;
 
 /// A stored record, with its cached hash, digest and owners.
+#[derive(Debug)]
 pub struct Entry {
     /// The hash of the key.
     hash: u64,
@@ -57,6 +58,7 @@ impl Entry {
 }
 
 /// All records of one node.
+#[derive(Debug)]
 pub struct Store {
     /// Each bucket is sorted by hash.
     buckets: Vec<Vec<Entry>>,
@@ -64,6 +66,7 @@ pub struct Store {
 }
 
 /// Sums over all entries, which are updated with each change.
+#[derive(Debug)]
 struct Totals {
     me: Member,
     /// For each node and segment, the summary of the keys that both this node and that node own. A
@@ -303,6 +306,7 @@ impl Store {
 
 /// A view of the records that two nodes both own, which [`Store::shared`] returns. It holds the
 /// store and the set of those two nodes.
+#[derive(Debug)]
 pub struct Shared<'a>(&'a Store, MemberSet);
 
 impl reconcile::Store for Shared<'_> {

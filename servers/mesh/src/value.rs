@@ -95,7 +95,7 @@ impl Operation<'_> {
 }
 
 /// The new state of a key after an operation or a join.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Change {
     /// The frames of the new records. The record of a set comes last.
     pub records: Vec<u8>,
@@ -124,6 +124,7 @@ impl Change {
 }
 
 /// The context of an operation: one key on one node. The changed records are appended to `out`.
+#[derive(Debug)]
 pub struct KeyContext<'a> {
     /// The node that executes the operation.
     pub me: Member,

@@ -86,8 +86,7 @@ fn a_migration_without_room_leaves_the_directory_to_the_released_program() {
     disk.set_capacity(Some(file.len() as u64 + 12_000));
     assert!(
         open(&disk)
-            .err()
-            .unwrap()
+            .unwrap_err()
             .to_string()
             .contains("free some space")
     );
@@ -122,7 +121,7 @@ fn a_directory_whose_journal_is_lost_is_not_taken_for_an_empty_one() {
     drop(open(&disk).unwrap());
     let rest = SimulatedDirectory::new();
     rest.put("identity", &disk.files()["identity"]);
-    assert!(open(&rest).err().unwrap().to_string().contains("damaged"));
+    assert!(open(&rest).unwrap_err().to_string().contains("damaged"));
 }
 
 #[test]

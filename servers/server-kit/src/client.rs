@@ -42,7 +42,6 @@ impl fmt::Display for Lost {
 impl core::error::Error for Lost {}
 
 /// A connection to one node.
-#[derive(Debug)]
 pub struct Connection<S = TcpStream> {
     stream: S,
     /// Requests that were not sent yet.
@@ -51,6 +50,16 @@ pub struct Connection<S = TcpStream> {
     arrived: Vec<u8>,
     /// The number of bytes in `arrived` whose replies have been returned.
     parsed: usize,
+}
+
+/// Leaves out the buffers, because a request may hold a password.
+impl<S: fmt::Debug> fmt::Debug for Connection<S> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("Connection")
+            .field("stream", &self.stream)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Connection {

@@ -29,6 +29,7 @@ const EXCESSIVE: u32 = 16;
 static ORDERS: AtomicU32 = AtomicU32::new(1);
 
 /// What a client has heard.
+#[derive(Debug)]
 pub(super) struct Told {
     pub(super) order: u32,
     pub(super) is_done: bool,

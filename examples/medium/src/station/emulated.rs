@@ -17,6 +17,7 @@ use super::Station;
 const HANG: Duration = Duration::from_secs(60);
 
 /// A machine that a firmware exists for.
+#[derive(Debug)]
 pub struct Machine {
     pub(super) name: &'static str,
     pub(super) processor: &'static str,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 /// Something that is going to happen.
+#[derive(Debug)]
 pub(super) enum Happening {
     PowerOn(usize),
     Wake(usize),
@@ -32,7 +33,7 @@ impl Happening {
 }
 
 /// In the order of time; what happens at one time, in the order in which it was added.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Agenda {
     happenings: BTreeMap<(u64, u64), Happening>,
     added: u64,

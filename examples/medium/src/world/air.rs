@@ -9,7 +9,7 @@ const LOST: u64 = 5;
 const DAMAGED: u64 = 3;
 const DOUBLED: u64 = 2;
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Air {
     /// The device that nobody hears and that hears nobody.
     pub(super) cut_off: Option<usize>,

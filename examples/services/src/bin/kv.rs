@@ -21,17 +21,17 @@ const KEYS_PER_PAGE: usize = 1000;
 
 /// A snapshot begins with a clone, and commands wait for that. This map and its values share their
 /// memory with their clones, so it takes constant time.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Store(RedBlackTreeMapSync<String, Bytes>);
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 enum Command {
     Put { key: String, value: Bytes },
     Append { key: String, tail: Bytes },
     Delete { key: String },
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 enum Answer {
     Created,
     Changed,

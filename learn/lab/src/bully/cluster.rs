@@ -99,6 +99,7 @@ pub(super) struct Split {
     pub(super) after: usize,
 }
 
+#[derive(Debug)]
 enum Event<M> {
     Message(Member, M),
     Wake,

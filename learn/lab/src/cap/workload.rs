@@ -17,7 +17,7 @@ pub(crate) const END: Duration = Duration::from_millis(5000);
 const KEYS: u64 = 8;
 
 /// Where an experiment is.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Phase {
     Before,
     Cut,
@@ -45,7 +45,7 @@ pub(crate) fn steps() -> impl Iterator<Item = (Duration, Phase)> {
 }
 
 /// What a client got.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum End {
     Written,
     Read(Option<u64>),
@@ -56,7 +56,7 @@ pub(crate) enum End {
 }
 
 /// A request and its end.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Request {
     pub(crate) client: usize,
     pub(crate) phase: Phase,

@@ -5,7 +5,7 @@ use std::ops::Range;
 use plotters::coord::ranged1d::{KeyPointHint, NoDefaultFormatting, Ranged, ValueFormatter};
 
 /// At least two ticks in ascending order, and the scale between them.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(super) struct Axis {
     ticks: Vec<f64>,
     scale: fn(f64) -> f64,

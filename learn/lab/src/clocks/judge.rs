@@ -7,7 +7,7 @@ use clocks::trace::Event;
 use super::world::Happened;
 
 /// Counts accumulated over runs.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) pairs: u64,
     /// Pairs of which neither event can have influenced the other.

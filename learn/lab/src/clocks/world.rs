@@ -21,6 +21,7 @@ const LIMITS: hybrid::Limits = hybrid::Limits {
 };
 
 /// The parameters of a run.
+#[derive(Debug)]
 pub(super) struct Setting {
     pub(super) events: usize,
     /// The percentage of a process's own actions that are sends.
@@ -31,7 +32,7 @@ pub(super) struct Setting {
 }
 
 /// What is known of an event beside its vector stamp.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(super) struct Happened {
     words: String,
     /// The event in which the message left that arrives here.

@@ -25,7 +25,7 @@ pub(super) enum Protocol {
     Paxos,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Trouble {
     None,
     /// The first coordinator is gone for a while. With three-phase commit it takes no further part.
@@ -35,6 +35,7 @@ pub(super) enum Trouble {
 }
 
 /// What became of a payment.
+#[derive(Debug)]
 pub(super) struct Outcome {
     decisions: [Option<Decision>; BANKS],
     /// Until both banks knew.

@@ -7,7 +7,7 @@ use super::document::Document;
 use super::replica::{Replica, Stamp};
 
 /// Something that happens, whichever way the document is kept.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
     /// A user reads the document again.
     Read { person: usize },

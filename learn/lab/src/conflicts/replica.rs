@@ -18,7 +18,7 @@ const PEOPLE_EACH: usize = 2;
 type Seen = VersionVector<u8, REPLICAS>;
 
 /// When a replica took an edit, by its own clock, and which one it was.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Stamp {
     pub(super) time: WallTime,
     pub(super) replica: u8,

@@ -44,7 +44,7 @@ impl Arguments {
 const SECOND: Duration = Duration::from_millis(1_000);
 
 /// Sums over all runs.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) edits: u64,
     /// Edits that are on no replica in the end.

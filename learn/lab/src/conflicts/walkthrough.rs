@@ -70,6 +70,7 @@ const SCENES: [Scene; 4] = [
 ];
 
 /// What one way to keep the list has after a scene.
+#[derive(Debug)]
 struct End {
     /// On each replica.
     versions: [Vec<Document>; 2],

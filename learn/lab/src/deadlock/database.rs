@@ -15,7 +15,7 @@ pub(super) const LOCKS_EACH: usize = 3;
 pub(super) const END: u64 = 10_000_000;
 const PROBE_LATENCY: u64 = 1_000;
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Policy {
     Wait,
     Timeout,
@@ -25,7 +25,7 @@ pub(super) enum Policy {
     Ordered,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Tally {
     /// The time of each commit.
     pub(super) commits: Vec<u64>,
@@ -54,6 +54,7 @@ struct Client {
     alarm: Option<Instant>,
 }
 
+#[derive(Debug)]
 enum Event {
     Proceed { epoch: u64 },
     Expire { epoch: u64 },

@@ -19,7 +19,7 @@ const SETTLE: u64 = 20_000_000;
 const STALL: u64 = 120_000_000;
 
 /// What the clients ask for. The same workload gives every protocol the same requests.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Workload {
     /// Commands of each site, and how many of them begin in a second.
     pub(super) commands: u64,
@@ -31,6 +31,7 @@ pub(super) struct Workload {
 }
 
 /// What the clients have seen.
+#[derive(Debug)]
 pub(super) struct Latencies {
     pub(super) by_site: [Vec<u64>; SITES],
     pub(super) fast_commits: u64,
@@ -46,6 +47,7 @@ impl Latencies {
     }
 }
 
+#[derive(Debug)]
 enum Event<T> {
     Request(Request),
     Frame(usize, Vec<u8>),

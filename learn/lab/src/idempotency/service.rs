@@ -29,7 +29,7 @@ const BACKOFF: Rules = Rules {
     ..Rules::DEFAULT
 };
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Design {
     NoRetry,
     Retry,
@@ -37,7 +37,7 @@ pub(super) enum Design {
     Sessions,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) requests: u64,
     /// Payments, by how often they were charged.
@@ -49,12 +49,13 @@ pub(super) struct Tally {
 }
 
 /// An idempotency key.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Payment {
     client: usize,
     number: u64,
 }
 
+#[derive(Debug)]
 enum Event {
     /// The second field counts the retries so far.
     Send(Payment, u8),

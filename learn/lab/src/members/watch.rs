@@ -12,7 +12,7 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(100);
 const TOLERANCE: Duration = Duration::from_millis(20);
 
 /// What happens to heartbeats.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Conditions {
     /// They take 1 to 20 ms.
     Calm,
@@ -29,6 +29,7 @@ impl Conditions {
 }
 
 /// A failure detector.
+#[derive(Debug)]
 pub(super) enum Detector {
     /// A timer that starts with each heartbeat.
     Timeout {
@@ -96,7 +97,7 @@ impl Detector {
 }
 
 /// A detector's measured results.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Figures {
     /// Milliseconds from a crash until it is noticed, on average.
     pub(super) noticed: f64,

@@ -14,6 +14,7 @@ fn parent(left: &Digest, right: &Digest) -> Digest {
 }
 
 /// The root is node 1, and the children of node `n` are `2n` and `2n + 1`.
+#[derive(Debug)]
 pub(super) struct HashTree(Vec<Digest>);
 
 impl HashTree {

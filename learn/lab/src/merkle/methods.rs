@@ -16,6 +16,7 @@ pub(super) const FRAME_BYTES: usize = 1_400;
 pub(super) type Item = ([u8; 8], u64);
 
 /// A sorted store with both kinds of tree, which a real one would update at each write.
+#[derive(Debug)]
 pub(super) struct Replica {
     items: Vec<Item>,
     pub(super) buckets: Vec<Vec<Item>>,

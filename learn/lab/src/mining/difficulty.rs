@@ -14,7 +14,7 @@ use crate::summary::percent;
 use crate::time;
 
 /// Options of `proof-of-work`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The factor by which the hash rate grows: 1 to 10.
     #[arg(long, default_value_t = 8, value_parser = value_parser!(u32).range(1..=10))]

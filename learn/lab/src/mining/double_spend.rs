@@ -11,7 +11,7 @@ use crate::chart::{Chart, Line, Scale};
 use crate::report::{Table, conclude, say};
 
 /// Options of `double-spend`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The attacker's shares of the hash rate, in per cent: one or two, from 1 to 40.
     #[arg(long, num_args = 1..=2, default_values_t = [10, 30], value_parser = share)]

@@ -24,7 +24,7 @@ const CONFIG: Config = Config {
 };
 
 /// Which miner made a block, and on which branch.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mined {
     Honest,
     Attacker,
@@ -32,7 +32,7 @@ pub(super) enum Mined {
 }
 
 /// What a node made of a race, in blocks.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Outcome {
     pub(super) length: u32,
     pub(super) of_attacker: u32,

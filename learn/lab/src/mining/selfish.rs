@@ -8,7 +8,7 @@ use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 
 /// Options of `selfish-mining`.
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The honest hash rate that builds on the pool's block in a tie, in per cent: one or two values.
     #[arg(long, num_args = 1..=2, default_values_t = [0, 50], value_parser = crate::within(..=100))]

@@ -15,7 +15,7 @@ use crate::nodes::member;
 const DOUBLINGS_MAX: u32 = 6;
 
 /// The backoff of a preempted proposer.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Wait {
     /// A constant time.
     Fixed,
@@ -24,7 +24,7 @@ pub(super) enum Wait {
 }
 
 /// What duels have in common. Times are microseconds.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Setting {
     pub(super) acceptors: usize,
     /// One way between a proposer and an acceptor.
@@ -39,7 +39,7 @@ pub(super) struct Setting {
 }
 
 /// An event, recorded for the printed trace.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum News {
     Asks(Ballot),
     Promises(Ballot),
@@ -59,6 +59,7 @@ pub(super) struct End {
     pub(super) value: u8,
 }
 
+#[derive(Debug)]
 enum Event {
     /// A proposer makes an attempt.
     Begin(usize),
@@ -71,6 +72,7 @@ enum Event {
     Answer(usize, usize, Message<u8>),
 }
 
+#[derive(Debug)]
 enum Phase {
     Waiting,
     Preparing(Preparation<u8>),

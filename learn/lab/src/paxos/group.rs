@@ -14,7 +14,7 @@ const WINDOW: usize = 64;
 type Machine = Multi<u8, Majority, Majority, 7, WINDOW>;
 
 /// What groups have in common. Times are microseconds.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Setting {
     pub(crate) nodes: usize,
     pub(crate) latency: u64,

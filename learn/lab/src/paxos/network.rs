@@ -6,7 +6,7 @@ use simulator::world::random::{Random, Stream};
 use crate::agenda::Agenda;
 
 /// Which links there are.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Links {
     All,
     /// These two do not reach each other.
@@ -26,6 +26,7 @@ impl Links {
 }
 
 /// What may happen to a node.
+#[derive(Debug)]
 pub(crate) enum Event<M> {
     /// Its timer.
     Wake,

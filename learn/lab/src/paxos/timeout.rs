@@ -13,6 +13,7 @@ use super::group::Setting;
 use super::network::{Event, Links, Network};
 use crate::nodes::member;
 
+#[derive(Debug)]
 enum Phase {
     Following,
     Preparing(Preparation<u8>),

@@ -8,6 +8,7 @@ use super::keys::{Key, PublicKeys};
 
 pub(super) const VALIDATORS: usize = 9;
 
+#[derive(Debug)]
 enum Message {
     Proposal(Proposal),
     Vote(SignedVote),

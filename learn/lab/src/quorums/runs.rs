@@ -37,7 +37,7 @@ impl Arguments {
 }
 
 /// Operations of one kind.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Answers {
     pub(super) asked: u64,
     /// How long those took that were answered in time.
@@ -53,7 +53,7 @@ impl Answers {
 }
 
 /// What came of all long histories.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) reads: Answers,
     pub(super) writes: Answers,

@@ -18,7 +18,7 @@ const RESEND: u64 = 50_000;
 pub(super) const REQUEST_TIMEOUT: u64 = 4 * RESEND;
 
 /// How many answers a client waits for.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Quorums {
     pub(super) write: usize,
     pub(super) read: usize,
@@ -56,6 +56,7 @@ impl fmt::Display for Quorums {
 }
 
 /// What is between clients and nodes.
+#[derive(Debug)]
 pub(super) struct Network {
     /// The shortest and the longest way from each client to each node, and back.
     pub(super) latency: Vec<Vec<(u64, u64)>>,
@@ -66,14 +67,14 @@ pub(super) struct Network {
 }
 
 /// What a client wants from a node.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Job {
     Tell,
     Store(u64),
 }
 
 /// A job that the client of a request has for one node.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
     pub(super) request: usize,
     pub(super) node: usize,
@@ -81,7 +82,7 @@ pub(super) struct Call {
 }
 
 /// Something that happens.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Event {
     /// The client of this request asks, asks again, or gives up.
     Ask(usize),
@@ -91,6 +92,7 @@ pub(super) enum Event {
     Answer(Call, u64),
 }
 
+#[derive(Debug)]
 struct Request {
     client: usize,
     operation: Operation,

@@ -11,7 +11,7 @@ use hashring::ring::{Point, Ring, slots};
 use hashring::{Basis, Key, Placement, basis};
 
 /// What happens to the nodes, which are numbered from 0.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Event {
     /// One more comes.
     Join,

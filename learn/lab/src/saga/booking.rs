@@ -24,7 +24,7 @@ pub(super) enum Design {
     Choreographed,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum End {
     Booked,
     Undone,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 pub(super) const WINDOW: u64 = 1_000_000;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Event {
     pub(super) happened: u64,
     pub(super) arrived: u64,
@@ -49,7 +49,7 @@ impl Operator {
 }
 
 /// What a job does after a crash.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Recovery {
     /// It goes on at the same offset, without its state.
     Resume,

@@ -48,6 +48,7 @@ impl Mode for Chain {
     }
 }
 
+#[derive(Debug)]
 pub(super) struct Replica<M: Mode> {
     node: Node<M::Value>,
     mode: M,

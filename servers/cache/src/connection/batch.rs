@@ -18,6 +18,7 @@ const PARTS_WAITING_MAX: usize = 32;
 const QUEUED_BYTES_MAX: usize = 16 << 20;
 
 /// A part that has not been started yet.
+#[derive(Debug)]
 pub(super) enum Part {
     /// A key of an `MGET`.
     Key(Vec<u8>),
@@ -26,7 +27,7 @@ pub(super) enum Part {
 }
 
 /// The commands since `MULTI`.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Queued {
     parts: Vec<Part>,
     bytes: usize,

@@ -18,7 +18,7 @@ use crate::node::{Node, resume};
 use crate::operation::Outcome;
 
 /// For the hash of each busy key, a channel that closes when its latest task has finished.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Order(HashMap<Key, oneshot::Receiver<()>>);
 
 impl Order {

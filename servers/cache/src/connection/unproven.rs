@@ -14,10 +14,11 @@ use server_kit::port::Ticket;
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// The bytes that all unproven connections hold in total.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Budget(Rc<Cell<usize>>);
 
 /// Marks a connection as unproven. Dropping it returns the connection's bytes to the budget.
+#[derive(Debug)]
 pub struct Unproven {
     budget: Budget,
     /// This connection's part of the budget's total.

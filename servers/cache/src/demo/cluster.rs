@@ -17,6 +17,7 @@ const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// All running nodes, by id, with the addresses at which they listen.
+#[derive(Debug)]
 pub struct Cluster {
     program: PathBuf,
     memory: String,

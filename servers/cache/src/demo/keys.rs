@@ -14,6 +14,7 @@ const VALUE_LEN: usize = 256;
 
 /// A deterministic pseudo-random number generator: a counter that is passed through a hash
 /// function.
+#[derive(Debug)]
 pub struct Rng(u64);
 
 impl Rng {
@@ -45,7 +46,7 @@ pub enum Verdict {
 
 /// The versions of one key. Each change increments the version, and each value contains the version
 /// that wrote it.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Versions {
     /// The version that the database holds.
     written: u32,
@@ -54,6 +55,7 @@ struct Versions {
 }
 
 /// All keys of the workload.
+#[derive(Debug)]
 pub struct Keys {
     /// The cumulative distribution: for each key, the share of requests for it and all more popular
     /// keys.

@@ -26,7 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const HOT_KEY: usize = 777;
 
 /// The counts of the clients' requests, by result.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     /// Requests that were answered.
     pub requests: u64,
@@ -70,12 +70,14 @@ impl Tally {
 }
 
 /// The running clients, which stop when this is dropped.
+#[derive(Debug)]
 pub struct Load {
     shared: Rc<Shared>,
     _clients: JoinSet<()>,
 }
 
 /// The state that all clients and the demo share.
+#[derive(Debug)]
 struct Shared {
     keys: RefCell<Keys>,
     tally: RefCell<Tally>,

@@ -8,6 +8,7 @@ use std::io::{self, Write as _, stdout};
 use super::load::Tally;
 
 /// The measurements of one phase of the scenario.
+#[derive(Debug)]
 pub(super) struct Row {
     pub(super) name: &'static str,
     /// The duration of the phase.

@@ -39,12 +39,14 @@ const LEASED_BYTES_MAX: usize = 16 * 1024;
 const LEASES_MAX: usize = 256;
 
 /// A lease that this node holds, with the latest record that it knows of the key.
+#[derive(Debug)]
 struct Lease {
     record: Record,
     end: Instant,
 }
 
 /// The leases that this node holds and has granted.
+#[derive(Debug)]
 pub(super) struct Leases {
     /// Estimates how often this node's clients read the 64 most popular keys.
     hot_keys: HotKeys<64>,

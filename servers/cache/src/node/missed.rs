@@ -34,7 +34,7 @@ const BATCH_LEN: usize = 256;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The writes of this node that one peer has missed.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Missed {
     /// The latest missed version of each key.
     keys: BTreeMap<Bytes, Version>,
@@ -77,7 +77,7 @@ impl Missed {
 }
 
 /// The way to a peer.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 struct Path {
     to: u16,
     /// The node that passes the requests on, if the peer counts as down here.

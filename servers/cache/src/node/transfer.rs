@@ -37,7 +37,7 @@ const AGREED_AFTER_MICROS: u64 = 1_000_000;
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Ranges that have to be fetched, and the nodes to fetch them from.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(super) struct Transfer {
     /// The time by which all nodes know that this node owns the ranges. The fetch starts then, and
     /// a local record from then on is up to date.

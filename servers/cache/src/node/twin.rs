@@ -24,7 +24,7 @@ use crate::wire;
 const DISPLACEMENTS_MAX: u8 = 3;
 
 /// Another running node that has this node's id.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Twin {
     id: u16,
     /// This node's address.
@@ -45,7 +45,7 @@ impl Twin {
 }
 
 /// Tracks how often this node's entry in the member list was replaced by one with another address.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Displacements {
     /// The latest suspected twin, and how many times in a row it has displaced this node.
     latest: Cell<Option<(Twin, u8)>>,

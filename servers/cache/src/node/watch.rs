@@ -48,6 +48,7 @@ const SWEEP_PARTS: usize = 64;
 const SWEEP_SLOTS_MIN: usize = 1024;
 
 /// The connections to another node, and the tasks that run them.
+#[derive(Debug)]
 pub(super) struct Peer {
     /// For requests that the node answers by itself.
     pub(super) link: Rc<Link>,

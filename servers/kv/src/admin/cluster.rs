@@ -52,7 +52,7 @@ pub struct Cluster<'a> {
 
 /// The statuses of all shards' leaders. Each is linearizable, but they are taken at different
 /// times.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Survey {
     /// The shards whose leader answered.
     pub up: BTreeMap<Number, Status>,

@@ -52,6 +52,7 @@ pub use workers::Report;
 use workers::{Clients, Progress, Workers};
 
 /// Where the import stops, and when it cuts over.
+#[derive(Debug)]
 pub enum Mode {
     /// Only report the data that the target cannot take, and write nothing.
     Check,

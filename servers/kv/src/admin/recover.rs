@@ -57,6 +57,7 @@ struct StoppedNode {
 }
 
 /// The node's log entries after `base`.
+#[derive(Debug)]
 enum Log {
     /// The Raft node, already turned in memory into the only member of a new group.
     Raft(Box<Machine>),

@@ -33,7 +33,7 @@ use crate::state::operation::{Change, Operation};
 use crate::state::store::Store;
 
 /// The members of the restored group, and its relation to the group of the backup.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Plan {
     /// All members of the new group with their client addresses. Run the command at each of them,
     /// with the same file and list. The group takes no write until all of them have joined.
@@ -104,6 +104,7 @@ impl Plan {
 }
 
 /// A node that is to be restored.
+#[derive(Debug)]
 pub struct Target<'a> {
     /// Its data directory.
     pub directory: &'a Path,

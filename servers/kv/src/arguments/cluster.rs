@@ -16,7 +16,7 @@ use kv::chaos::demo;
 
 use super::{Member, NewNode, ProtocolOption, consent};
 
-#[derive(Subcommand)]
+#[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Make a running group, with its data, the first shard of a new cluster.
     ///

@@ -28,7 +28,7 @@ const BUNDLES: [&str; 3] = [
     "/etc/ssl/cert.pem",
 ];
 
-#[derive(Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Import {
     /// The source: a Redis or Valkey master, or any node of a cluster. It may be a `redis://` URL,
     /// or `rediss://` for TLS.

@@ -37,7 +37,7 @@ impl AsRef<str> for Protocol {
 }
 
 /// The option `--protocol`.
-#[derive(Clone, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct ProtocolOption {
     /// The consensus protocol.
     #[arg(long, value_name = "raft|paxos", default_value = "raft", value_parser = parse)]

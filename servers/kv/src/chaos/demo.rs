@@ -62,7 +62,7 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(5);
 const READ_BACK_TRIES: usize = 5;
 
 /// The options of the demo.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
     #[command(flatten)]
     consensus: ProtocolOption,
@@ -156,6 +156,7 @@ async fn demonstrate(
 }
 
 /// A demonstration in progress.
+#[derive(Debug)]
 struct Run<'a> {
     options: &'a Options,
     group: &'a mut Group,

@@ -52,7 +52,7 @@ use shards::Shards;
 const FINAL_READS_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// The options of a run.
-#[derive(Clone, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     #[command(flatten)]
     consensus: ProtocolOption,
@@ -90,6 +90,7 @@ fn seed_from_clock() -> u64 {
 }
 
 /// The outcome of a run.
+#[derive(Debug)]
 pub struct Report {
     options: Options,
     /// The clients' statistics, and the violation if there is one.

@@ -21,6 +21,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 const SLOTS_PER_ROUTE: u16 = 128;
 
 /// A cluster client with its cached routes and connections.
+#[derive(Debug)]
 pub struct Router {
     /// The nodes to try without a route. The list rotates, so that attempts reach each in turn.
     nodes: Vec<SocketAddr>,

@@ -44,6 +44,7 @@ pub enum Request {
 }
 
 /// The result of advancing an order in one turn.
+#[derive(Debug)]
 pub(super) enum Step {
     /// The order is not complete. A later turn continues it.
     Wait,

@@ -98,6 +98,7 @@ impl InFlight {
 }
 
 /// The quota's decision on a write.
+#[derive(Debug)]
 pub(super) enum Verdict {
     Pass,
     Refuse,

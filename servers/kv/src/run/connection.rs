@@ -136,7 +136,7 @@ impl Drop for ClientGuard<'_> {
 }
 
 /// Whether a connection still takes requests.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Open,
     /// No more requests are taken, but pending replies are still sent.
@@ -144,7 +144,7 @@ enum State {
 }
 
 /// Why no more requests are taken for now.
-#[derive(PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 enum Pause {
     /// No complete request is left to take.
     NothingLeft,

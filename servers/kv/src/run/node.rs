@@ -59,6 +59,7 @@ use turns::Turns;
 const IDLE_TIME: core::time::Duration = core::time::Duration::from_secs(3600);
 
 /// The engine of one server, and the state that its tasks share.
+#[derive(Debug)]
 pub struct Node {
     engine: RefCell<Box<dyn Replica>>,
     /// This node's id within its group.

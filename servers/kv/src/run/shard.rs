@@ -53,7 +53,7 @@ const TICK: Duration = Duration::from_millis(100);
 type Answer<T = ()> = Result<T, String>;
 
 /// The state that the shard tasks of one node share.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Sharding {
     /// Requests that were redirected or refused on arrival because of their slot.
     pub(super) refusals: Cell<u64>,

@@ -131,7 +131,7 @@ pub struct Store {
 }
 
 /// Whether a client of this node waits for the outcome of an operation.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
     /// A client waits, so the outcome must include the values for its reply.
     Client,

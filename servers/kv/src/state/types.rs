@@ -110,7 +110,7 @@ impl End {
 }
 
 /// The number of members of a collection and their bytes, or upper bounds on both.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Size {
     len: usize,
     bytes: usize,
@@ -135,7 +135,7 @@ impl Size {
 }
 
 /// The inputs of a change besides the change itself.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Context {
     /// The time at which the leader accepted the change, if its type
     /// [is timed](ValueType::IS_TIMED). Otherwise it is zero.

@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 const BATCH: usize = 1_000;
 
 /// The state of one node after the partition, compared with the acknowledged writes.
-#[derive(PartialEq, Eq, Default)]
+#[derive(Debug, PartialEq, Eq, Default)]
 pub(super) struct Audit {
     /// Acknowledged writes that are missing, plus increments that no client made.
     pub(super) lost: u64,

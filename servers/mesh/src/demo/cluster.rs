@@ -29,7 +29,7 @@ const WAIT: Wait = Wait::new(WAIT_TIME_MAX, Duration::from_millis(20));
 
 /// The state of the network, which the proxies share. Nodes are given by index, which is the id
 /// less one.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Wiring {
     /// Where each running node listens for peers.
     listens: Vec<Option<SocketAddr>>,
@@ -50,6 +50,7 @@ impl Wiring {
 }
 
 /// The node processes, their proxies, and the temporary directory with their data.
+#[derive(Debug)]
 pub struct Cluster {
     /// The program for the nodes that are added or restarted from now on.
     pub program: PathBuf,

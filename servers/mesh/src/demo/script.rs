@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 const OVERTIME_MAX: Duration = Duration::from_secs(120);
 
 /// The results that the client on one side of the partition has observed.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Side {
     /// The number of writes that were acknowledged.
     pub(super) acknowledged: u64,

@@ -32,7 +32,7 @@ const STEP_MAX: Duration = Duration::from_millis(100);
 const IDLE_MAX: Duration = Duration::from_millis(200);
 
 /// The barriers of a node. They are numbered, and one is in flight at a time.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Barrier {
     /// How long a barrier waits for a peer. With zero, requests do not wait at all.
     pub timeout: Duration,
@@ -49,7 +49,7 @@ pub struct Barrier {
 }
 
 /// One peer's progress in answering this node's barriers.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Flush {
     /// The latest barrier that was sent to the peer.
     asked: u64,

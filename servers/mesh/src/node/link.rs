@@ -45,7 +45,7 @@ const CONGESTED_BYTES: usize = 64 << 10;
 const TRANSFER_GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// The set of frames that a peer understands.
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Protocol {
     /// Only the frames of the earlier release a278bbd8.
     Released,
@@ -55,7 +55,7 @@ pub enum Protocol {
 }
 
 /// The connection with one peer.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Link {
     /// Frames that may be sent.
     pub outbox: Vec<u8>,

@@ -31,6 +31,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const READ_BYTES_GUESS: usize = 16 << 10;
 
 /// The answer to an operation, or the channel on which another node's answer will arrive.
+#[derive(Debug)]
 pub enum Outcome {
     /// The local answer. Send it only when the node is [synced](Node::is_dirty).
     Here(Answer),
@@ -53,6 +54,7 @@ impl Outcome {
 }
 
 /// The operations that are in flight at other nodes.
+#[derive(Debug)]
 pub(super) struct Forwards {
     /// The unanswered operations, by request number.
     pending: BTreeMap<u64, Pending>,
@@ -63,6 +65,7 @@ pub(super) struct Forwards {
 }
 
 /// An operation that was forwarded to `node`.
+#[derive(Debug)]
 pub(super) struct Pending {
     pub(super) node: Id,
     /// Takes the answer to the task of the client's connection.

@@ -49,7 +49,7 @@ const STEP_BYTES_MAX: usize = 256 << 10;
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 
 /// The kind of record that a pass through the store looks for. The two alternate.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 enum Job {
     #[default]
     Strays,
@@ -57,6 +57,7 @@ enum Job {
 }
 
 /// A round that this node leads.
+#[derive(Debug)]
 struct Round {
     job: Job,
     /// The frames of the records to drop.
@@ -67,7 +68,7 @@ struct Round {
 }
 
 /// The progress of a node's sweep.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Sweep {
     job: Job,
     /// For each job, the cursor of [`Store::walk`](crate::store::Store::walk). A pass that has to

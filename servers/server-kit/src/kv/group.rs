@@ -45,6 +45,7 @@ impl fmt::Display for CommandFailed {
 impl core::error::Error for CommandFailed {}
 
 /// One node: its addresses, and the faults that it is under.
+#[derive(Debug)]
 pub struct Node {
     /// The node's id in the group.
     pub id: u64,
@@ -60,6 +61,7 @@ pub struct Node {
 }
 
 /// Three nodes and the temporary directory that holds their data.
+#[derive(Debug)]
 pub struct Group {
     program: PathBuf,
     nodes: Vec<Node>,

@@ -32,7 +32,7 @@ pub type Link = (u64, u64);
 pub const OTHER_SHARDS: u64 = 0;
 
 /// A fault on a link.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub enum LinkFault {
     /// Messages are delayed.
     Slow,
@@ -41,7 +41,7 @@ pub enum LinkFault {
 }
 
 /// The links that have had a connection or a fault.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Links(Mutex<BTreeMap<Link, proxy::Link>>);
 
 impl Links {
@@ -55,6 +55,7 @@ impl Links {
 }
 
 /// All directed links between the nodes.
+#[derive(Debug)]
 pub struct Network {
     links: Arc<Links>,
     proxies: Vec<Proxy>,

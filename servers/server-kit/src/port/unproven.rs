@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use tokio::sync::oneshot;
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Inner {
     /// The number of the next connection. Numbers grow, so the lowest is the oldest.
     next: u64,
@@ -22,7 +22,7 @@ struct Inner {
 }
 
 /// The unauthenticated connections of one port.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unproven(Rc<RefCell<Inner>>);
 
 impl Unproven {
@@ -45,6 +45,7 @@ impl Unproven {
 }
 
 /// Marks a connection as unauthenticated, until it is dropped.
+#[derive(Debug)]
 pub struct Ticket {
     registry: Unproven,
     number: u64,

@@ -21,7 +21,7 @@ const CLAIMS: usize = 4096;
 /// A name, padded with zeros.
 pub(crate) type Name = [u8; 32];
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Locks {
     pub(crate) table: Box<Table<Name, CLAIMS>>,
     /// The id of the cluster of the latest command. A restore or a recovery makes a new one.
@@ -32,7 +32,7 @@ pub(crate) struct Locks {
     closed_until: Duration,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Command {
     pub(crate) cluster: u64,
     /// Whether the proposing node has created that cluster from a backup or by a recovery.
@@ -40,7 +40,7 @@ pub(crate) struct Command {
     pub(crate) action: Action,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Action {
     /// Claims a lock, keeps a place in its queue, or renews its lease.
     Acquire {
@@ -72,6 +72,7 @@ pub(crate) enum Answer {
     Invalid(String),
 }
 
+#[derive(Debug)]
 pub(crate) struct Snapshot(Locks);
 
 impl Frozen for Snapshot {

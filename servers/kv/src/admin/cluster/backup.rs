@@ -136,6 +136,7 @@ fn discard(directory: &Path) {
 }
 
 /// The state of the cluster, as recorded in one shard's backup file.
+#[derive(Debug)]
 struct Contents {
     /// The number of keys in the file.
     keys: usize,
@@ -193,7 +194,7 @@ pub fn check_partition<'a>(owned: impl Iterator<Item = &'a SlotSet> + Clone) -> 
 }
 
 /// Which shard to restore, and into which cluster.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Source {
     /// The backup. Only its manifest and this shard's file are read.
     #[arg(long, value_name = "DIRECTORY")]

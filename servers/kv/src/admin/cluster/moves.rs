@@ -19,7 +19,7 @@ use super::{Cluster, POLL_INTERVAL, REPORT_INTERVAL, Survey};
 use crate::base::memory::parse_size;
 
 /// How slots move.
-#[derive(Clone, Copy, clap::Args)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Limits {
     /// The bytes that each source sends per second, on average over batches of about 1 MiB, such as 500kb or 64mb; 0 for no limit.
     #[arg(long, value_name = "SIZE", default_value = "4mb", value_parser = parse_size)]

@@ -14,6 +14,7 @@ use super::slots::SlotSet;
 use super::status::Number;
 
 /// Slots that go from one shard to another.
+#[derive(Debug)]
 pub(super) struct Transfer {
     pub(super) source: Number,
     pub(super) target: Number,
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
 
     /// The owner of each slot, and the number of shards, which are numbered from 1.
-    #[derive(Clone)]
+    #[derive(Clone, Debug)]
     struct Map(Vec<Number>, Number);
 
     /// A slot covers 2^18 positions of the ring.

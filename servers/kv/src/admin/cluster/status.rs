@@ -26,7 +26,7 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(2);
 pub type Number = u16;
 
 /// A node's view of its own shard, and its hints about the others.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Status {
     /// The cluster's id and the shard's number, unless the group is unsharded.
     pub identity: Option<(u64, Number)>,
@@ -70,7 +70,7 @@ pub struct Status {
 }
 
 /// Whether a shard serves.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub enum State {
     /// The shard answers requests for its slots.
     #[default]

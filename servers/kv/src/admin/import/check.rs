@@ -23,7 +23,7 @@ const MULTI_KEY: &str = "blmove brpoplpush eval evalsha exec lmove mset rename r
     sunionstore zunionstore";
 
 /// The lines of the report.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) obstacles: Vec<String>,
     pub(super) warnings: Vec<String>,

@@ -27,9 +27,18 @@ use crate::io::access::Access;
 use crate::io::client::{Connection, Lost};
 
 /// Error codes that go away without intervention, so the work is repeated.
-const TRANSIENT: &str = "MOVED ASK TRYAGAIN CLUSTERDOWN UNCERTAIN LOADING BUSY MASTERDOWN";
+const TRANSIENT: [&str; 8] = [
+    "MOVED",
+    "ASK",
+    "TRYAGAIN",
+    "CLUSTERDOWN",
+    "UNCERTAIN",
+    "LOADING",
+    "BUSY",
+    "MASTERDOWN",
+];
 /// Error codes that concern only one request. A key that changes while it is read can cause them.
-const PER_REQUEST: &str = "ERR WRONGTYPE NOGROUP BUSYGROUP";
+const PER_REQUEST: [&str; 4] = ["ERR", "WRONGTYPE", "NOGROUP", "BUSYGROUP"];
 
 /// The maximum number of requests in one send. A longer send could run into its timeout.
 const WINDOW: usize = 8192;
@@ -47,7 +56,7 @@ pub struct Server {
 }
 
 /// One end of the import.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
     Source,
     Target,
@@ -67,7 +76,7 @@ pub(super) struct Side {
 }
 
 /// The slot map of one end. A server that is not a cluster is one master that owns all slots.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Map {
     pub(super) masters: Vec<Endpoint>,
     /// For each slot, the index of its owner in `masters`.
@@ -151,15 +160,14 @@ impl Side {
         let (name, prefix) = self.labels();
         let mut words = text.split(' ');
         let code = words.next().unwrap_or_default();
-        let is_in = |codes: &str| codes.split(' ').any(|known| known == code);
         let said = format!("the {name} at {node} answers: {}", text.escape_debug());
 
-        if is_in(PER_REQUEST) {
+        if PER_REQUEST.contains(&code) {
             *lock(&self.refusal) = Some(said);
             return Ok(());
         }
         ensure!(code != "NOAUTH", "{said} Give {prefix}password-file");
-        ensure!(is_in(TRANSIENT), said);
+        ensure!(TRANSIENT.contains(&code), said);
 
         // The node that a redirection names is the best one to ask for the new map.
         if let ("MOVED", Some(Ok(owner))) = (code, words.nth(1).map(str::parse)) {

@@ -26,7 +26,7 @@ pub(super) fn now() -> u64 {
 }
 
 /// A prefix of keys that is replaced during the import, written `OLD=NEW`.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Rename {
     pub(super) old: String,
     pub(super) new: String,
@@ -124,6 +124,7 @@ impl Summary {
 }
 
 /// A key of the source.
+#[derive(Debug)]
 pub(super) struct Key {
     /// The name at the source.
     name: Box<[u8]>,

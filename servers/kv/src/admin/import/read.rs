@@ -107,6 +107,7 @@ impl Sink<'_> {
 }
 
 /// The type of a value.
+#[derive(Debug)]
 enum Kind {
     /// `TYPE` has not been answered yet.
     Unknown,

@@ -46,7 +46,7 @@ fn info_field<'a, 'b>(reply: &'a Reply<'b>, name: &str) -> Option<&'a Reply<'b>>
 
 /// The part of the stream that the next request reads. The parts are read in this order, with
 /// `Consumers` and `Pending` repeated for each group.
-#[derive(Default)]
+#[derive(Debug, Default)]
 enum Step {
     /// The last id and the counters.
     #[default]
@@ -60,6 +60,7 @@ enum Step {
 }
 
 /// A consumer group.
+#[derive(Debug)]
 struct Group {
     name: Vec<u8>,
     /// The last id that was delivered to the group.
@@ -71,6 +72,7 @@ struct Group {
 }
 
 /// A pending entry: one that was delivered to a consumer, and not acknowledged.
+#[derive(Debug)]
 struct Delivery {
     id: Id,
     consumer: Vec<u8>,
@@ -83,7 +85,7 @@ struct Delivery {
 }
 
 /// The state of reading one stream.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Stream {
     step: Step,
     /// Whether to stop after the groups.

@@ -14,7 +14,7 @@ const FILE_ADVICE: &str = "The import reads no dump.rdb and no AOF: load a copy 
     redis-server or valkey-server, and give that server's address. docs/import.md has the steps";
 
 /// The source's address, and the settings that its URL gives.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(super) struct Source {
     pub(super) address: Endpoint,
     pub(super) is_tls: bool,
@@ -132,7 +132,7 @@ mod tests {
             ("redis://:sesame@host", "unexpected"),
         ] {
             let words = || ["kv", "import"].into_iter().chain(line.split(' '));
-            let error = Command::try_parse_from(words()).err().unwrap();
+            let error = Command::try_parse_from(words()).unwrap_err();
             let said = hide_urls(&error.to_string(), words().map(String::from));
             assert!(said.contains(advice) && !said.contains("sesame"), "{said}");
         }

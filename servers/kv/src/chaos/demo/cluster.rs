@@ -36,7 +36,7 @@ const RATE: u32 = 10_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The options of the demo.
-#[derive(clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct Options {
     #[command(flatten)]
     consensus: ProtocolOption,

@@ -31,7 +31,7 @@ pub enum Outcome {
 }
 
 /// A write whose outcome is not recorded yet.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct Pending {
     /// The write's sequence number, from 0.
     pub number: usize,
@@ -40,6 +40,7 @@ pub struct Pending {
 }
 
 /// The moments just before and just after one kill of a leader.
+#[derive(Debug)]
 pub struct Kill {
     /// Just before the signal was sent.
     pub begun: Instant,
@@ -48,6 +49,7 @@ pub struct Kill {
 }
 
 /// The outcomes and latencies of all writes, and the outages that kills caused.
+#[derive(Debug)]
 pub struct Ledger {
     /// The outcome of each write, by number.
     pub(super) outcomes: Vec<Outcome>,

@@ -15,6 +15,7 @@ use super::view::View;
 const STEPS: u64 = 1000;
 
 /// A progress bar, a status line for each node, and a log of timed events above them.
+#[derive(Debug)]
 pub struct Screen {
     bars: MultiProgress,
     progress: ProgressBar,

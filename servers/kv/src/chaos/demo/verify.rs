@@ -23,7 +23,7 @@ const BATCHES_MAX: usize = 8;
 const EXAMPLES_MAX: usize = 5;
 
 /// The consistency of the reads.
-#[derive(PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum ReadMode {
     /// The leader confirms its leadership before it replies.
     Linearizable,

@@ -28,6 +28,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 const PACE_DELAY: Duration = Duration::from_millis(2);
 
 /// The state that all writers share.
+#[derive(Debug)]
 pub struct Load {
     /// The source of the keys and values.
     pub(super) input: Input,
@@ -45,6 +46,7 @@ pub struct Load {
 }
 
 /// The meaning of a reply to a write.
+#[derive(Debug)]
 enum Answer {
     /// The write was acknowledged.
     Done,

@@ -20,6 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state that one node reports.
+#[derive(Debug)]
 struct Node {
     address: SocketAddr,
     status: Status,

@@ -42,7 +42,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 const PAUSE_MILLIS_MAX: u64 = 4;
 
 /// The statistics of a run so far.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Tally {
     /// Requests and transactions that were answered.
     pub answered: usize,
@@ -61,6 +61,7 @@ pub struct Tally {
 }
 
 /// The state that all clients share.
+#[derive(Debug)]
 pub struct Clients {
     nodes: Vec<SocketAddr>,
     /// For each hash tag, the index in `nodes` of the presumed leader. Without shards, only the
@@ -78,6 +79,7 @@ pub struct Clients {
 }
 
 /// The outcome of an operation, as far as its client knows.
+#[derive(Debug)]
 enum Outcome {
     /// It took effect, with these replies.
     Executed(Vec<String>),

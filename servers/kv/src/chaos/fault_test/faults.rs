@@ -92,6 +92,7 @@ impl fmt::Display for Fault {
 }
 
 /// A group and its active faults.
+#[derive(Debug)]
 pub struct Faults<'a> {
     group: &'a mut Group,
     network: Network,

@@ -11,6 +11,7 @@ use anyhow::{Context, ensure};
 use tokio::process::{Child, Command};
 
 /// The running programs, each with its command line.
+#[derive(Debug)]
 pub(super) struct Guests(Vec<(String, Child)>);
 
 impl Guests {

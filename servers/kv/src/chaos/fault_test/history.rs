@@ -35,6 +35,7 @@ const EXPIRY_TOLERANCE: u64 = 2_000_000;
 pub type Record = Timed<Transaction>;
 
 /// A client's next operation: a single command or a transaction.
+#[derive(Debug)]
 pub struct Operation {
     /// The object whose keys it uses.
     pub object: u64,
@@ -59,6 +60,7 @@ impl Operation {
 }
 
 /// Three keys whose history is checked as a whole.
+#[derive(Debug)]
 struct Object {
     /// When the object's first operation began.
     created: u64,
@@ -74,6 +76,7 @@ struct Object {
 }
 
 /// A `FLUSHALL`, which is part of the history of every object.
+#[derive(Debug)]
 struct Clear {
     record: Record,
     /// The time after which the `FLUSHALL` can no longer take effect, or `u64::MAX` while that is
@@ -84,7 +87,7 @@ struct Clear {
 }
 
 /// All histories that are not checked yet.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Histories {
     objects: BTreeMap<u64, Object>,
     /// The ids of the active objects. All others are retired.

@@ -125,6 +125,7 @@ const VALUE_STEP: u64 = 100;
 const SHORT_TTL_MILLIS: u64 = 40;
 
 /// A generated command that has not been sent yet.
+#[derive(Debug)]
 pub struct Command {
     /// The command's name and arguments.
     pub words: Vec<String>,
@@ -134,6 +135,7 @@ pub struct Command {
 }
 
 /// Generates the key names and the commands of one object.
+#[derive(Debug)]
 pub struct Names {
     object: u64,
     /// With shards, the hash tag that all the keys begin with.

@@ -22,6 +22,7 @@ const CAPTURES_MAX: usize = 32;
 const CHECK_INTERVAL: usize = 4096;
 
 /// The result of a parenthesised part of a pattern.
+#[derive(Debug)]
 pub(super) enum Capture {
     /// The capture starts at this offset, and its `)` has not been reached.
     Open(usize),

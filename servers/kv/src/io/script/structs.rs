@@ -43,7 +43,7 @@ pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> Result<Table> {
     Ok(library)
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Signed,
     Unsigned,

@@ -375,8 +375,8 @@ fn a_history_of_a_newer_release_is_refused() {
 
     let located = setup::locate(directory.path(), &Changes::default()).unwrap();
     let found = located.open(SMALL_WINDOW_BYTES, Timing::DEFAULT).unwrap();
-    let refusal = Common::start(found.stored, settings, SMALL_WINDOW_BYTES).err();
-    let refusal = refusal.unwrap().to_string();
+    let refusal = Common::start(found.stored, settings, SMALL_WINDOW_BYTES);
+    let refusal = refusal.unwrap_err().to_string();
     assert!(
         refusal.contains("decided has format version 2"),
         "{refusal}"

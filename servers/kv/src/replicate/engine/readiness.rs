@@ -44,6 +44,7 @@ pub(crate) enum Room {
 }
 
 /// The facts about a node, besides its [`Readiness`], that decide whether it is ready.
+#[derive(Debug)]
 pub(crate) struct Conditions {
     pub(crate) own: NodeId,
     pub(crate) is_member: bool,

@@ -87,6 +87,7 @@ impl<T> Default for Reads<T> {
 }
 
 /// The outcome of a ticket.
+#[derive(Debug)]
 pub(crate) enum Proof {
     /// This node was still the leader when the ticket was taken. If that rests on a lease, the
     /// reads may be answered only before the given time.

@@ -39,6 +39,7 @@ pub(super) enum Denied {
 }
 
 /// A member's answer to the request to add a node.
+#[derive(Debug)]
 enum Answer {
     Ok,
     /// Ask the leader at this address.
@@ -74,6 +75,7 @@ impl Answer {
 }
 
 /// The facts about its group that a new node needs to create its directory.
+#[derive(Debug)]
 pub(super) struct Group {
     pub(super) id: GroupId,
     pub(super) protocol: Protocol,

@@ -43,6 +43,7 @@ pub(crate) enum Kind {
 }
 
 /// One request of a client, as the leader gets it.
+#[derive(Debug)]
 pub(crate) struct Request {
     bytes: Vec<u8>,
     kind: Kind,
@@ -135,7 +136,7 @@ pub(crate) enum Watch {
 }
 
 /// The unanswered requests of one client, and the state of their connection to the leader.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Queue {
     /// The unanswered requests in the client's order: first those that the node has refused, then
     /// those in flight, then those not sent yet.
@@ -147,7 +148,7 @@ pub(super) struct Queue {
 }
 
 /// The state of the current connection.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Connection {
     /// The number of requests at the front of the queue that the node has refused.
     refused: usize,

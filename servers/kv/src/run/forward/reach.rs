@@ -21,7 +21,7 @@ const FAILING_TIME_MAX: Duration = Duration::from_secs(3);
 /// The pause before each of the node's own dials.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Reach {
     /// Whether this node forwards at all.
     forwards: Cell<bool>,

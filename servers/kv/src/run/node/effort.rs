@@ -12,7 +12,7 @@ use core::time::Duration;
 const TURN_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// The time that slow requests have taken since the last turn.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Effort {
     spent: Cell<Duration>,
 }

@@ -27,6 +27,7 @@ use crate::io::transport::released::LegacyHandshake;
 const STEPS_PER_REDIAL: u32 = 10;
 
 /// The state that all peer connections of a node share.
+#[derive(Debug)]
 pub struct Network {
     /// The node's knowledge of itself and its peers.
     pub(crate) peers: Peers,

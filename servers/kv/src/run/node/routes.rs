@@ -26,6 +26,7 @@ const SHARD_DIAL_TIME: Duration = Duration::from_millis(500);
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(10);
 
 /// An open peer connection that this node has dialled.
+#[derive(Debug)]
 pub(super) struct Connected {
     pub(super) name: Box<str>,
     pub(super) remote: SocketAddr,
@@ -33,7 +34,7 @@ pub(super) struct Connected {
 }
 
 /// The addresses at which other nodes were verified.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Routes {
     pub(crate) resolver: Resolver,
     /// By the peer's id.

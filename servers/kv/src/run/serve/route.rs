@@ -25,7 +25,7 @@ use crate::state::operation::{Change, Draft};
 use crate::state::store::{CROSSSLOT, slot_of};
 
 /// The slot of a request's first key, and whether any other key is in a different slot.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Span {
     slot: Option<u16>,
     is_crossing: bool,

@@ -32,6 +32,7 @@ const VERSION: u8 = 1;
 const FRAME_BYTES_MAX: u32 = 8 << 20;
 
 /// A connection whose handshake is complete.
+#[derive(Debug)]
 pub(super) struct Link(Stream);
 
 /// The name that a node's certificate must have.

@@ -380,7 +380,7 @@ fn unencodable(error: impl core::fmt::Display) -> String {
 
 /// The step at which `SHARD HOLD` asks the mover to stop, and the step at which it has stopped.
 #[cfg(feature = "trial")]
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Hold {
     pub(super) wanted: core::cell::RefCell<String>,
     pub(super) reached: core::cell::Cell<&'static str>,

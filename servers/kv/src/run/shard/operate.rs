@@ -33,7 +33,7 @@ use crate::state::store::{ALL_SLOTS, View, ranges};
 const QUEUED_MAX: usize = 64;
 
 /// The queued commands, each with the destination of its reply.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct CommandQueue {
     waiting: RefCell<VecDeque<(OwnedArgs, ReplyHandle)>>,
     /// Wakes the task that runs the commands.

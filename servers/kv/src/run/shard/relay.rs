@@ -59,7 +59,7 @@ struct Sender<'a> {
 }
 
 /// The next messages for a shard.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Batch {
     /// The position after the last message.
     end: u64,

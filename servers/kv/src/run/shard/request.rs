@@ -11,6 +11,7 @@ use hashring::handoff::Move;
 use crate::state::operation::{DecodeError, Layout, ShardChange, layout};
 
 /// A request, and the shard that it is meant for.
+#[derive(Debug)]
 pub(super) struct Envelope<'a> {
     /// The cluster's id. It comes first, so that the receiver can check it before reading the rest.
     pub(super) cluster: u64,
@@ -20,7 +21,7 @@ pub(super) struct Envelope<'a> {
 }
 
 /// A request to another shard.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Request<'a> {
     /// Asks for the shard's view. A leader sends its own along.
     Exchange { view: Option<&'a [u8]> },
@@ -48,7 +49,7 @@ pub(super) enum Request<'a> {
 }
 
 /// The resources that the target needs to hold the keys of a move.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Need {
     /// The id of the shard that sends the keys.
     pub(super) source: u16,
@@ -64,6 +65,7 @@ pub(super) struct Need {
 pub(super) const UNREADABLE: &str = "ERR a message of another shard cannot be read";
 
 /// The response to a `Request`.
+#[derive(Debug)]
 pub(super) enum Response<'a> {
     /// The request has succeeded. The meaning of `body` depends on the request.
     Done { body: &'a [u8] },

@@ -20,7 +20,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 const REFUSALS_MAX: usize = 16;
 
 /// The current failures and the recent refusals.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Troubles {
     /// The failures by target. The key is `None` for a step that involves only this shard.
     failures: BTreeMap<Option<u16>, Failures>,
@@ -30,7 +30,7 @@ pub(super) struct Troubles {
 
 /// How far an attempt to move a batch has come. Passing a stage shows that the earlier ones work
 /// too.
-#[derive(Clone, Copy, PartialEq, PartialOrd)]
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub(super) enum Stage {
     /// The target is told whether the previous attempt was committed or aborted.
     Tell,
@@ -41,6 +41,7 @@ pub(super) enum Stage {
 }
 
 /// The failures at one target since its last complete batch.
+#[derive(Debug)]
 struct Failures {
     first_at: Instant,
     last_at: Instant,

@@ -17,7 +17,7 @@ const NO_TYPE: CommandError = CommandError::Other(
 );
 
 /// A subcommand with its operand: `GET`, `SET` or `INCRBY`.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     Get,
     Set(i64),
@@ -25,7 +25,7 @@ enum Action {
 }
 
 /// How to handle a result that does not fit its field.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum Overflow {
     Wrap,
     Saturate,
@@ -33,6 +33,7 @@ enum Overflow {
 }
 
 /// One `GET`, `SET` or `INCRBY` subcommand, with the `OVERFLOW` mode in effect for it.
+#[derive(Debug)]
 pub(super) struct Field {
     /// The field's bit offsets in the string.
     bits: Range<usize>,

@@ -106,7 +106,7 @@ impl Group {
 }
 
 /// The positions of the keys among a command's arguments. The command's name is argument 0.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys {
     /// The command has no keys.
     None,

@@ -15,7 +15,7 @@ use resp::decode::Args;
 #[derive(Clone, Copy)]
 pub struct Strings<'a>(Source<'a>);
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum Source<'a> {
     /// The arguments of a client's request.
     Args(Args<'a>),

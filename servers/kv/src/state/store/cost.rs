@@ -81,7 +81,7 @@ impl Cost {
 ///
 /// An estimate does not modify the store, so the later changes of a transaction see the earlier
 /// ones only through these notes.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Added {
     /// The length of the longest string that the key may have been given.
     string_len: usize,

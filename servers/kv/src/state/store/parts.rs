@@ -48,7 +48,7 @@ pub(super) struct Parts {
 }
 
 /// A key with its hash, so that it is hashed only once for a lookup in two tables.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Key<'a> {
     pub(super) bytes: &'a [u8],
     hash: u64,

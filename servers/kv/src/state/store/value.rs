@@ -16,7 +16,7 @@ pub struct WrongType;
 
 /// The effect of a change on a collection. It decides whether watchers and subscribers are
 /// notified, and whether the key is removed.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// Nothing changed.
     None,

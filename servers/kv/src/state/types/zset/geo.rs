@@ -68,7 +68,7 @@ pub enum GeoRead<'a> {
 }
 
 /// The parsed options of `GEOSEARCH`.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Search<'a> {
     /// `FROMMEMBER`: the member at the center.
     member: Option<&'a [u8]>,
