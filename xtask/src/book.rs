@@ -6,6 +6,7 @@
 
 pub(crate) mod blocks;
 mod check;
+mod conventions;
 pub(crate) mod markdown;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,10 +51,12 @@ fn read(context: &Context) -> Result<Files> {
 pub(crate) fn step(context: &Context) -> Result<()> {
     let files = read(context)?;
     let libraries = workspace::libraries(context)?.into_iter();
-    let readmes: Vec<_> = libraries.map(|it| it.folder + "/README.md").collect();
+    let folders: Vec<_> = libraries.map(|library| library.folder).collect();
+    let readmes = Vec::from_iter(folders.iter().map(|folder| format!("{folder}/README.md")));
     let plan = blocks::Plan::new(&files);
     let findings = [
         check::findings(&files),
+        conventions::findings(&files, &folders),
         plan.gaps(&files, &readmes),
         plan.findings,
     ]
