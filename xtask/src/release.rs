@@ -262,16 +262,34 @@ mod tests {
         check(ADDRESS, "0.1.2").unwrap();
     }
 
-    #[test]
-    fn page_names_packages_and_links_to_the_commit() {
-        let context = Context::for_tests();
-        let release = Release {
-            context: &context,
-            libraries: workspace::libraries(&context).unwrap(),
+    fn example(context: &Context) -> Release<'_> {
+        Release {
+            context,
+            libraries: workspace::libraries(context).unwrap(),
             version: "0.1.1",
             repository: ADDRESS.into(),
             commit: "c0".into(),
-        };
+        }
+    }
+
+    #[test]
+    fn every_package_keeps_its_settings_for_docs_rs() {
+        let context = Context::for_tests();
+        let release = example(&context);
+        assert!(!release.libraries.is_empty());
+        for library in &release.libraries {
+            let path = format!("{}/Cargo.toml", library.folder);
+            let text = release.library(library, &context.read(&path).unwrap(), "");
+            let manifest: toml::Table = text.unwrap().parse().unwrap();
+            let settings = &manifest["package"]["metadata"]["docs"]["rs"];
+            assert_eq!(settings["all-features"].as_bool(), Some(true), "{path}");
+        }
+    }
+
+    #[test]
+    fn page_names_packages_and_links_to_the_commit() {
+        let context = Context::for_tests();
+        let release = example(&context);
         let text = format!(
             "cargo add --path \"$QUORATE/examples/resp\" -F a,{MARKER}{CHECKOUT_COMMENT}\n\
              [a](#a) [b](../b.md#c) ![d](d.svg) [e](https://example.com)\n"
