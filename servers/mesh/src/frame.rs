@@ -9,9 +9,9 @@
 //! - Tag 4 is the delta of a set, in the layout of a record.
 //! - Tag 5 is a [`Note`], which occurs only in the journal.
 //!
-//! A node of the earlier release a278bbd8 understands only records, and the variants of [`Message`]
-//! up to [`Message::Answer`]. The [crate documentation](crate#terms) defines record, roster,
-//! barrier, sweep and floor.
+//! A node of release 2 understands only records, and the variants of [`Message`] up to
+//! [`Message::Answer`]. The [crate documentation](crate#terms) defines record, roster, barrier,
+//! sweep and floor.
 
 use core::fmt;
 
@@ -61,8 +61,8 @@ impl Serialize for Bytes<'_> {
 /// The encoding identifies a variant by its index, so new variants must go last.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// The first frame of a connection, in both directions. In a journal of release a278bbd8, it
-    /// names the node that the journal belongs to.
+    /// The first frame of a connection, in both directions. In a journal of release 2, it names the
+    /// node that the journal belongs to.
     Hello {
         /// [`VERSION`].
         version: u8,

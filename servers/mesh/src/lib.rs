@@ -23,8 +23,8 @@
 //!   acknowledged.
 //! - The *repair* is anti-entropy with one peer. The *sweep* is the garbage collection of strays
 //!   and tombstones.
-//! - *Released* code keeps compatibility with an earlier release, which is named after its commit,
-//!   a278bbd8. Its journal and handshake differ from the current ones.
+//! - *Released* code keeps compatibility with release 2. Its journal and handshake differ from the
+//!   current ones.
 
 #![forbid(unsafe_code)]
 

@@ -2,8 +2,8 @@
 //! positions by which peers detect that it has lost data.
 //!
 //! [`Meta`] is stored in the journal, and is recovered from there at a start. The [crate
-//! documentation](crate#terms) defines record, roster and floor. Release a278bbd8 is an earlier
-//! release, whose directories are migrated.
+//! documentation](crate#terms) defines record, roster and floor. Directories of release 2 are
+//! migrated.
 
 use replication_core::MemberSet;
 use serde::{Deserialize, Serialize};
@@ -22,9 +22,8 @@ const RUNS_MAX: usize = 256;
 pub struct Meta {
     /// The id that the operator gave the node.
     pub id: Id,
-    /// The id of the mesh: the incarnation of the node that bootstrapped it. A mesh from release
-    /// a278bbd8 takes the incarnation of its lowest member, once all members are upgraded and
-    /// connected.
+    /// The id of the mesh: the incarnation of the node that bootstrapped it. A mesh from release 2
+    /// takes the incarnation of its lowest member, once all members are upgraded and connected.
     pub cluster: Option<u64>,
     /// Whether the directory was made from a backup, whose mesh may still be running.
     pub is_restored: bool,

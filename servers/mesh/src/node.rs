@@ -343,8 +343,8 @@ impl<D: Directory> Node<D> {
             self.store_meta();
         }
 
-        // A mesh that the earlier release a278bbd8 created has no cluster id. Its lowest member
-        // chooses one when all members are connected and upgraded.
+        // A mesh that release 2 created has no cluster id. Its lowest member chooses one when all
+        // members are connected and upgraded.
         let is_lowest_member = view.members.iter().next() == Some(self.id.member());
         let is_upgraded = self
             .links

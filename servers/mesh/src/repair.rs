@@ -140,8 +140,8 @@ impl Repair {
                 self.rounds = self.rounds.saturating_add(1);
                 return;
             } else {
-                // A node of the earlier release a278bbd8 drops its answer if it has not dialled
-                // this node yet, so the comparison is repeated for such a peer.
+                // A node of release 2 drops its answer if it has not dialled this node yet, so the
+                // comparison is repeated for such a peer.
                 let may_ask = self.phase == Phase::Resting || self.protocol == Protocol::Released;
                 if may_ask && now >= self.next {
                     self.phase = Phase::Comparing;

@@ -6,8 +6,8 @@
 //! A node leaves in up to two steps. A *removed* node owns no keys, but may still connect and hand
 //! over its writes. An *expelled* node is refused by all others.
 //!
-//! Nodes send their rosters to each other when they connect, and whenever one changes. Release
-//! a278bbd8 is an earlier release, whose nodes may still be in the mesh.
+//! Nodes send their rosters to each other when they connect, and whenever one changes. Nodes of
+//! release 2 may still be in the mesh.
 
 use core::fmt;
 use core::str::FromStr;
@@ -139,7 +139,7 @@ impl Entry {
     }
 }
 
-/// The address of an expelled node. It wins every merge, also at a node of release a278bbd8.
+/// The address of an expelled node. It wins every merge, also at a node of release 2.
 const NO_ADDRESS: (u64, String) = (u64::MAX, String::new());
 
 /// A roster without its addresses. Two nodes with equal views place all keys alike.
@@ -199,8 +199,8 @@ impl Roster {
         })
     }
 
-    /// Returns the roster without the ids that two nodes were given. A node of release a278bbd8
-    /// would refuse a sender whose roster has such an entry.
+    /// Returns the roster without the ids that two nodes were given. A node of release 2 would
+    /// refuse a sender whose roster has such an entry.
     pub fn without_conflicts(&self) -> Self {
         let mut roster = self.clone();
         roster.0.retain(|_, entry| !entry.is_conflict());

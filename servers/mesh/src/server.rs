@@ -183,8 +183,8 @@ fn open(
     security: Security,
 ) -> anyhow::Result<(Node, Peers, DirectoryWatch)> {
     let folder = Folder::open(&options.dir)?;
-    // The earlier release a278bbd8 locks the directory itself, and not a file in it. Take that lock
-    // while opening, in case such a process still runs.
+    // Release 2 locks the directory itself, and not a file in it. Take that lock while opening, in
+    // case such a process still runs.
     let legacy_lock = File::open(&options.dir)?;
     if legacy_lock.try_lock().is_err() {
         bail!(

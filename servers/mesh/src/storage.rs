@@ -2,8 +2,8 @@
 //!
 //! The node collects [frames](crate::frame) in [`Storage::pending`], and each [`Storage::sync`]
 //! writes them as one *batch*. [`Storage::open`] replays all batches into the in-memory [`Store`].
-//! It also migrates a directory of the earlier release a278bbd8, and leaves a *guard* file that
-//! keeps that release from using the directory again.
+//! It also migrates a directory of release 2, and leaves a *guard* file that keeps that release
+//! from using the directory again.
 //!
 //! The journal is compacted in place. The node appends all its records once more, a few with each
 //! batch, and then drops the batches from before the compaction began. A delta that was written
@@ -79,7 +79,7 @@ impl Contents {
                     None
                 }
                 Frame::Message(Message::Hello { from, roster, .. }) => {
-                    // The journal of release a278bbd8 stores the roster as a hello.
+                    // The journal of release 2 stores the roster as a hello.
                     let members = roster.owners().view.members;
                     self.meta = Some(Meta::new(from, roster, members));
                     None
@@ -157,8 +157,8 @@ pub struct Storage<D> {
 }
 
 impl<D: Directory> Storage<D> {
-    /// Reads a directory, and migrates it if release a278bbd8 wrote it. `complete` receives the
-    /// recovered contents, and returns the metadata that the node stores from now on.
+    /// Reads a directory, and migrates it if release 2 wrote it. `complete` receives the recovered
+    /// contents, and returns the metadata that the node stores from now on.
     ///
     /// # Errors
     /// The directory cannot be used, is damaged, or belongs to another node or program.

@@ -31,7 +31,8 @@ fn records(node: &Simulated) -> Vec<Box<[u8]>> {
     records
 }
 
-/// The journal that a278bbd8 wrote for a node that was alone, and where its last batch begins and ends.
+/// The journal that release 2 wrote for a node that was alone, and where its last batch begins and
+/// ends.
 fn released_journal() -> (Vec<u8>, usize, usize) {
     let file = fs::read(unpack().path().join("alone/1/journal-1")).unwrap();
     let len = |at: usize| u32::from_le_bytes(*file[at..].first_chunk().unwrap()) as usize;

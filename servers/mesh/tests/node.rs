@@ -1,4 +1,4 @@
-//! Pairs of nodes without sockets, which send each other only the frames of a278bbd8.
+//! Pairs of nodes without sockets, which send each other only the frames of release 2.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Data directories that commit a278bbd8 wrote: the current code reads all of them and keeps
-//! writing to them. `tests/specimens/README.md` says how they were made.
+//! Data directories that release 2 wrote: the current code reads all of them and keeps writing to
+//! them. `tests/specimens/README.md` says how they were made.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! Golden bytes for every frame that nodes of commit a278bbd8 send to each other, and for those
-//! that were added since.
+//! Golden bytes for every frame that nodes of release 2 send to each other, and for those that were
+//! added since.
 
 use std::path::Path;
 use std::{env, fs};

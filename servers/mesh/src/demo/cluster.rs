@@ -96,8 +96,8 @@ impl Cluster {
     /// keys instead of forwarding them.
     pub async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
         let is_in_sync = |nodes: &str| nodes.matches("level").count() == self.clients.len() - 1;
-        // A node of release 14c6d6c0 can report `level` too early, so check `INFO` too. A node of
-        // release a278bbd8 has no such field there.
+        // A node of release 3 can report `level` too early, so check `INFO` too. A node of release
+        // 2 has no such field there.
         let has_caught_up = |info: &str| !info.contains("mesh_caught_up:0");
         for index in 0..self.clients.len() {
             self.wait(index, &["MESH.NODES"], is_in_sync).await?;

@@ -47,7 +47,7 @@ const TRANSFER_GRACE_TIME: Duration = Duration::from_secs(1);
 /// The set of frames that a peer understands.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Protocol {
-    /// Only the frames of the earlier release a278bbd8.
+    /// Only the frames of release 2.
     Released,
     /// All frames.
     #[default]

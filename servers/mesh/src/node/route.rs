@@ -371,8 +371,7 @@ impl<D: Directory> Node<D> {
             // This node has no link to itself.
             None => (self.meta.settled, self.is_current),
             Some(Some(status)) => (status.settled, status.is_current),
-            // A node of the earlier release a278bbd8 sends no status, and is assumed to be up to
-            // date.
+            // A node of release 2 sends no status, and is assumed to be up to date.
             Some(None) => (self.view().members, true),
         }
     }

@@ -1,4 +1,4 @@
-//! The handshake of the earlier release a278bbd8: one [`Message::Hello`] in each direction.
+//! The handshake of release 2: one [`Message::Hello`] in each direction.
 //!
 //! `node-io` falls back to it for a peer that has not been upgraded, so that a mesh can be upgraded
 //! one node at a time.

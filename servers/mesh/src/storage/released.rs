@@ -1,5 +1,5 @@
-//! Reads the journal of the earlier release a278bbd8, so that `Storage::open` can migrate it. The
-//! journal consists of the files `journal-1`, `journal-2` and so on.
+//! Reads the journal of release 2, so that `Storage::open` can migrate it. The journal consists of
+//! the files `journal-1`, `journal-2` and so on.
 //!
 //! A file is a line with the version, followed by batches. A batch is a header and then frames. The
 //! header has three little-endian numbers of 4 bytes each:
@@ -16,8 +16,8 @@ use node_io::{Directory, Error, file};
 const MAGIC: &[u8] = b"mesh journal 1\n";
 const HEADER_LEN: usize = 12;
 
-/// The file that locks release a278bbd8 out of a migrated directory. That release takes it for its
-/// oldest journal file, and refuses it before changing anything.
+/// The file that locks release 2 out of a migrated directory. That release takes it for its oldest
+/// journal file, and refuses it before changing anything.
 pub(super) const GUARD: &str = "journal-0";
 pub(super) const GUARD_TEXT: &[u8] =
     b"This file keeps older releases of mesh from using this directory. Do not delete it.\n";
