@@ -46,6 +46,8 @@ jobs:
             command: cargo xtask bare-metal portability boards templates big-endian
           - name: mutation
             command: cargo xtask features mutation
+          - name: coverage
+            command: cargo xtask coverage
           - name: fuzz
             command: cargo xtask corpora fuzz
           - name: packages

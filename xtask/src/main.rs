@@ -13,6 +13,7 @@ mod compat;
 mod corpus;
 mod counts;
 mod course;
+mod coverage;
 mod deny;
 mod deploy;
 mod fuzz;
@@ -23,7 +24,6 @@ mod live;
 mod machines;
 mod mishaps;
 mod monitoring;
-mod mutants;
 mod mutate;
 mod mutation;
 mod other_systems;
@@ -113,11 +113,11 @@ const COMMANDS: &[Command] = &[
     Command {
         word: "mutants",
         what: "generated mutants of some files of raft-core, quorum and clocks: [--shard I/N] [--only TEXT]",
-        run: mutants::main,
+        run: mutate::central_files,
     },
     Command {
         word: "mutate",
-        what: "mutation testing of a crate with its own tests: [CRATE]... [--shard I/N] [--list] [--hand-written]",
+        what: "mutation testing of a crate with its own tests: [CRATE]... [--seed N] [--second] [--shard I/N] [--only TEXT] [--list] [--hand-written]",
         run: mutate::main,
     },
     Command {

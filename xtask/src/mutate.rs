@@ -1,185 +1,173 @@
-//! Mutation testing of a crate with its own tests: `cargo xtask mutate`. It is no CI step.
+//! Mutation testing of a crate with its own tests: `cargo xtask mutate`.
 //!
-//! cargo-mutants builds and tests every N-th of its mutants, so a sample is unbiased and the same
-//! code gives the same sample. A survivor fails the command unless docs/data/mutants.txt names it.
-//! All work is done in a copy of the workspace, so an interrupted run leaves no mutant behind.
+//! A build for each mutant would take days. So the mutants share [one build](build), and a mutant
+//! runs only [the tests that reach it](suite). All work is done in a copy of the workspace, so an
+//! interrupted run leaves no mutant behind. A survivor fails the command unless [`PAGE`] names it.
 
-use std::fs;
-use std::path::Path;
-use std::process::{Command, Stdio};
+mod build;
+mod generated;
+mod hand_written;
+mod suite;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::mutants::{PAGE, install, is_explained};
-use crate::mutation::{Copy, by_test};
+use crate::mutation::Mutant;
+use crate::steps::{CENTRAL_CRATES, DRIVER_CRATES};
 use crate::tools::{self, Context};
-use crate::unit;
+use build::{Build, package_of};
+use suite::{Suite, Verdict};
 
-const USAGE: &str = "cargo xtask mutate [CRATE]... [--shard I/N] [--list] [--hand-written]";
+pub(crate) use hand_written::packages as hand_written_packages;
 
-/// The largest sample of one crate, unless `--shard` chooses another.
-const SAMPLE_MAX: u64 = 100;
+const USAGE: &str = "cargo xtask mutate [CRATE]... [--seed N] [--second] [--shard I/N] \
+                     [--only TEXT]... [--list] [--hand-written]";
+const PAGE: &str = "docs/appendix/surviving-mutants.md";
 
-/// What is mutated in one crate, and which tests run.
-#[derive(PartialEq, Debug)]
-struct Subject {
-    name: &'static str,
-    /// Globs below `src/`.
-    files: &'static [&'static str],
-    /// Cargo's selection of test programs.
-    tests: &'static [&'static str],
-}
-
-const fn whole(name: &'static str) -> Subject {
-    Subject {
-        name,
-        files: &["**/*.rs"],
-        tests: &["--lib", "--test=*"],
-    }
-}
-
-const SUBJECTS: [Subject; 14] = [
-    whole("pbft-core"),
-    whole("coordination-core"),
-    whole("replication-core"),
-    whole("membership-core"),
-    whole("resilience-core"),
-    Subject {
-        files: &[
-            "admission.rs",
-            "admission/leader.rs",
-            "book.rs",
-            "clients.rs",
-            "node.rs",
-            "node/*.rs",
-        ],
-        ..whole("raft-driver")
-    },
-    Subject {
-        name: "raft-core",
-        files: &[
-            "node/fast_path.rs",
-            "wire/fast_path.rs",
-            "read.rs",
-            "read/*.rs",
-            "node/read.rs",
-            "node/rounds.rs",
-            "node/transfer.rs",
-            "node/witness.rs",
-        ],
-        // The others test types, allocations and threads.
-        tests: &["--lib", "--test=all"],
-    },
-    whole("node-io"),
-    whole("flashlog"),
-    whole("links"),
-    whole("replication-driver"),
-    Subject {
-        files: &["egalitarian.rs", "egalitarian/*.rs"],
-        ..whole("paxos-core")
-    },
-    Subject {
-        // Most of its tests are those of raft-driver.
-        tests: &["--package=raft-driver", "--test=on_paxos"],
-        ..whole("paxos-driver")
-    },
-    Subject {
-        // Its other files are tested in C, by the step `c-api`.
-        files: &["node.rs"],
-        ..whole("raft-c")
-    },
+/// The files of `cargo xtask mutants`.
+const CENTRAL_FILES: [&str; 18] = [
+    "quorum/src/joint.rs",
+    "quorum/src/majority.rs",
+    "quorum/src/outcome.rs",
+    "clocks/src/timer.rs",
+    "raft-core/src/durable.rs",
+    "raft-core/src/slot.rs",
+    "raft-core/src/window.rs",
+    "raft-core/src/window/search.rs",
+    "raft-core/src/node/command.rs",
+    "raft-core/src/node/election.rs",
+    "raft-core/src/node/follower.rs",
+    "raft-core/src/node/handle.rs",
+    "raft-core/src/node/leader.rs",
+    "raft-core/src/node/membership.rs",
+    "raft-core/src/node/poll.rs",
+    "raft-core/src/node/restore.rs",
+    "raft-core/src/node/snapshot.rs",
+    "raft-core/src/node/timeout.rs",
 ];
-
-/// Files without protocol, and one that is not compiled when all features are on.
-const FILES_LEFT_OUT: [&str; 2] = ["serde.rs", "no_admission.rs"];
-
-/// The texts of errors and logs.
-const MUTANTS_LEFT_OUT: &str = r"::(fmt|format)\b";
 
 /// What the command line asks for.
 #[derive(PartialEq, Debug, Default)]
 struct Arguments {
-    subjects: Vec<&'static Subject>,
+    packages: Vec<String>,
+    seed: u64,
+    /// Draws from the other end of the seed's order, so that two samples share no mutant.
+    is_second: bool,
+    /// Every N-th mutant, in place of a sample.
     shard: Option<(u64, u64)>,
+    /// The mutants whose names contain one of these texts, in place of a sample.
+    only: Vec<String>,
     lists: bool,
     is_hand_written: bool,
-    /// Those of `--hand-written`, which need not be among the [`SUBJECTS`].
-    crates: Vec<String>,
 }
 
 impl Arguments {
     fn parse(words: &[String]) -> Result<Self> {
-        let mut arguments = Self {
-            is_hand_written: words.iter().any(|word| word == "--hand-written"),
-            ..Self::default()
-        };
+        let mut arguments = Self::default();
         let mut words = words.iter();
         while let Some(word) = words.next() {
+            let mut value = || {
+                let value = words.next();
+                value.with_context(|| format!("{word} needs a value; {USAGE}"))
+            };
             match word.as_str() {
-                "--shard" => {
-                    let value = words.next().map_or("", String::as_str);
-                    arguments.shard = Some(tools::shard(value)?);
-                }
+                "--seed" => arguments.seed = value()?.parse().context("--seed needs a number")?,
+                "--second" => arguments.is_second = true,
+                "--shard" => arguments.shard = Some(tools::shard(value()?)?),
+                "--only" => arguments.only.push(value()?.clone()),
                 "--list" => arguments.lists = true,
-                "--hand-written" => {}
-                name if arguments.is_hand_written => arguments.crates.push(name.to_owned()),
-                name => match SUBJECTS.iter().find(|subject| subject.name == name) {
-                    Some(subject) => arguments.subjects.push(subject),
-                    None => {
-                        let names = SUBJECTS.map(|subject| subject.name).join(", ");
-                        bail!("{name}? {USAGE}\nThe crates are {names}.");
-                    }
-                },
+                "--hand-written" => arguments.is_hand_written = true,
+                flag if flag.starts_with('-') => bail!("{flag}? {USAGE}"),
+                name => arguments.packages.push(name.to_owned()),
             }
-        }
-        ensure!(
-            !arguments.is_hand_written || (arguments.shard.is_none() && !arguments.lists),
-            "--hand-written takes only crates; {USAGE}"
-        );
-        if arguments.subjects.is_empty() && !arguments.is_hand_written {
-            arguments.subjects.extend(&SUBJECTS);
         }
         Ok(arguments)
     }
+
+    /// The mutants of a package that `--shard` and `--only` leave.
+    fn select(&self, mutants: &[Mutant], package: &str) -> Vec<Mutant> {
+        let (part, parts) = self.shard.unwrap_or((0, 1));
+        let is_named = |mutant: &Mutant| {
+            let names = [&mutant.name, &generated::without_place(&mutant.name)];
+            let is_in_name = |text: &String| names.iter().any(|name| name.contains(text));
+            self.only.is_empty() || self.only.iter().any(is_in_name)
+        };
+        let own = mutants.iter().filter(|it| package_of(it) == package);
+        (0..)
+            .zip(own)
+            .filter(|(index, mutant)| index % parts == part && is_named(mutant))
+            .map(|(_, mutant)| mutant.clone())
+            .collect()
+    }
+
+    /// How many mutants that compile are drawn from a package.
+    fn sample_size(&self, package: &str) -> usize {
+        if self.shard.is_some() || !self.only.is_empty() {
+            usize::MAX
+        } else if CENTRAL_CRATES.contains(&package) {
+            60
+        } else {
+            30
+        }
+    }
 }
 
-/// The command.
+/// `cargo xtask mutate`.
 pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
-    let arguments = Arguments::parse(words)?;
-    let copy = Copy::make(context, "mutate", &[])?;
+    let mut arguments = Arguments::parse(words)?;
     if arguments.is_hand_written {
-        let crates: Vec<&str> = arguments.crates.iter().map(String::as_str).collect();
-        return by_test::verify(context, &copy, &crates);
+        return hand_written::verify(context, &arguments);
     }
-    install(context)?;
+    if arguments.packages.is_empty() {
+        let measured = CENTRAL_CRATES.into_iter().chain(DRIVER_CRATES);
+        arguments.packages.extend(measured.map(String::from));
+    }
+    measure(context, &arguments, &[])
+}
+
+/// `cargo xtask mutants`: all mutants of the files with Raft's rules.
+pub(crate) fn central_files(context: &Context, words: &[String]) -> Result<()> {
+    let mut arguments = Arguments::parse(words)?;
+    arguments.shard.get_or_insert((0, 1));
+    arguments.packages = ["quorum", "clocks", "raft-core"].map(String::from).into();
+    measure(context, &arguments, &CENTRAL_FILES)
+}
+
+fn measure(context: &Context, arguments: &Arguments, files: &[&str]) -> Result<()> {
+    let all = generated::list(context, &arguments.packages, files)?;
+    let mut sample = Vec::new();
+    for package in &arguments.packages {
+        let mut order = generated::shuffled(arguments.select(&all, package), arguments.seed);
+        if arguments.is_second {
+            order.reverse();
+        }
+        let drawn = build::first_that_compile(context, &order, arguments.sample_size(package))?;
+        println!("   {package}: {} of {} mutants", drawn.len(), order.len());
+        sample.extend(drawn);
+    }
+    ensure!(
+        !sample.is_empty(),
+        "no mutant that compiles is selected; {USAGE}"
+    );
+    if arguments.lists {
+        for mutant in &sample {
+            println!("{}", mutant.name);
+        }
+        return Ok(());
+    }
+
     let page = context.read(PAGE)?;
-    let mut rows = Vec::new();
+    let build = Build::new(context, &sample)?;
+    let mut table = String::from(HEADING);
     let mut unexplained = 0;
-    for subject in arguments.subjects {
-        let flags = unit::with_slow_tests(context, subject.name)?;
-        let mutants = || cargo_mutants(context, &copy, subject, &flags);
-        let all = list(&mut mutants())?.lines().count() as u64;
-        ensure!(all > 0, "{} has no mutants", subject.name);
-        let (part, parts) = arguments.shard.unwrap_or((0, all.div_ceil(SAMPLE_MAX)));
-        ensure!(part < all, "{} has only {all} mutants", subject.name);
-        let shard = format!("{part}/{parts}");
-        println!("== {}: shard {shard} of {all} mutants", subject.name);
-        let mut sample = mutants();
-        sample.args(["--sharding", "round-robin", "--shard", &shard]);
-        if arguments.lists {
-            print!("{}", list(&mut sample)?);
-            continue;
+    for package in &arguments.packages {
+        let mutants = Vec::from_iter(sample.iter().filter(|it| package_of(it) == package));
+        if !mutants.is_empty() {
+            let tally = test(&build, package, &mutants, &page)?;
+            table += &tally.row(package);
+            unexplained += tally.unexplained;
         }
-        let tally = run(&mut sample, &copy.home().join(subject.name), &page)?;
-        for name in &tally.unexplained {
-            println!("   survives, UNEXPLAINED: {name}");
-        }
-        unexplained += tally.unexplained.len();
-        rows.push(tally.row(subject.name, &shard));
     }
-    if !rows.is_empty() {
-        println!("\n{HEADING}\n{}", rows.join("\n"));
-    }
+    println!("\n{table}");
     ensure!(
         unexplained == 0,
         "{unexplained} survivors need a test, or a reason in {PAGE}"
@@ -187,87 +175,63 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     Ok(())
 }
 
-fn cargo_mutants(context: &Context, copy: &Copy, subject: &Subject, flags: &[&str]) -> Command {
-    let mut cargo = copy.debug_cargo(context, &["mutants", "--in-place", "--colors=never"]);
-    cargo.args(["--package", subject.name, "--all-features", "--no-shuffle"]);
-    cargo.args(["--exclude-re", MUTANTS_LEFT_OUT]);
-    for file in subject.files {
-        cargo.arg(format!("--file={}/src/{file}", subject.name));
+/// Runs a package's tests against its mutants.
+fn test(build: &Build, package: &str, mutants: &[&Mutant], page: &str) -> Result<Tally> {
+    println!("== {package}");
+    let mut tests = build.tests(package, &["--tests"])?;
+    tests.push(build.doctests(package)?);
+    let suite = Suite::control(tests, &build.logs())?;
+    let mut tally = Tally::default();
+    let (shared, apart): (Vec<&Mutant>, _) = mutants.iter().partition(|it| build.can_select(it));
+    let trials = shared
+        .iter()
+        .map(|it| (it.number, suite.reaching(it.number)));
+    for (mutant, verdict) in shared.iter().zip(suite.judge(trials)?) {
+        tally.add(&mutant.name, &verdict, page);
     }
-    cargo.args(FILES_LEFT_OUT.map(|file| format!("--exclude={file}")));
-    let tests = subject.tests.iter().chain(flags);
-    cargo.args(tests.map(|it| format!("--cargo-arg={it}")));
-    cargo
+    for mutant in apart {
+        let judge = |targets| -> Result<Verdict> {
+            let built = build.tests(package, &[targets])?;
+            let tests = suite.select(|test| built.iter().any(|it| it.name == test.name));
+            Ok(suite.judge([(mutant.number, tests)])?.remove(0))
+        };
+        // The unit tests build faster than the others.
+        let verdict = build.with_applied(mutant, || match judge("--lib")? {
+            Verdict::Survives => judge("--tests"),
+            caught => Ok(caught),
+        })?;
+        tally.add(&mutant.name, &verdict, page);
+    }
+    Ok(tally)
 }
 
-/// The names of the mutants, one on each line.
-fn list(cargo: &mut Command) -> Result<String> {
-    let output = cargo.arg("--list").stderr(Stdio::inherit()).output()?;
-    ensure!(output.status.success(), "`{}` failed", tools::line(cargo));
-    Ok(String::from_utf8(output.stdout)?)
-}
+const HEADING: &str = "crate               fail  hang  explained  unexplained\n";
 
-/// Tests the sample. The logs and diffs of cargo-mutants stay below `output`.
-fn run(cargo: &mut Command, output: &Path, page: &str) -> Result<Tally> {
-    fs::create_dir_all(output)?;
-    cargo.arg("--output").arg(output).stdin(Stdio::null());
-    let status = cargo.status()?;
-    // 2 and 3 report survivors and timeouts. With any other failure nothing was measured.
-    ensure!(
-        matches!(status.code(), Some(0 | 2 | 3)),
-        "`{}` failed ({status})",
-        tools::line(cargo)
-    );
-    Tally::read(&output.join("mutants.out"), page)
-}
-
-const HEADING: &str =
-    "crate                shard  caught  timeout  missed  explained  unviable    share";
-
-/// What became of the mutants of one sample.
-#[derive(PartialEq, Debug)]
+/// What became of the mutants of one package.
+#[derive(Debug, Default)]
 struct Tally {
-    caught: usize,
-    timeouts: usize,
-    missed: usize,
-    unviable: usize,
-    /// The missed ones that the page does not name.
-    unexplained: Vec<String>,
+    failures: u32,
+    hangs: u32,
+    explained: u32,
+    unexplained: u32,
 }
 
 impl Tally {
-    fn read(directory: &Path, page: &str) -> Result<Self> {
-        let names = |file: &str| -> Result<Vec<String>> {
-            let path = directory.join(file);
-            let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-            Ok(text.lines().map(str::to_owned).collect())
+    fn add(&mut self, mutant: &str, verdict: &Verdict, page: &str) {
+        let (count, remark) = match verdict {
+            Verdict::Fails(_) => (&mut self.failures, ""),
+            Verdict::Hangs(_) => (&mut self.hangs, ""),
+            Verdict::Survives if generated::is_explained(page, mutant) => (&mut self.explained, ""),
+            Verdict::Survives => (&mut self.unexplained, ", UNEXPLAINED"),
         };
-        let mut survivors = names("missed.txt")?;
-        let missed = survivors.len();
-        survivors.retain(|name| !is_explained(page, name));
-        Ok(Self {
-            caught: names("caught.txt")?.len(),
-            timeouts: names("timeout.txt")?.len(),
-            missed,
-            unviable: names("unviable.txt")?.len(),
-            unexplained: survivors,
-        })
+        *count += 1;
+        println!("   {mutant}: {verdict}{remark}");
     }
 
-    /// The share is that of the mutants that compile and do not pass the tests, rounded down.
-    fn row(&self, name: &str, shard: &str) -> String {
-        let Self {
-            caught,
-            timeouts,
-            missed,
-            unviable,
-            ..
-        } = self;
-        let explained = missed - self.unexplained.len();
-        let share = (1_000 * (caught + timeouts)).checked_div(caught + timeouts + missed);
-        let share = share.map_or("-".into(), |it| format!("{}.{} %", it / 10, it % 10));
+    fn row(&self, package: &str) -> String {
         format!(
-            "{name:<18} {shard:>7} {caught:>7} {timeouts:>8} {missed:>7} {explained:>10} {unviable:>9} {share:>8}"
+            "{package:<18} {:>5} {:>5} {:>10} {:>12}\n",
+            self.failures, self.hangs, self.explained, self.unexplained
         )
     }
 }
@@ -275,7 +239,6 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::Scratch;
 
     fn parse(line: &str) -> Result<Arguments> {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
@@ -283,52 +246,43 @@ mod tests {
     }
 
     #[test]
-    fn arguments_choose_one_crate_or_all() {
-        assert_eq!(parse("").unwrap().subjects.len(), SUBJECTS.len());
-        let one = parse("raft-core --shard 1/4 --list").unwrap();
-        assert_eq!(one.subjects, [&SUBJECTS[6]]);
-        assert_eq!((one.shard, one.lists), (Some((1, 4)), true));
-        for wrong in ["raft", "--shard", "--shard 4/4", "--hand-written --list"] {
+    fn released_flags_are_taken() {
+        let arguments = parse("raft-core --shard 1/4 --only commit --only vote --list").unwrap();
+        assert_eq!(arguments.packages, ["raft-core"]);
+        assert_eq!((arguments.shard, arguments.lists), (Some((1, 4)), true));
+        assert_eq!(arguments.only, ["commit", "vote"]);
+        assert!(parse("mesh --hand-written").unwrap().is_hand_written);
+        for wrong in ["--shard", "--shard 4/4", "--seed x", "--sample"] {
             assert!(parse(wrong).is_err(), "{wrong}");
         }
-    }
-
-    #[test]
-    fn hand_written_mutants_of_a_server_can_be_chosen() {
-        assert_eq!(parse("mesh --hand-written").unwrap().crates, ["mesh"]);
     }
 
     /// cargo-mutants says nothing about a file that was renamed.
     #[test]
     fn named_files_exist() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        for Subject { name, files, .. } in SUBJECTS {
-            for file in files {
-                let fixed = file.split('*').next().unwrap();
-                let path = root.join(name).join("src").join(fixed);
-                assert!(path.exists(), "{}", path.display());
-            }
+        let root = Context::for_tests().root;
+        for file in CENTRAL_FILES.into_iter().chain([PAGE]) {
+            assert!(root.join(file).exists(), "{file}");
         }
     }
 
     #[test]
-    fn only_a_survivor_that_the_page_names_is_explained() {
-        let scratch = Scratch::new("tally").unwrap();
-        let missed = "a.rs:3:1: replace < with <= in f\na.rs:9:1: replace < with <= in f2\n";
-        for (file, text) in [
-            ("caught.txt", "a\nb\nc\n"),
-            ("timeout.txt", "d\n"),
-            ("missed.txt", missed),
-            ("unviable.txt", ""),
+    fn hangs_and_explained_survivors_are_counted_separately() {
+        let mut tally = Tally::default();
+        for (mutant, verdict) in [
+            ("known", Verdict::Fails("a".into())),
+            ("new", Verdict::Hangs("a".into())),
+            ("known", Verdict::Survives),
+            ("new", Verdict::Survives),
+            ("newer", Verdict::Survives),
         ] {
-            scratch.write(file, text).unwrap();
+            tally.add(mutant, &verdict, "- `known`: changes nothing.");
         }
-        let page = "- `a.rs: replace < with <= in f`: the two are never equal.";
-        let tally = Tally::read(scratch.path(), page).unwrap();
-        assert_eq!(tally.unexplained, ["a.rs:9:1: replace < with <= in f2"]);
-        let row = tally.row("a", "0/2");
+        let row = tally.row("a");
         assert_eq!(row.len(), HEADING.len());
-        let cells: Vec<&str> = row.split_whitespace().collect();
-        assert_eq!(cells, ["a", "0/2", "3", "1", "2", "1", "0", "66.6", "%"]);
+        assert_eq!(
+            Vec::from_iter(row.split_whitespace()),
+            ["a", "1", "1", "1", "2"]
+        );
     }
 }

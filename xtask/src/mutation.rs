@@ -6,7 +6,6 @@
 //! need no markers. Every checker runs against every mutant, and a checker that misses a mutant is
 //! distinguished from one that cannot detect it.
 
-pub(crate) mod by_test;
 mod compose;
 mod findings;
 mod fit;
@@ -23,16 +22,20 @@ use std::fs;
 use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::tools::Context;
+use findings::Findings;
 use lab::Lab;
 use page::Page;
 use table::Row;
+use trial::{Arms, TESTS, Trial};
 
-pub(crate) use findings::{Findings, hash};
-pub(crate) use mutant::{Edit, Kind, Mutant};
-pub(crate) use scratch::Copy;
-pub(crate) use trial::{Arms, TESTS, Trial};
+pub(crate) use compose::{arm_at, compose, is_in_iterator_function};
+pub(crate) use findings::hash;
+pub(crate) use mutant::{Edit, Kind, Mutant, read_all};
+pub(crate) use scratch::{Copy, REACHED, SELECTOR};
 
 const MUTANTS: &str = "simulator/museum";
+/// The mutants of the crates that the simulator does not run.
+pub(crate) const BY_TEST: &str = "simulator/museum/by-test";
 const PAGE: &str = "docs/appendix/mutation-testing.md";
 const RESULTS: &str = "simulator/mutation-results.tsv";
 const USAGE: &str = "cargo xtask mutation [--mutant N]... [--checker NAME]... [--trials K] [--seconds-max S] [--jobs J] [--ablate] [--write] [--known] [--smoke]";
@@ -225,7 +228,7 @@ pub(crate) fn misfits(context: &Context) -> Result<Vec<String>> {
             "{name}: {RESULTS} lists no check that catches it; run `cargo xtask mutation --mutant {number} --write`"
         ));
     }
-    misfits.extend(by_test::misfits(context)?);
+    misfits.extend(mutant::read(&context.root, BY_TEST)?.1);
     Ok(misfits)
 }
 

@@ -8,10 +8,10 @@ use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, Tiers, program};
 use crate::{
-    big_endian, boards, book, c_api, clients, compat, counts, course, deny, deploy, fuzz, ignored,
-    lints, machines, mishaps, monitoring, mutation, other_systems, outside, playground, proof,
-    release, s3_clients, scripts, simulate, size_report, style, templates, upgrade, workflows,
-    workspace,
+    big_endian, boards, book, c_api, clients, compat, counts, course, coverage, deny, deploy, fuzz,
+    ignored, lints, machines, mishaps, monitoring, mutation, other_systems, outside, playground,
+    proof, release, s3_clients, scripts, simulate, size_report, style, templates, upgrade,
+    workflows, workspace,
 };
 
 /// One check of the repository.
@@ -250,8 +250,13 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "museum",
-        what: "mutation testing: each hand-written mutant is still caught",
+        what: "mutation testing: the simulator still catches the hand-written mutants that it catches quickly",
         run: mutation::step,
+    },
+    Step {
+        word: "coverage",
+        what: "line coverage of the five central crates, node-io and raft-driver, by their tests",
+        run: coverage::step,
     },
     Step {
         word: "loom",
@@ -297,6 +302,7 @@ pub(crate) const LONG: &[&str] = &[
     "playground",
     "simulate-long",
     "museum",
+    "coverage",
     "fuzz",
     "outside",
 ];
@@ -314,6 +320,13 @@ pub(crate) const CORE_CRATES: [&str; 10] = [
     "paxos-core",
     "pbft-core",
 ];
+
+/// The five crates of `cargo test-core`.
+pub(crate) const CENTRAL_CRATES: [&str; 5] =
+    ["raft-core", "paxos-core", "clocks", "quorum", "hashring"];
+
+/// The crates whose coverage and mutants are measured beside the central ones.
+pub(crate) const DRIVER_CRATES: [&str; 2] = ["node-io", "raft-driver"];
 
 /// The crates of async firmware. They are also checked for the Cortex-M4, where most of it runs.
 const ASYNC_CRATES: [&str; 3] = ["links", "raft-driver", "replication-driver"];

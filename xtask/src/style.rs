@@ -188,7 +188,7 @@ fn test_modules<'a>(files: impl IntoIterator<Item = &'a File>) -> Vec<String> {
     files.into_iter().flat_map(paths).collect()
 }
 
-fn is_in_any(path: &str, modules: &[String]) -> bool {
+pub(crate) fn is_in_any(path: &str, modules: &[String]) -> bool {
     let mut rests = modules
         .iter()
         .filter_map(|module| path.strip_prefix(module));
@@ -216,7 +216,7 @@ fn banned_words_in(file: &File, findings: &mut Vec<String>) {
 }
 
 /// The path without extension of a module declared in a file: `a/lib.rs` and `b` give `a/b`, `a/c.rs` gives `a/c/b`.
-fn module_path(file: &str, module: &str) -> String {
+pub(crate) fn module_path(file: &str, module: &str) -> String {
     let stem = file.strip_suffix(".rs").unwrap_or(file);
     let directory = stem
         .strip_suffix("/lib")

@@ -22,6 +22,8 @@ pub(crate) const OPTIMISED: [&str; 2] = [PROFILES, WRAPPER];
 const ON_PAXOS: &str = "on_paxos";
 /// The test programs that are for the small build.
 const SMALL: &str = "small";
+/// The test that only runs the compiler, on programs that must not compile.
+pub(crate) const COMPILER_TEST: &str = "promises_cannot_be_forged_or_overtaken";
 /// The test program of the file store.
 pub(crate) const FILES: &str = "store";
 
@@ -228,7 +230,7 @@ pub(crate) fn without_features(context: &Context) -> Result<()> {
     cargo.args(["-p", "clocks", "-p", "raft-core"]);
     cargo.args(OPTIMISED).arg(Tiers::QuickAndSlow.flag());
     // The compile-fail tests do not depend on features.
-    context.stream(cargo.args(["--", "--skip", "promises_cannot_be_forged"]))?;
+    context.stream(cargo.args(["--", "--skip", COMPILER_TEST]))?;
     without_parts(context)?;
     crate::small_build::test(context)
 }

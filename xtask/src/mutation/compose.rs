@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! fn f() -> u8 {                    fn f() -> u8 {
-//!     1                                 match crate::museum_selector::selected() {
+//!     1                                 match crate::museum_selector::selected(&[7]) {
 //! }                                         7 => { 2 }
 //!                                           _ => { 1 }
 //!                                       }
@@ -10,23 +10,14 @@
 //! ```
 //!
 //! The sources are formatted by rustfmt, so a function begins on a line with `fn` and ends with a
-//! brace at the same indentation. A change outside a function cannot be selected and is refused. A
-//! mutated function and its callers can no longer be `const`; see [`unconst`].
+//! brace at the same indentation. A change outside a function cannot be selected and is refused.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use anyhow::{Context as _, Result, ensure};
 
 use super::mutant::{Edit, Mutant};
-
-/// A file in which mutants can be selected.
-#[derive(Debug)]
-pub(crate) struct Composed {
-    pub(crate) text: String,
-    /// The mutated functions that were `const`.
-    pub(crate) unconst: BTreeSet<String>,
-}
 
 /// A function's position: its first line, and the lines that open and close its body.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -37,7 +28,7 @@ struct Function {
 }
 
 /// The text of a file in which every mutant that concerns it can be selected.
-pub(crate) fn compose(path: &str, text: &str, mutants: &[Mutant]) -> Result<Composed> {
+pub(crate) fn compose(path: &str, text: &str, mutants: &[Mutant]) -> Result<String> {
     let lines: Vec<&str> = text.lines().collect();
     let mut functions: BTreeMap<Function, BTreeMap<u32, Vec<&Edit>>> = BTreeMap::new();
     for mutant in mutants {
@@ -46,7 +37,8 @@ pub(crate) fn compose(path: &str, text: &str, mutants: &[Mutant]) -> Result<Comp
                 format!("{}: changes {path} outside of a function", mutant.name)
             })?;
             ensure!(
-                has_named_result(&lines, function),
+                !result_type(&lines, function).contains("impl ")
+                    || ends_in_iterator(&lines, function),
                 "{}: the arms of a function that returns `impl` have types of their own",
                 mutant.name
             );
@@ -64,7 +56,6 @@ pub(crate) fn compose(path: &str, text: &str, mutants: &[Mutant]) -> Result<Comp
         }
     }
     let mut composed = String::with_capacity(text.len() * 2);
-    let mut unconst = BTreeSet::new();
     let mut at = 0;
     for (function, mutants) in &functions {
         ensure!(
@@ -72,84 +63,56 @@ pub(crate) fn compose(path: &str, text: &str, mutants: &[Mutant]) -> Result<Comp
             "{path}: mutants change a function and one inside it, at line {}",
             function.head + 1
         );
-        push(&mut composed, &lines[at..function.head]);
-        unconst.extend(const_name(lines[function.head]).map(str::to_owned));
-        push(&mut composed, &[&without_const(lines[function.head])]);
-        push(&mut composed, &lines[function.head + 1..=function.open]);
-        composed.push_str("match crate::museum_selector::selected() {\n");
+        push(&mut composed, &lines[at..=function.open]);
+        let numbers = Vec::from_iter(mutants.keys());
+        composed += &format!("match crate::museum_selector::selected(&{numbers:?}) {{\n");
         let body = function.open + 1..function.close;
-        for (number, edits) in mutants {
-            composed.push_str(&format!("{number} => {{\n"));
-            push_edited(&mut composed, &lines, body.clone(), edits);
-            composed.push_str("}\n");
+        let is_iterator = ends_in_iterator(&lines, *function);
+        for (index, (number, edits)) in mutants.iter().enumerate() {
+            let mut arm = String::new();
+            push_edited(&mut arm, &lines, body.clone(), edits);
+            if is_iterator {
+                arm = wrap(&wrap(&arm, "This", 1), "Later", index);
+            }
+            composed += &format!("{number} => {{\n{arm}}}\n");
         }
-        composed.push_str("_ => {\n");
-        push(&mut composed, &lines[body]);
-        composed.push_str("}\n}\n");
+        let mut original = String::new();
+        push(&mut original, &lines[body]);
+        if is_iterator {
+            original = wrap(&original, "Later", mutants.len());
+        }
+        composed += &format!("_ => {{\n{original}}}\n}}\n");
         at = function.close;
     }
     push(&mut composed, &lines[at..]);
-    Ok(Composed {
-        text: composed,
-        unconst,
-    })
+    Ok(composed)
 }
 
-/// Removes `const` from every function of a crate that calls one of `names`, transitively. It
-/// matches by name alone, since removing too many does no harm in a copy.
-pub(crate) fn unconst(files: &mut BTreeMap<String, String>, mut names: BTreeSet<String>) {
-    while !names.is_empty() {
-        let calls: Vec<String> = names.iter().map(|name| format!("{name}(")).collect();
-        let mut more = BTreeSet::new();
-        for text in files.values_mut() {
-            let lines: Vec<&str> = text.lines().collect();
-            let callers: BTreeSet<usize> = (0..lines.len())
-                .filter(|at| const_name(lines[*at]).is_some())
-                .filter_map(|head| function_at(&lines, head))
-                .filter(|function| {
-                    let mut body = lines[function.open + 1..function.close].iter();
-                    body.any(|line| calls.iter().any(|call| has_call(line, call)))
-                })
-                .map(|function| function.head)
-                .collect();
-            if callers.is_empty() {
-                continue;
-            }
-            more.extend(
-                callers
-                    .iter()
-                    .filter_map(|head| const_name(lines[*head]))
-                    .map(str::to_owned),
-            );
-            let mut changed = String::with_capacity(text.len());
-            for (at, line) in lines.iter().enumerate() {
-                if callers.contains(&at) {
-                    push(&mut changed, &[&without_const(line)]);
-                } else {
-                    push(&mut changed, &[line]);
-                }
-            }
-            *text = changed;
-        }
-        names = more;
-    }
+/// Nests a body in a variant of the selector's `Arm`, which gives different iterators one type.
+fn wrap(body: &str, variant: &str, depth: usize) -> String {
+    let opening = format!("crate::museum_selector::Arm::{variant}({{\n");
+    opening.repeat(depth) + body + &"})\n".repeat(depth)
 }
 
-/// Whether `line` contains `call` (`name(`), other than as the end of a longer name.
-fn has_call(line: &str, call: &str) -> bool {
-    line.match_indices(call).any(|(at, _)| {
-        !line[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_')
-            && !line[..at].ends_with("fn ")
-    })
+/// The text of a file with one mutant applied, without a selector.
+pub(super) fn apply(path: &str, text: &str, mutant: &Mutant) -> String {
+    let lines: Vec<&str> = text.lines().collect();
+    let edits = Vec::from_iter(mutant.edits.iter().filter(|edit| edit.file == path));
+    let mut edited = String::new();
+    push_edited(&mut edited, &lines, 0..lines.len(), &edits);
+    edited
 }
 
-/// The name of the `const fn` that begins with this line.
-fn const_name(line: &str) -> Option<&str> {
-    function_name(line).filter(|_| line.contains("const fn "))
-}
-
-fn without_const(line: &str) -> String {
-    line.replacen("const fn ", "fn ", 1)
+/// The mutant whose arm holds a line of a composed text, counted from 1.
+pub(crate) fn arm_at(text: &str, line: usize) -> Option<u32> {
+    let before: Vec<&str> = text.lines().take(line).collect();
+    before.iter().rev().find_map(|line| {
+        let pattern = line.strip_suffix(" => {")?;
+        // The default arm holds the original code.
+        (pattern == "_")
+            .then_some(None)
+            .or_else(|| pattern.parse().ok().map(Some))
+    })?
 }
 
 fn push(text: &mut String, lines: &[&str]) {
@@ -218,11 +181,23 @@ fn function_at(lines: &[&str], head: usize) -> Option<Function> {
     Some(Function { head, open, close })
 }
 
-/// Whether the return type can be named. Closures in two match arms would have different types.
-fn has_named_result(lines: &[&str], function: Function) -> bool {
+fn result_type(lines: &[&str], function: Function) -> String {
     let signature = lines[function.head..=function.open].join(" ");
-    let result = signature.split_once("->").map_or("", |(_, result)| result);
-    !result.contains("impl ")
+    let (_, result) = signature.split_once("->").unwrap_or_default();
+    result.to_owned()
+}
+
+/// Whether a function returns `impl Iterator`, and only at its end.
+fn ends_in_iterator(lines: &[&str], function: Function) -> bool {
+    let body = &lines[function.open..function.close];
+    result_type(lines, function).starts_with(" impl Iterator<")
+        && !body.iter().any(|line| line.contains("return "))
+}
+
+/// Whether the edit is in such a function. There the compiler may blame a mutant's error on another arm.
+pub(crate) fn is_in_iterator_function(text: &str, edit: &Edit) -> bool {
+    let lines: Vec<&str> = text.lines().collect();
+    enclosing(&lines, &edit.old).is_some_and(|function| ends_in_iterator(&lines, function))
 }
 
 /// The innermost function whose body holds all of `changed`.
@@ -284,9 +259,9 @@ fn after() {}
             mutant(1, "        self.0 / 2 + 1", "        self.0 / 2"),
             mutant(2, "        self.0 / 2 + 1", "        self.0"),
         ];
-        let composed = compose("f.rs", SOURCE, &mutants).unwrap().text;
-        let expected = "    pub(crate) fn size(&self) -> usize {
-match crate::museum_selector::selected() {
+        let composed = compose("f.rs", SOURCE, &mutants).unwrap();
+        let expected = "    pub(crate) const fn size(&self) -> usize {
+match crate::museum_selector::selected(&[1, 2]) {
 1 => {
         self.0 / 2
 }
@@ -306,47 +281,35 @@ _ => {
     #[test]
     fn a_long_signature_and_an_inner_block_are_passed_over() {
         let mutants = [mutant(3, "            x + 1", "            x")];
-        let composed = compose("f.rs", SOURCE, &mutants).unwrap().text;
+        let composed = compose("f.rs", SOURCE, &mutants).unwrap();
         let body = composed.split("Option<u8> {\n").nth(1).unwrap();
-        assert!(
-            body.starts_with(
-                "match crate::museum_selector::selected() {\n3 => {\n        let inner"
-            )
-        );
+        assert!(body.starts_with(
+            "match crate::museum_selector::selected(&[3]) {\n3 => {\n        let inner"
+        ));
         assert_eq!(composed.matches("Some(inner(other))").count(), 2);
     }
 
     #[test]
-    fn const_goes_from_whoever_calls_what_asks() {
-        let source = "impl X {
-    const fn a(self) -> u8 {
-        self.size() + 1
+    fn an_error_belongs_to_the_arm_around_it() {
+        let text = "fn f() {\nmatch s() {\n7 => {\n x\n}\n12 => {\n y\n}\n_ => {\n z\n}\n}\n}\n";
+        assert_eq!(arm_at(text, 4), Some(7));
+        assert_eq!(arm_at(text, 7), Some(12));
+        assert_eq!(arm_at(text, 10), None);
+        assert_eq!(arm_at(text, 1), None);
     }
 
-    pub const fn b(self) -> u8 {
-        self.a()
-    }
-
-    const fn c(self) -> u8 {
-        self.resize()
-    }
-}
-";
-        let mutants = [mutant(1, "        self.0 / 2 + 1", "        self.0 / 2")];
-        let composed = compose("f.rs", SOURCE, &mutants).unwrap();
-        assert_eq!(composed.unconst, ["size".to_owned()].into());
-        let mut files: BTreeMap<String, String> = [("g.rs".into(), source.into())].into();
-        unconst(&mut files, composed.unconst);
-        let expected = source
-            .replace("const fn a", "fn a")
-            .replace("const fn b", "fn b");
-        assert_eq!(files["g.rs"], expected);
+    #[test]
+    fn edits_keep_their_lines_when_an_earlier_one_grows() {
+        let source = "a\nb\nc\nd\n";
+        let mut both = mutant_of(source, 1, "c", "z");
+        both.edits.extend(mutant_of(source, 1, "a", "x\ny").edits);
+        assert_eq!(apply("f.rs", source, &both), "x\ny\nb\nz\nd\n");
     }
 
     #[test]
     fn a_file_without_mutants_stays_as_it_is() {
         let mutants = [mutant(1, "        self.0 / 2 + 1", "y")];
-        assert_eq!(compose("other.rs", SOURCE, &mutants).unwrap().text, SOURCE);
+        assert_eq!(compose("other.rs", SOURCE, &mutants).unwrap(), SOURCE);
     }
 
     #[test]
@@ -357,6 +320,20 @@ _ => {
         assert!(
             format!("{error:#}").contains("outside of a function"),
             "{error:#}"
+        );
+    }
+
+    #[test]
+    fn iterators_of_all_arms_get_one_type() {
+        let source = "fn f() -> impl Iterator<Item = u8> {\n    a\n}\n";
+        let mutants =
+            [(1, "b"), (2, "c")].map(|(number, new)| mutant_of(source, number, "    a", new));
+        let composed = compose("f.rs", source, &mutants).unwrap();
+        let short = composed.replace("crate::museum_selector::Arm::", "");
+        let short = short.replace([' ', '\n', '{', '}'], "");
+        assert!(
+            short.ends_with("1=>This(b)2=>Later(This(c))_=>Later(Later(a))"),
+            "{composed}"
         );
     }
 

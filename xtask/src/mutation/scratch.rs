@@ -1,48 +1,28 @@
 //! The copy of the workspace that holds all mutants, and the programs built from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::compose::{compose, unconst};
+use super::compose::{apply, compose};
 use super::findings::{Subject, hash};
 use super::mutant::Mutant;
-use crate::steps::{self, CORE_CRATES};
+use crate::steps::CORE_CRATES;
 use crate::tools::{self, Context};
 use crate::unit::Tiers;
 
 /// The environment variable that selects a process's mutant.
 pub(crate) const SELECTOR: &str = "MUSEUM_MUTANT";
 
+/// The environment variable that names a file, to which a process appends the mutants that it reaches.
+pub(crate) const REACHED: &str = "MUSEUM_REACHED";
+
 /// The module added to each mutated crate. It exists only in the copy, because a core crate must
 /// not read the environment.
-const SELECTOR_MODULE: &str = r#"//! Made by `cargo xtask museum`: which mutant is in force.
-
-extern crate std;
-
-use core::sync::atomic::{AtomicU32, Ordering};
-
-static SELECTED: AtomicU32 = AtomicU32::new(u32::MAX);
-
-#[inline]
-pub(crate) fn selected() -> u32 {
-    match SELECTED.load(Ordering::Relaxed) {
-        u32::MAX => read(),
-        number => number,
-    }
-}
-
-#[cold]
-fn read() -> u32 {
-    let number = std::env::var("MUSEUM_MUTANT").ok();
-    let number = number.and_then(|digits| digits.parse().ok()).unwrap_or(0);
-    SELECTED.store(number, Ordering::Relaxed);
-    number
-}
-"#;
+const SELECTOR_MODULE: &str = include_str!("selector.rs.in");
 
 /// Separate workspaces, which are not copied.
 const LEFT_OUT: [&str; 3] = ["fuzz/", "examples/firmware/", ".ci/"];
@@ -60,6 +40,8 @@ pub(crate) struct Copy {
     source: PathBuf,
     target: PathBuf,
     subject: Subject,
+    /// The folders of the mutated crates.
+    crates: BTreeSet<String>,
 }
 
 impl Copy {
@@ -72,6 +54,7 @@ impl Copy {
             // Third-party dependencies are built once for all copies.
             target: context.target.join("museum/build"),
             home,
+            crates: BTreeSet::new(),
             subject: Subject {
                 protocol: 0,
                 tests: 0,
@@ -82,14 +65,12 @@ impl Copy {
             .flat_map(|mutant| &mutant.edits)
             .map(|edit| edit.file.as_str())
             .collect();
-        let crates: BTreeSet<&str> = mutated
+        copy.crates = mutated
             .iter()
             .filter_map(|path| path.split_once("/src/"))
-            .map(|(name, _)| name)
+            .map(|(folder, _)| folder.to_owned())
             .collect();
         let mut kept = BTreeSet::new();
-        let mut sources: BTreeMap<&str, BTreeMap<String, String>> = BTreeMap::new();
-        let mut names: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         let (mut protocol, mut tests) = (Vec::new(), Vec::new());
         for path in tracked(context)? {
             // A file that was deleted and not committed yet.
@@ -106,34 +87,15 @@ impl Copy {
             if is_in("tests") || path.starts_with("test-support/") {
                 tests.push(bytes.clone());
             }
-            let owner = crates
-                .iter()
-                .find(|name| path.starts_with(&format!("{name}/src/")));
-            let Some(owner) = owner else {
+            if !mutated.contains(path.as_str()) && !copy.is_mutated_root(&path) {
                 copy.put(&path, &bytes, &mut kept)?;
                 continue;
-            };
+            }
             let text = String::from_utf8(bytes).with_context(|| path.clone())?;
-            let mut composed = compose(&path, &text, mutants)?;
-            if path == format!("{owner}/src/lib.rs") {
-                composed.text.push_str("\nmod museum_selector;\n");
-            }
-            names
-                .entry(owner)
-                .or_default()
-                .append(&mut composed.unconst);
-            sources
-                .entry(owner)
-                .or_default()
-                .insert(path, composed.text);
+            let text = copy.with_selector(&path, compose(&path, &text, mutants)?);
+            copy.put(&path, text.as_bytes(), &mut kept)?;
         }
-        for (owner, files) in &mut sources {
-            unconst(files, names.remove(owner).unwrap_or_default());
-            for (path, text) in files {
-                copy.put(path, text.as_bytes(), &mut kept)?;
-            }
-        }
-        for name in &crates {
+        for name in &copy.crates {
             let path = format!("{name}/src/museum_selector.rs");
             copy.put(&path, SELECTOR_MODULE.as_bytes(), &mut kept)?;
         }
@@ -151,29 +113,44 @@ impl Copy {
         Ok(copy)
     }
 
-    /// Whether each change of a mutant lies in a function.
-    pub(crate) fn can_hold(context: &Context, mutant: &Mutant) -> bool {
-        mutant.edits.iter().all(|edit| {
-            let text = context.read(&edit.file);
-            text.is_ok_and(|text| compose(&edit.file, &text, std::slice::from_ref(mutant)).is_ok())
-        })
+    fn is_mutated_root(&self, path: &str) -> bool {
+        let folder = path.strip_suffix("/src/lib.rs");
+        folder.is_some_and(|folder| self.crates.contains(folder))
+    }
+
+    /// Declares the selector in the root of a mutated crate. Its unstable features let a `const fn`
+    /// select a mutant.
+    fn with_selector(&self, path: &str, text: String) -> String {
+        if !self.is_mutated_root(path) {
+            return text;
+        }
+        format!("#![feature(core_intrinsics, const_eval_select)] {text}\nmod museum_selector;\n")
+    }
+
+    /// Runs `work` while the mutant is applied without a selector, which needs a build of its own.
+    pub(crate) fn with_applied<T>(
+        &self,
+        context: &Context,
+        mutant: &Mutant,
+        work: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        let mut saved = Vec::new();
+        for file in BTreeSet::from_iter(mutant.edits.iter().map(|edit| &edit.file)) {
+            let path = self.source.join(file);
+            saved.push((path.clone(), fs::read(&path)?));
+            let text = apply(file, &context.read(file)?, mutant);
+            fs::write(path, self.with_selector(file, text))?;
+        }
+        let result = work();
+        for (path, bytes) in saved {
+            fs::write(path, bytes)?;
+        }
+        result
     }
 
     /// The directory of its sources.
     pub(crate) fn source(&self) -> &Path {
         &self.source
-    }
-
-    /// Looks whether the core crates compile; errors take one line each.
-    pub(crate) fn check(&self) -> Command {
-        let mut cargo = self.cargo(&[
-            "check",
-            "--release",
-            "--message-format=short",
-            "--keep-going",
-        ]);
-        cargo.args(steps::packages());
-        cargo
     }
 
     /// The directory that holds the copy and its cached results.
@@ -195,12 +172,18 @@ impl Copy {
         tools::write(&to, bytes)
     }
 
-    /// Cargo in the copy, with the dev profile.
+    /// Cargo in the copy, with the dev profile and the compiler wrapper of CI.
     pub(crate) fn debug_cargo(&self, context: &Context, arguments: &[&str]) -> Command {
         let mut cargo = context.cargo(arguments);
         cargo
             .current_dir(&self.source)
-            .env("CARGO_TARGET_DIR", self.home.join("build"));
+            .env("CARGO_TARGET_DIR", self.home.join("build"))
+            .env(
+                "RUSTC_WORKSPACE_WRAPPER",
+                context.root.join(".cargo/ci-rustc"),
+            )
+            .env("RUSTC_BOOTSTRAP", "1")
+            .env("RUSTFLAGS", "--cap-lints=allow");
         cargo
     }
 
@@ -213,6 +196,7 @@ impl Copy {
             // With every check on.
             .env("CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS", "true")
             .env("CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS", "true")
+            .env("RUSTC_BOOTSTRAP", "1")
             .env("RUSTFLAGS", "-Awarnings");
         // Trials take seconds, so full optimisation would cost more time than it saves.
         for (setting, value) in [("LTO", "off"), ("CODEGEN_UNITS", "16"), ("DEBUG", "0")] {

@@ -12,7 +12,7 @@ use crate::ignored::{self, Selection};
 use crate::tools::Context;
 use crate::unit::{self, Tiers};
 use crate::workspace::{self, Package};
-use crate::{fuzz, mishaps, steps, upgrade};
+use crate::{fuzz, mishaps, mutate, steps, upgrade};
 
 /// Builds what the slice with this number needs. `None` means that there are no more slices.
 type Prepare = dyn Fn(&Context, u64) -> Result<Option<Slice>>;
@@ -74,6 +74,11 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
         let step = steps::LONG.get(usize::try_from(number)?);
         Ok(step.map(|step| xtask(context, &[step])))
     }));
+    stations.push(Station::new("mutants", |context, number| {
+        let packages = mutate::hand_written_packages(context)?;
+        let package = packages.get(usize::try_from(number)?);
+        Ok(package.map(|name| xtask(context, &["mutate", "--hand-written", name])))
+    }));
     for step in ["proof", "c-api"] {
         stations.push(Station::new(step, move |context, number| {
             let mut slice = xtask(context, &[step]);
@@ -133,8 +138,7 @@ fn kv_simulation(context: &Context, number: u64) -> Result<Option<Slice>> {
 fn tests(context: &Context, package: &Package, number: u64) -> Result<Slice> {
     let mut commands = test_programs(context, &package.folder)?;
     for command in &mut commands {
-        // That test only runs the compiler.
-        command.args(["--skip", "promises_cannot_be_forged"]);
+        command.args(["--skip", unit::COMPILER_TEST]);
         command.env("SOAK", number.to_string());
     }
     let line = format!(
