@@ -4,11 +4,14 @@
 extern crate test_tiers;
 
 mod background;
+mod errors;
 mod files;
 mod folder;
+mod health;
 mod journal;
 mod journal_damage;
 mod journal_faults;
+mod net;
 mod peer;
 mod seeds;
 mod snapshot;

@@ -10,7 +10,7 @@ use node_io::{Directory, Folder, Journal};
 const MIB: u64 = 1 << 20;
 
 #[track_caller]
-fn wait_until(mut is_met: impl FnMut() -> bool) {
+pub(crate) fn wait_until(mut is_met: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(120);
     while !is_met() {
         assert!(Instant::now() < deadline, "it did not happen");
@@ -122,4 +122,34 @@ fn a_removed_file_is_shortened_unless_it_has_a_reader_or_a_hard_link() {
     drop(reader);
     wait_until(|| len(&read) == 0);
     assert_eq!(len(&linked), 20 * MIB);
+}
+
+#[test]
+fn a_half_full_segment_asks_for_the_next_unless_a_quarter_of_that_is_ready() {
+    // The first segment has 32 blocks, of which 31 take batches. The next has twice as many.
+    const WANTED: usize = 62 * 4096;
+    for (name, ready, expected) in [
+        ("segment.next", WANTED / 4 - 1, Some(WANTED)),
+        ("segment.next", WANTED / 4, Some(WANTED / 4)),
+        ("segment-0000000000", WANTED / 4 - 1, Some(WANTED)),
+        ("segment-0000000000", WANTED / 4, None),
+    ] {
+        let mut directory = SimulatedDirectory::new();
+        let mut options = Options::new();
+        options.reserve_bytes = 0;
+        let mut journal = Journal::new(directory.clone(), options);
+        journal.create(|_| Ok::<_, node_io::Error>(())).unwrap();
+        append(&mut journal);
+        directory.step_background();
+        assert!(!has_next(&mut directory));
+
+        directory.put(name, &vec![0; ready]);
+        append(&mut journal);
+        directory.step_background();
+        directory.step_background();
+        assert_eq!(
+            directory.files().get("segment.next").map(Vec::len),
+            expected
+        );
+    }
 }

@@ -180,3 +180,45 @@ fn new_directories_are_private_and_existing_ones_keep_their_modes() {
     );
     assert_eq!(["old", "old/data"].map(mode), before);
 }
+
+#[test]
+#[cfg(unix)]
+fn a_private_file_begins_empty_and_only_its_owner_can_read_it() {
+    use std::os::unix::fs::MetadataExt as _;
+    let root = tempfile::tempdir().unwrap();
+    let path = root.path().join("backup");
+    for _ in 0..2 {
+        let created = node_io::private::create_file(&path)
+            .unwrap()
+            .metadata()
+            .unwrap();
+        assert_eq!((created.len(), created.mode() & 0o777), (0, 0o600));
+        fs::write(&path, "old").unwrap();
+    }
+}
+
+#[test]
+#[cfg(unix)]
+fn a_path_that_is_no_directory_is_not_taken_for_an_empty_one() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut folder = Folder::unlocked(file.path());
+    assert_eq!(
+        folder.len("vote").unwrap_err().kind(),
+        ErrorKind::NotADirectory
+    );
+    assert_eq!(
+        folder.sync("vote").unwrap_err().kind(),
+        ErrorKind::NotADirectory
+    );
+    assert!(Folder::open(file.path()).is_err());
+}
+
+#[test]
+fn a_text_file_may_have_4_mib() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    file.as_file().set_len(4 << 20).unwrap();
+    assert_eq!(
+        node_io::text::read_unchanged(file.path()).unwrap().len(),
+        4 << 20
+    );
+}

@@ -349,3 +349,60 @@ fn batches_of_any_size_come_back_with_the_default_options() {
     // The options may differ from one start to the next.
     assert!(open(&directory).unwrap().2 == records);
 }
+
+#[test]
+fn the_default_options_are_the_documented_ones() {
+    let options = Options::default();
+    assert_eq!(
+        [
+            options.segment_bytes,
+            options.spare_bytes,
+            options.reserve_bytes
+        ],
+        [8 << 20, 64 << 20, 4 << 20]
+    );
+}
+
+#[test]
+fn a_manifest_with_impossible_values_is_refused_despite_its_checksums() {
+    // The revision, the first generation, twice the first offset, and the durable number.
+    for (word, value) in [
+        (0, 1 << 62),
+        (3, 2),
+        (4, 0),
+        (4, BLOCK_BYTES + 1),
+        (7, u64::MAX),
+    ] {
+        let (directory, _) = with(&[b"a"]);
+        let mut manifest = directory.files().remove("journal").unwrap();
+        for copy in manifest.chunks_mut(BLOCK).skip(1) {
+            copy[word * 8..][..8].copy_from_slice(&value.to_le_bytes());
+            let checksum = crc32fast::hash(&copy[..72]);
+            copy[72..76].copy_from_slice(&checksum.to_le_bytes());
+        }
+        directory.put("journal", &manifest);
+        let text = open(&directory).unwrap_err().to_string();
+        assert!(
+            text.starts_with("journal is damaged at byte 4096: both copies"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_clone_frees_the_segments_before_the_latest_first_batch_that_it_was_told_of() {
+    let (directory, mut journal) = with(&[]);
+    let mut clone = journal.clone();
+    let old = append(&mut journal, b"old");
+    // It is too large for the first segment.
+    let large = vec![7; 8 * BLOCK];
+    let first = journal.replace(&mut batch(&large)).unwrap();
+    clone.release_space();
+    assert!(directory.files().contains_key(FIRST));
+
+    clone.note_first(first);
+    clone.note_first(old);
+    clone.release_space();
+    assert!(!directory.files().contains_key(FIRST));
+    assert!(open(&directory).unwrap().2 == [large]);
+}

@@ -2,11 +2,16 @@
 
 mod bulk;
 mod handshake;
+mod history;
+mod links;
+mod malformed;
+mod messages;
 mod reactor;
 mod sessions;
 mod simulation;
 mod sockets;
 mod succession;
+mod timers;
 mod tls;
 
 use std::net::SocketAddr;

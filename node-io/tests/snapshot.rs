@@ -204,3 +204,26 @@ fn a_newer_snapshot_is_recognised_and_refused() {
     let text = load(&mut directory).unwrap_err().to_string();
     assert!(text.contains("version 12") && text.contains("upgrade"));
 }
+
+#[test]
+fn damage_to_a_snapshot_is_reported_with_its_name_and_the_offset_of_its_block() {
+    let mut directory = with(&vec![7; 4 * BLOCK]);
+    let offset = START + 3 * (BLOCK + 4);
+    Damage::Flip((offset + 9) * 8).inflict(&directory, NAME);
+    assert_eq!(Reader::open(&mut directory, NAME).unwrap().name(), NAME);
+    let text = load(&mut directory).unwrap_err().to_string();
+    assert!(
+        text.starts_with(&format!("snapshot is damaged at byte {offset}:")),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_writer_gathers_four_blocks_for_each_write() {
+    let mut directory = SimulatedDirectory::new();
+    let mut writer = Writer::new("draft");
+    for blocks in 1..=8 {
+        writer.write(&mut directory, &vec![7; BLOCK]).unwrap();
+        assert_eq!(directory.operations(), blocks / 4);
+    }
+}

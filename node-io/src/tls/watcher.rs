@@ -166,7 +166,29 @@ fn describe(expiry: SystemTime, now: SystemTime) -> String {
 
 #[cfg(test)]
 mod tests {
+    use harness::certificates::{Authority, new_year};
+    use harness::journal_histories::warnings;
+
     use super::*;
+    use crate::tls::Source;
+
+    /// Loads a certificate that expires when `year` begins, without starting the thread.
+    fn load(authority: &Authority, year: i32) -> Shared {
+        let files = authority.issue("node", &["host"], new_year(year));
+        let source = Source {
+            certificate: files.certificate,
+            key: files.key,
+            authority: files.authority,
+            program: String::new(),
+            node: None,
+        };
+        let loaded = Loaded::new(&source, source.read().unwrap()).unwrap();
+        Shared {
+            source,
+            loaded: Arc::new(loaded).into(),
+            wake: std::sync::mpsc::sync_channel(1).0,
+        }
+    }
 
     #[test]
     fn warnings_come_daily_for_two_weeks_and_hourly_from_the_last_day_on() {
@@ -188,5 +210,61 @@ mod tests {
             warnings[36..],
             ["expires in 60 min", "expires in 0 min", "has expired"]
         );
+    }
+
+    #[test]
+    fn new_files_are_used_after_two_equal_readings_or_on_request() {
+        let root = tempfile::tempdir().unwrap();
+        let authority = Authority::new(root.path(), "ours");
+        let shared = load(&authority, 3000);
+        let mut watcher = Watcher::default();
+        authority.issue("node", &["host"], new_year(3001));
+        for year in [3000, 3001] {
+            watcher.poll(&shared);
+            assert_eq!(shared.loaded().expiry(), new_year(year));
+        }
+
+        authority.issue("node", &["host"], new_year(3002));
+        watcher.reload(&shared);
+        assert_eq!(shared.loaded().expiry(), new_year(3002));
+    }
+
+    #[test]
+    fn a_refused_renewal_is_logged_once_and_again_on_request_and_near_the_expiry() {
+        let root = tempfile::tempdir().unwrap();
+        let shared = load(&Authority::new(root.path(), "ours"), 3000);
+        let mut watcher = Watcher::default();
+        let ((), lines) = warnings(|| {
+            std::fs::remove_file(&shared.source.key).unwrap();
+            (0..4).for_each(|_| watcher.poll(&shared));
+            std::fs::create_dir(&shared.source.key).unwrap();
+            (0..4).for_each(|_| watcher.poll(&shared));
+            watcher.reload(&shared);
+            watcher.warn_of_expiry(&shared, new_year(3000) - DAY);
+        });
+        let causes = [
+            "stay in use: cannot read",
+            "node.key is not a regular file",
+            "node.key is not a regular file",
+            "expires in 24 hours, and its renewal fails",
+        ];
+        assert_eq!(lines.len(), causes.len(), "{lines:?}");
+        for (line, cause) in lines.iter().zip(causes) {
+            assert!(line.contains(cause), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_warning_names_the_file_that_expires_first() {
+        let root = tempfile::tempdir().unwrap();
+        let authority = Authority::until(root.path(), "ours", new_year(3000));
+        for (year, file) in [(2999, "node.pem"), (3001, "ca.pem")] {
+            let shared = load(&authority, year);
+            let mut watcher = Watcher::default();
+            let times = [15, 3, 3].map(|days| new_year(year.min(3000)) - days * DAY);
+            let (_, lines) = warnings(|| times.map(|now| watcher.warn_of_expiry(&shared, now)));
+            assert_eq!(lines.len(), 1, "{lines:?}");
+            assert!(lines[0].contains(&format!("{file} expires in 3 days; replace")));
+        }
     }
 }

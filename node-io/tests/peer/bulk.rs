@@ -8,7 +8,7 @@ use super::{Pair, id, node, pass, remote};
 
 const LONG: usize = 500_000;
 
-fn queue(frames: &[&[u8]]) -> Vec<u8> {
+pub(super) fn queue(frames: &[&[u8]]) -> Vec<u8> {
     let mut queue = Vec::new();
     frames.iter().for_each(|it| push_frame(&mut queue, &[it]));
     queue
@@ -135,4 +135,61 @@ fn pieces_and_receipts_keep_their_bytes() {
     let arrived = (hello.poll_output().len() + 29 + written.len()) as u64;
     let receipt = [&b"\x08\0\0\xc0"[..], &arrived.to_le_bytes()].concat();
     assert_eq!(pair.acceptor.poll_output(), receipt);
+}
+
+#[test]
+fn a_receipt_is_sent_after_32_kib_and_at_a_tick_for_the_rest() {
+    let mut pair = Pair::of_members();
+    let send = |pair: &mut Pair, len: usize| {
+        pair.dialer
+            .send_bulk(pair.now, &mut queue(&[&vec![7; len - 4]]));
+        pair.step();
+        pair.dialer.backlog()
+    };
+    assert_eq!(send(&mut pair, 100), 100);
+    pair.tick();
+    assert_eq!(pair.dialer.backlog(), 0);
+    assert_eq!(send(&mut pair, (32 << 10) - 4), (32 << 10) - 4);
+    assert_eq!(send(&mut pair, 4), 0);
+}
+
+#[test]
+fn a_receipt_is_contact_only_while_more_than_1_kib_is_in_flight() {
+    for (len, contact) in [(1024, None), (1025, Some(Contact::Receiving))] {
+        let mut pair = Pair::of_members();
+        pair.dialer.send_bulk(pair.now, &mut queue(&[b"first"]));
+        pair.step();
+        pair.dialer
+            .send_bulk(pair.now, &mut queue(&[&vec![7; len - 4]]));
+        pair.acceptor.handle_timeout(pair.acceptor.poll_timeout());
+        pass(pair.now, &mut pair.acceptor, &mut pair.dialer);
+        pair.dialer.poll_frames(pair.now);
+        assert_eq!(
+            (pair.dialer.backlog(), pair.dialer.poll_contact()),
+            (len, contact)
+        );
+    }
+}
+
+#[test]
+fn short_frames_go_out_whole_and_64_kib_at_a_time() {
+    let mut pair = Pair::of_members();
+    let frame = queue(&[&[7; 1020]]);
+    pair.dialer.send_bulk(pair.now, &mut frame.repeat(200));
+    // The first four bytes ask for receipts.
+    assert!(pair.dialer.poll_output()[4..] == frame.repeat(64));
+    pair.dialer.handle_sent(4 + (48 << 10));
+    assert_eq!(pair.dialer.poll_output().len(), 16 << 10);
+    pair.dialer.handle_sent(1);
+    assert_eq!(pair.dialer.poll_output().len(), (80 << 10) - 1);
+}
+
+#[test]
+fn an_acceptor_drops_the_frames_that_it_is_given() {
+    for send in [Connection::send, Connection::send_bulk] {
+        let mut pair = Pair::of_members();
+        let mut frames = queue(&[b"dropped"]);
+        send(&mut pair.acceptor, pair.now, &mut frames);
+        assert!(frames.is_empty() && pair.acceptor.poll_output().is_empty());
+    }
 }

@@ -12,7 +12,7 @@ use node_io::testing::SimulatedDirectory;
 use super::bulk::without_features;
 use super::{Pair, id, identity, node, node_with, remote, restarted, settings, start};
 
-fn with_legacy(cluster: u64, node: u64, history: History) -> Peers {
+pub(super) fn with_legacy(cluster: u64, node: u64, history: History) -> Peers {
     let mut settings = settings(node);
     settings.legacy = Some(Arc::new(OldHandshake::Answered));
     let peers = start(identity(cluster, node), settings, history);
@@ -20,13 +20,13 @@ fn with_legacy(cluster: u64, node: u64, history: History) -> Peers {
     peers
 }
 
-fn fed(to: &Peers, bytes: &[u8]) -> Connection {
+pub(super) fn fed(to: &Peers, bytes: &[u8]) -> Connection {
     let mut connection = Connection::incoming(Instant::now(), to, remote());
     connection.handle_input(Instant::now(), bytes);
     connection
 }
 
-fn hello(from: &Peers, to: u64) -> Vec<u8> {
+pub(super) fn hello(from: &Peers, to: u64) -> Vec<u8> {
     let dialled = Dialer::new(from, Some(id(to))).connect(Instant::now(), remote(), b"hi");
     dialled.poll_output().to_vec()
 }
@@ -396,4 +396,32 @@ fn an_older_copy_stays_stopped_after_a_restart() {
     assert!(!Pair::connect(&open(), &node(1, 3)).carries(b"c"));
     let recovered = Peers::open(directory.clone(), identity(2, 1), settings(1));
     assert_eq!(recovered.unwrap().stop(), None);
+}
+
+#[test]
+fn only_the_latest_eight_contenders_for_an_id_are_remembered() {
+    let peer = node(1, 2);
+    let mut link = Pair::connect(&node(1, 1), &peer);
+    let contenders = [(); 9].map(|()| node(1, 1));
+    let contend = |from| Pair::connect(from, &peer).acceptor.closed().cloned();
+    for contender in &contenders {
+        assert_eq!(contend(contender), Some(Refusal::Busy.into()));
+    }
+    assert_eq!(peer.refusals(), 0, "a wait is normal after a restart");
+
+    link.tick();
+    assert_eq!(contend(&contenders[1]), Some(Refusal::Duplicate.into()));
+    assert_eq!(contend(&contenders[0]), Some(Refusal::Busy.into()));
+}
+
+#[test]
+fn a_restored_node_is_displaced_by_any_cluster_but_its_predecessor() {
+    let member = node(1, 2);
+    assert!(Pair::connect(&node(1, 1), &member).carries(b"a"));
+    for (predecessor, text) in [(1, "another cluster"), (5, "node 1 has stopped")] {
+        let restored = node(7, 1);
+        restored.set_predecessor(ClusterId::new(predecessor));
+        assert!(Pair::connect(&member, &restored).reasons()[0].contains(text));
+        assert_eq!(restored.stop().is_some(), predecessor != 1);
+    }
 }

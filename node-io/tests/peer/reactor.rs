@@ -6,13 +6,16 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness::journal_histories::warnings;
 use harness::peer_histories::OldHandshake;
 use harness::ports::free_address;
 use node_io::peer::tcp::Reactor;
-use node_io::peer::{Greeting, Handler, Peers, Phase, Stop, push_frame};
+use node_io::peer::{Contact, Greeting, Handler, Peers, Phase, Stop, push_frame};
 use node_io::{ClusterId, NodeId};
 
 use super::{Pair, id, node, node_with, settings};
+use crate::background::wait_until;
+use crate::net::UNRESOLVABLE;
 
 /// A poll timeout so long that a test hangs if the poll fails to return early.
 const FOREVER: Duration = Duration::from_secs(3600);
@@ -23,6 +26,7 @@ struct Recorder {
     book: BTreeMap<NodeId, String>,
     frames: Vec<Vec<u8>>,
     down: Vec<NodeId>,
+    contacts: Vec<(NodeId, Contact)>,
     dials: u32,
 }
 
@@ -38,6 +42,10 @@ impl Handler for Recorder {
 
     fn handle_frame(&mut self, _: NodeId, frame: &[u8]) {
         self.frames.push(frame.to_vec());
+    }
+
+    fn handle_contact(&mut self, peer: NodeId, contact: Contact) {
+        self.contacts.push((peer, contact));
     }
 
     fn handle_peer_down(&mut self, peer: NodeId) {
@@ -280,4 +288,109 @@ fn a_peer_is_down_once_its_known_address_refuses_and_its_own_connection_has_ende
         first.seen.down.contains(&id(2))
     });
     assert!(is_reported);
+}
+
+#[test]
+fn urgent_frames_wait_for_the_handshake_go_first_and_are_no_backlog() {
+    let [mut first, mut second] = [1, 2].map(Node::new);
+    first.seen.book.insert(id(2), second.address.to_string());
+    // Each frame takes 10 bytes, and so few bytes get their receipt only at a tick.
+    for backlog in [10, 20] {
+        first.reactor.send(id(2), b"normal");
+        first.reactor.send_urgent(id(2), b"urgent");
+        assert_eq!(first.reactor.backlog(id(2)), backlog);
+        assert_eq!(first.deliver(&mut second, 2), [b"urgent", b"normal"]);
+    }
+
+    first.reactor.send_urgent(id(2), b"alone");
+    first.reactor.flush();
+    second.poll(FOREVER);
+    assert_eq!(second.seen.frames, [b"alone"]);
+}
+
+#[test]
+fn a_queue_is_busy_at_2_mib_full_at_4_mib_and_lost_when_the_dial_fails() {
+    let mut node = Node::new(1);
+    node.seen.book.insert(id(2), UNRESOLVABLE.into());
+    for mib in 1..=5 {
+        node.reactor.send(id(2), &vec![0; (1 << 20) - 4]);
+        assert_eq!(node.reactor.backlog(id(2)), mib.min(4) << 20);
+        assert_eq!(node.reactor.is_busy(id(2)), mib >= 2);
+    }
+
+    let ((), lines) = warnings(|| node.poll(FOREVER));
+    assert_eq!(node.reactor.backlog(id(2)), 0);
+    assert!(
+        lines[0].starts_with("cannot resolve \"unresolvable\""),
+        "{lines:?}"
+    );
+}
+
+#[test]
+fn frames_are_queued_for_all_members_and_a_bounded_number_of_other_nodes() {
+    let peers = node(1, 1);
+    peers.set_members([1, 99].map(id));
+    let mut reactor = Node::at(&peers, free_address()).reactor;
+    let queued = (1..=100).filter(|to| {
+        reactor.send(id(*to), b"a");
+        reactor.backlog(id(*to)) > 0
+    });
+    // There is room for 64 more nodes than the cluster has members.
+    assert_eq!(
+        Vec::from_iter(queued),
+        Vec::from_iter((2..).take(66).chain([99]))
+    );
+}
+
+#[test]
+fn a_member_is_dialled_without_a_frame_once_it_is_no_longer_on_demand() {
+    let peers = node(1, 1);
+    peers.set_members([1, 2].map(id));
+    let mut node = Node::at(&peers, free_address());
+    for (on_demand, dials) in [(Some(id(2)), 0), (None, 1)] {
+        peers.set_on_demand(on_demand);
+        node.poll(Duration::ZERO);
+        assert_eq!(node.seen.dials, dials);
+    }
+}
+
+#[test]
+fn the_backoff_ends_when_the_peer_dials_this_node() {
+    let [mut first, mut second] = [1, 2].map(Node::new);
+    first.reactor.send(id(2), b"lost");
+    first.poll(Duration::ZERO);
+    first.seen.book.insert(id(2), second.address.to_string());
+    first.reactor.send(id(2), b"waits");
+    first.poll(Duration::ZERO);
+    assert_eq!(first.seen.dials, 1);
+
+    second.seen.book.insert(id(1), first.address.to_string());
+    second.reactor.send(id(1), b"up");
+    assert_eq!(first.deliver(&mut second, 1), [b"waits"]);
+}
+
+#[test]
+fn a_receipt_is_reported_as_contact_only_while_the_peer_is_connected_too() {
+    for is_mutual in [false, true] {
+        let (mut first, mut second) = connected();
+        if is_mutual {
+            second.seen.book.insert(id(1), first.address.to_string());
+            second.reactor.send(id(1), b"back");
+            second.deliver(&mut first, 1);
+        }
+
+        // One poll reads at most 2 MiB, so the first receipt comes long before the end.
+        first.reactor.send(id(2), &vec![0; 8 << 20]);
+        let backlog = first.reactor.backlog(id(2));
+        wait_until(|| {
+            second.poll(Duration::ZERO);
+            first.poll(Duration::ZERO);
+            first.reactor.backlog(id(2)) < backlog
+        });
+        assert_eq!(second.seen.contacts[0], (id(1), Contact::Sending));
+        assert_eq!(
+            first.seen.contacts.pop(),
+            is_mutual.then_some((id(2), Contact::Receiving))
+        );
+    }
 }

@@ -221,7 +221,7 @@ fn flood(address: SocketAddr) -> Vec<TcpStream> {
 }
 
 /// A node whose handshakes never time out during a test, so only the connection limit can end one.
-fn patient(node: u64) -> Peers {
+pub(super) fn patient(node: u64) -> Peers {
     let mut settings = settings(node);
     settings.timeout = Duration::from_secs(600);
     node_with(1, node, settings)
@@ -444,4 +444,12 @@ fn two_nodes_that_refuse_each_other_pause_before_redialling() {
         (0..5).for_each(|round| third.reaches(&first, &[round]));
         assert_eq!((first.peers.refusals(), second.peers.refusals()), (2, 2));
     }
+}
+
+#[test]
+fn udp_does_not_start_if_the_settings_ask_for_tls() {
+    let peers = secured(1, Authority::new("ours").security(1));
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let started = udp::Transport::start(&peers, socket, |_| Recorder(Book::default(), channel().0));
+    assert!(started.unwrap_err().to_string().contains("TLS needs TCP"));
 }

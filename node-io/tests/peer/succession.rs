@@ -3,9 +3,12 @@
 //! Production is cluster 1, with the nodes 1 to 3 at `host-1:1` to `host-3:1`. The lineages in this
 //! file have no intent, like those of release 5.
 
+mod claims;
 mod decisions;
 mod federations;
+mod lineages;
 mod model;
+mod probes;
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -243,4 +246,34 @@ fn version_1_of_the_lineage_keeps_its_bytes_in_the_file_and_in_a_probe() {
         hex,
         include_str!("../specimens/peers-1/probe.hex").trim_end()
     );
+}
+
+#[test]
+fn a_restore_stops_at_an_address_that_a_running_cluster_knows() {
+    let running = member(1, 2);
+    assert!(Pair::connect(&member(1, 1), &running).carries(b"a"));
+    let stop = Stop::StillRunning {
+        peer: id(2),
+        cluster: ClusterId::new(1),
+    };
+    for (host, expected) in [(1, Some(stop)), (9, None)] {
+        let mut settings = settings(host);
+        settings.backup = Some(7);
+        let restoring = node_with(0, 1, settings);
+        assert!(!Pair::connect(&running, &restoring).carries(b"a"));
+        assert_eq!(restoring.stop(), expected);
+    }
+}
+
+#[test]
+fn a_restored_cluster_admits_a_new_node_with_its_backup_or_without_one() {
+    for (backup, is_admitted) in [(None, true), (Some(7), true), (Some(8), false)] {
+        let restored = successor(2, (1, 1), Lineage::new(ClusterId::new(2), Some(7), None));
+        let mut settings = settings(2);
+        settings.backup = backup;
+        assert_eq!(
+            Pair::connect(&node_with(0, 2, settings), &restored).carries(b"a"),
+            is_admitted
+        );
+    }
 }

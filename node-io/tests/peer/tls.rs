@@ -1,5 +1,6 @@
 //! Mutual TLS.
 
+mod clients;
 mod files;
 
 use std::fs;
@@ -128,4 +129,50 @@ fn a_node_without_its_own_certificate_is_refused_at_either_end() {
         }
         assert_eq!(honest.refusals(), 3);
     }
+}
+
+#[test]
+fn a_tls_error_is_explained_in_one_line() {
+    use node_io::rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
+    for (error, text) in [
+        (
+            Error::AlertReceived(AlertDescription::UnknownCA),
+            "this node's certificate, and may belong to another cluster",
+        ),
+        (
+            Error::AlertReceived(AlertDescription::BadCertificate),
+            "this node's certificate: ",
+        ),
+        (
+            CertificateError::UnknownIssuer.into(),
+            "not accepted, and it may belong to another cluster",
+        ),
+        (CertificateError::Expired.into(), "has expired"),
+        (CertificateError::NotValidYet.into(), "a clock is wrong"),
+        (CertificateError::BadSignature.into(), "not accepted: "),
+        (Error::NoCertificatesPresented, "shows no certificate"),
+        (
+            InvalidMessage::InvalidContentType.into(),
+            "does not speak TLS",
+        ),
+        (Error::General("two\nlines".into()), "two lines"),
+    ] {
+        let explained = node_io::tls::explain(&error);
+        assert!(explained.contains(text), "{explained}");
+    }
+}
+
+#[test]
+fn a_peer_that_hangs_up_during_the_tls_handshake_may_not_speak_tls() {
+    let now = std::time::Instant::now();
+    let mut dialled =
+        Dialer::new(&Authority::new("ours").node(1, 1), None).connect(now, super::remote(), &[]);
+    dialled.handle_lost(now, std::io::ErrorKind::UnexpectedEof);
+    assert!(
+        dialled
+            .closed()
+            .unwrap()
+            .to_string()
+            .ends_with("does it speak TLS?")
+    );
 }

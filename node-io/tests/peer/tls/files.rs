@@ -124,7 +124,7 @@ fn a_file_that_cannot_work_is_named_with_the_cause() {
         authority.sign(1, 4000);
     };
     authority.sign(1, 2001);
-    refused(1, "node.pem", "expired");
+    refused(1, "node.pem", "has expired; renew it");
     refused(2, "node.pem", "node-2.test");
     let key = authority.path("node.key");
     let utf16 = "\u{feff}-----BEGIN"
@@ -214,4 +214,24 @@ fn a_running_node_takes_up_a_new_certificate_and_a_new_authority() {
     wait_for_expiry(&tls, 3001);
     assert!(Pair::connect(&newcomer, &running).carries(b"a"));
     assert!(Pair::connect(&running, &newcomer).carries(b"a"));
+}
+
+#[test]
+fn an_authority_with_the_right_name_and_another_key_is_named_as_the_cause() {
+    let ours = Authority::new("ours");
+    ours.sign(1, 4000);
+    ours.write("ca.pem", Authority::new("ours").text("ca.pem"));
+    let error = ours.load(1).unwrap_err().to_string();
+    assert!(error.contains("signed by another key"), "{error}");
+}
+
+#[test]
+fn the_settings_report_the_expiry_of_the_certificate_in_use() {
+    assert_eq!(Security::Insecure.certificate_expiry(), None);
+    let ours = Authority::new("ours");
+    let security = ours.security(1);
+    assert_eq!(security.certificate_expiry(), Some(new_year(4000)));
+    ours.sign(1, 4001);
+    security.reload_certificates();
+    crate::background::wait_until(|| security.certificate_expiry() == Some(new_year(4001)));
 }
