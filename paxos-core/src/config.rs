@@ -244,3 +244,48 @@ impl Backoff {
         self.timer = Some(now.saturating_add(self.jitter.between(timeout, wait_max)));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quorum::systems::read_write;
+
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn wait_doubles_with_each_of_six_conflicts_until_a_success() {
+        let mut backoff = Backoff::new(1);
+        for seconds in [4, 8, 16, 32, 64, 128, 128] {
+            backoff.back_off(Instant::ZERO, TIMEOUT);
+            assert_eq!(backoff.wait_max(TIMEOUT), Duration::from_secs(seconds));
+        }
+        backoff.stop();
+        assert_eq!(backoff.timer(), None);
+        backoff.reset();
+        assert_eq!(backoff.wait_max(TIMEOUT), Duration::from_secs(2));
+    }
+
+    #[test]
+    fn timer_restarts_only_if_it_is_ten_seconds_beyond_the_longest_wait() {
+        for (timer, corrected) in [(12_000_000, 12_000_000), (12_000_001, 1_000_000)] {
+            let mut backoff = Backoff::new(1);
+            backoff.timer = Some(Instant::from_micros(timer));
+            backoff.correct_clock(Instant::ZERO, TIMEOUT);
+            assert_eq!(backoff.timer(), Some(Instant::from_micros(corrected)));
+        }
+    }
+
+    #[test]
+    fn one_message_raises_the_round_by_at_most_two_to_the_32() {
+        let (me, epoch) = (Member::FIRST, Epoch::FIRST);
+        let rule = read_write(MemberSet::first(1), 1, 1).unwrap();
+        let config = Config::new(me, epoch, rule, MemberSet::EMPTY, TIMEOUT).unwrap();
+        let ballot = |round: u64| Ballot::after_round(epoch, round - 1, me);
+        let limit = 0x1_0000_0005;
+        for round in [limit - 1, limit, limit + 1] {
+            let capped = config.cap_jump(Some(ballot(5)), ballot(round));
+            assert_eq!(capped, Some(ballot(round.min(limit))));
+        }
+    }
+}

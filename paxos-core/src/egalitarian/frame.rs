@@ -353,3 +353,26 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         Ok(unused)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_silent_members_of_five_leave_a_majority() {
+        let mut peers = Peers::<5>::new(Member::FIRST);
+        for silent in 0..5 {
+            peers.silent = MemberSet::first(silent);
+            assert_eq!(peers.hears_majority(), silent <= 2);
+        }
+    }
+
+    #[test]
+    fn progress_of_one_owner_counts_for_one_timeout() {
+        let mut peers = Peers::<5>::new(Member::FIRST);
+        for has_progressed in [true, false] {
+            peers.on_timeout(Member::FIRST, &Vector([0, 0, 1, 0, 0]));
+            assert_eq!(peers.has_progressed(), has_progressed);
+        }
+    }
+}

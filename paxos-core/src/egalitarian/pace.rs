@@ -108,3 +108,45 @@ impl Backoff {
         self.fresh_for == 0
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backoff_doubles_above_half_of_the_wait_and_halves_at_an_eighth() {
+        for (doublings, wait) in (0..).zip([4, 8, 16, 32, 64, 128, 256]) {
+            let after = |event: fn(&mut Backoff, u16), age| {
+                let mut backoff = Backoff {
+                    doublings,
+                    fresh_for: 0,
+                };
+                event(&mut backoff, age);
+                backoff
+            };
+            let (less, more) = (doublings.saturating_sub(1), (doublings + 1).min(6));
+            assert_eq!(after(Backoff::on_ended, wait / 2).doublings, doublings);
+            assert_eq!(after(Backoff::on_ended, wait / 2 + 1).doublings, more);
+            assert_eq!(after(Backoff::on_answered, wait / 8).doublings, less);
+            assert_eq!(
+                after(Backoff::on_answered, wait / 8 + 1).doublings,
+                doublings
+            );
+            assert!(after(Backoff::on_waiting, wait / 4).is_stale());
+            assert!(!after(Backoff::on_waiting, wait / 4 + 1).is_stale());
+        }
+    }
+
+    #[test]
+    fn progress_halves_a_backoff_that_was_not_needed_for_128_timeouts() {
+        let mut backoff = Backoff::default();
+        backoff.on_ended(u16::MAX);
+        backoff.on_waiting(u16::MAX);
+        for _ in 0..128 {
+            assert_eq!(backoff.doublings, 1);
+            backoff.on_timeout();
+            backoff.on_progress();
+        }
+        assert_eq!(backoff.doublings, 0);
+    }
+}

@@ -138,3 +138,25 @@ fn recovery_age<const N: usize>(
     let doublings = (promised.round() / 2).min(2).max(backoff.doublings.into());
     u16::try_from((4 + turn) << doublings).unwrap_or(u16::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_take_over_in_turn_and_wait_longer_in_later_rounds() {
+        let member = |index| Member::new(index).unwrap();
+        let ages = |promised, doublings| {
+            let mut backoff = Backoff::default();
+            backoff.doublings = doublings;
+            [0, 1, 2, 3, 4].map(|me| recovery_age::<5>(member(me), member(1), promised, backoff))
+        };
+        let mut ballot = Ballot::INITIAL;
+        assert_eq!(ages(ballot, 0), [7, 8, 4, 5, 6]);
+        for factor in [1, 2, 2, 4, 4, 4] {
+            ballot = ballot.next(member(3)).unwrap();
+            assert_eq!(ages(ballot, 0), [5, 6, 7, 8, 4].map(|age| age * factor));
+        }
+        assert_eq!(ages(ballot, 3), [40, 48, 56, 64, 32]);
+    }
+}

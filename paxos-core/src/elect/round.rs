@@ -89,3 +89,22 @@ impl Round {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn probes_are_counted_across_rounds_and_each_ends_with_its_round() {
+        let state = |round: &Round| (round.probes.is_running(), round.probes.count());
+        let mut round = Round::default();
+        for count in 1..=3 {
+            round = round.next(None);
+            assert_eq!(state(&round), (false, count - 1));
+            round.probes.start();
+            assert_eq!(state(&round), (true, count));
+        }
+        round.probes.reset_count();
+        assert_eq!(state(&round), (true, 0));
+    }
+}

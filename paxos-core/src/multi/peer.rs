@@ -51,3 +51,39 @@ impl Peer {
         is_progress
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bitmap_covers_the_64_slots_after_the_first_hole() {
+        let mut peer = Peer::default();
+        peer.record_ack(Slot::new(2), 0b101 | 1 << 63);
+        let acked = (0..200).filter(|slot| peer.has_acked(Slot::new(*slot)));
+        assert!(acked.eq([0, 1, 3, 5, 66]));
+    }
+
+    #[test]
+    fn only_a_first_reply_or_a_new_slot_is_progress() {
+        let mut peer = Peer {
+            next: Slot::new(9),
+            ..Peer::default()
+        };
+        for ((end, bitmap), is_progress, kept) in [
+            ((0, 0), true, (0, 0)),
+            ((0, 0), false, (0, 0)),
+            ((2, 0b01), true, (2, 0b01)),
+            ((2, 0b11), true, (2, 0b11)),
+            ((2, 0b01), false, (2, 0b11)),
+            ((1, 0), false, (2, 0b11)),
+            ((5, 0), true, (5, 0)),
+        ] {
+            peer.made_no_progress = true;
+            assert_eq!(peer.record_ack(Slot::new(end), bitmap), is_progress);
+            assert_eq!((peer.acked_end.number(), peer.ack_bitmap), kept);
+            assert_eq!(peer.made_no_progress, !is_progress);
+            assert_eq!(peer.next, peer.acked_end);
+        }
+    }
+}

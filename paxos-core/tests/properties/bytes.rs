@@ -5,6 +5,8 @@ use paxos_core::{Bytes, HeapBytes};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use crate::canonical::hash;
+
 proptest! {
     #[test]
     fn it_grows_like_a_vector_and_refuses_what_does_not_fit(parts in vec(vec(any::<u8>(), 0..6), 0..6)) {
@@ -78,4 +80,17 @@ fn the_longest_value_does_not_wrap_its_length() {
 fn debug_escapes_its_content() {
     let bytes = Bytes::<4>::new(b"a\n\"\xff").unwrap();
     assert_eq!(format!("{bytes:?}"), r#"b"a\n\"\xff""#);
+}
+
+#[test]
+fn defaults_references_and_hashes_are_those_of_the_contents() {
+    type Heap = HeapBytes<Box<[u8]>, 40>;
+    assert!(Bytes::<40>::default().is_empty() && Heap::default().is_empty());
+    for content in [&b"short"[..], &[7; 40]] {
+        let heap = Heap::new(content).unwrap();
+        assert_eq!(heap, heap.clone());
+        assert_eq!(heap.as_ref(), content);
+        assert_eq!(hash(&heap), hash(&content));
+        assert_eq!(Bytes::<40>::new(content).unwrap().as_ref(), content);
+    }
 }

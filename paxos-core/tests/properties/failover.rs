@@ -103,3 +103,34 @@ fn proposal_undoes_the_evidence_of_a_flapping_follower() {
         cluster.settle();
     }
 }
+
+#[test]
+fn member_probes_three_times_for_as_long_as_its_rank_says() {
+    for (index, sixteenths) in [(1, 1), (2, 3), (4, 7)] {
+        let mut cluster = Cluster::led_by(5, 0);
+        let (mut now, node) = (cluster.now, &mut cluster.nodes[index]);
+        node.handle_peer_down(now, member(3), None);
+        assert!(node.poll_timeout().saturating_since(now) >= TIMEOUT);
+        for _ in 0..3 {
+            // The second report arrives during the probe, and does not count.
+            node.handle_peer_down(now, member(0), None);
+            node.handle_peer_down(now, member(0), None);
+            now = now.saturating_add(Duration::from_micros(6_250 * sixteenths));
+            assert_eq!(node.poll_timeout(), now);
+            node.handle_timeout(now);
+        }
+        node.handle_peer_down(now, member(0), None);
+        assert!(node.poll_timeout().saturating_since(now) >= TIMEOUT);
+    }
+}
+
+#[test]
+fn campaign_begins_exactly_when_the_probe_ends() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.down.insert(member(0));
+    report(&mut cluster, &[1, 2], None);
+    for (micros, role) in [(6_249, Role::Follower), (6_250, Role::Candidate)] {
+        cluster.nodes[1].fail_over(clocks::Instant::from_micros(micros));
+        assert_eq!(cluster.nodes[1].role(), role);
+    }
+}

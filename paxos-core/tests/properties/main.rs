@@ -5,6 +5,7 @@ extern crate test_tiers;
 
 mod abandoned;
 mod bytes;
+mod canonical;
 mod chain;
 mod cluster;
 mod contention;
@@ -12,6 +13,7 @@ mod deletion;
 #[cfg(feature = "egalitarian")]
 mod egalitarian;
 mod elect;
+mod election_rounds;
 mod entering;
 mod epochs;
 mod example;
@@ -22,6 +24,7 @@ mod host;
 mod idle;
 mod invariants;
 mod known_bugs;
+mod log_calls;
 mod log_regressions;
 mod log_scenarios;
 mod log_user_regressions;
@@ -32,13 +35,16 @@ mod reads;
 mod register;
 mod register_regressions;
 mod regressions;
+mod roles;
 #[cfg(feature = "serde")]
 mod serde_checks;
 mod sizes;
 mod stable_leader;
 mod stalled;
 mod stored;
+mod survey;
 mod synod;
+mod texts;
 #[path = "../../examples/three_nodes/main.rs"]
 mod three_nodes;
 mod user_regressions;

@@ -241,3 +241,49 @@ fn each_message_has_one_encoding() {
     }
     assert!(read.iter().all(|read| *read > 1_000), "{read:?}");
 }
+
+#[test]
+fn longest_encodings_have_the_declared_lengths() {
+    let vectors = vectors();
+    for (name, len) in [
+        ("promise-with-vote", Message::<u16>::LEN_MAX),
+        ("answer", elect::Message::LEN_MAX),
+        ("memory-vote", Memory::<u16>::LEN_MAX),
+        ("state", State::<u16>::LEN_MAX),
+        ("log-link", paxos_core::multi::Entry::<Link<u16>>::LEN_MAX),
+        ("log-promise", Survey::FRAME_BYTES_MIN),
+    ] {
+        assert_eq!(vectors[name].len(), len, "{name}");
+    }
+    assert_eq!(paxos_core::Bytes::<8>::LEN_MAX, 10);
+}
+
+#[test]
+fn only_frames_without_values_may_overtake() {
+    let tags = |test: fn(&[u8]) -> bool| Vec::from_iter((0..=u8::MAX).filter(|tag| test(&[*tag])));
+    assert_eq!(
+        tags(paxos_core::multi::may_overtake),
+        [1, 4, 5, 7, 8, 0x41, 0x42]
+    );
+    assert_eq!(tags(paxos_core::multi::is_read_query), [7]);
+}
+
+#[test]
+fn flag_of_a_link_is_zero_or_one() {
+    let mut link = vectors()["log-link"][1..].to_vec();
+    for flag in 0..3 {
+        link[8] = flag;
+        assert_eq!(check::<Link<u16>>(&link), flag < 2);
+    }
+}
+
+#[test]
+fn ballots_and_epochs_end_where_their_bits_do() {
+    let ballot = |bits: u64| Ballot::from_bytes(&bits.to_be_bytes());
+    let last = ballot(0xffff_ffff_ffff_ff3f).unwrap();
+    assert_eq!(format!("{last:?}"), "65535.1099511627775.63");
+    assert_eq!((last.next(member(0)), last.epoch().next()), (None, None));
+    assert_eq!(Epoch::new(65_535), Some(Epoch::LAST));
+    assert!(ballot(0x140).is_err(), "member 64");
+    assert!(ballot(0x001).is_err(), "round 0");
+}

@@ -1,13 +1,14 @@
 //! The rules that all state machines of the project share, and mistakes of a driver.
 
 use paxos_core::ForeignTicket;
-use paxos_core::clocks::{BufferTooSmall, Duration, Instant};
+use paxos_core::clocks::{BufferTooSmall, Canonical, Duration, Instant};
 use paxos_core::egalitarian::{
     Access, Config, Egalitarian, InputError, Outcome, ProposeError, Recovered,
 };
 
 use super::group::{Group, TIMEOUT, config};
 use super::machine::{BUFFER_BYTES, Op, PARTS, instance, restore};
+use crate::canonical::hash;
 
 type Node = Egalitarian<Op, 3, 4, PARTS>;
 
@@ -268,4 +269,85 @@ fn only_a_write_makes_a_conflict() {
     assert!(reads.conflicts_with(writes) && writes.conflicts_with(reads));
     assert!(writes.conflicts_with(writes) && !reads.conflicts_with(reads));
     assert!(!writes.conflicts_with(Access::NONE.read(0).write(usize::MAX)));
+}
+
+#[test]
+fn buffer_sizes_are_those_of_the_format() {
+    // A vector of three members takes 24 bytes, and each of the three parts 12.
+    let snapshot = 8 * 24 + 3 * 12;
+    let slot = 21 + 2 * 24 + Op::LEN_MAX;
+    assert_eq!(Node::FRAME_BYTES_MIN, 9 + snapshot);
+    assert_eq!(Node::RECORD_BYTES_MAX, 10 + snapshot + 12 * slot);
+    assert_eq!(Node::APPENDS_MAX, 48);
+    assert!(
+        node(0, 1)
+            .poll_frame(&mut [0; Node::FRAME_BYTES_MIN])
+            .is_ok()
+    );
+}
+
+#[test]
+fn hash_covers_the_proposals_and_the_journal_but_not_the_seed() {
+    let [mut one, mut other] = [node(0, 1), node(0, 2)];
+    one.propose(Op::write(0, 1)).unwrap();
+    assert_ne!(hash(&one), hash(&other));
+    other.propose(Op::write(0, 1)).unwrap();
+    assert_eq!(hash(&one), hash(&other));
+
+    // After a failure, only the kind of the next record differs.
+    let ticket = one.poll_persist().unwrap().into_ticket();
+    one.handle_persisted(at(0), &ticket).unwrap();
+    one.propose(Op::write(0, 2)).unwrap();
+    let before = hash(&one);
+    let write = one.poll_persist().unwrap();
+    assert!(format!("{write:?}").contains("needs_full: false"));
+    let ticket = write.into_ticket();
+    one.handle_persist_failed(&ticket).unwrap();
+    assert_ne!(hash(&one), before);
+}
+
+#[test]
+fn both_halves_of_the_seed_distinguish_incarnations() {
+    let mut issuer = node(0, 1);
+    issuer.propose(Op::write(0, 1)).unwrap();
+    let ticket = issuer.poll_persist().unwrap().into_ticket();
+    for seed in [2, 0x1_0000_0001] {
+        assert_eq!(
+            node(0, seed).handle_persisted(at(0), &ticket),
+            Err(ForeignTicket)
+        );
+    }
+}
+
+#[test]
+fn stored_slot_with_contradictory_fields_is_refused() {
+    let mut writer = node(0, 1);
+    writer.propose(Op::write(0, 1)).unwrap();
+    let mut buffer = [0; BUFFER_BYTES];
+    let record = writer.poll_persist().unwrap().record(&mut buffer).unwrap();
+    // The record ends with two ballots, four flags, two vectors and the command.
+    let (head, tail) = record.split_at(record.len() - (12 + 48 + Op::LEN_MAX));
+    let (vector, command) = (&tail[12..36], &tail[60..]);
+    // The flags are the phase, is_noop, has_proposed and has_command.
+    for (voted, flags, is_sound) in [
+        (8, [0, 0, 0, 0], true),
+        (9, [0, 0, 0, 0], false),
+        (0, [0, 1, 0, 0], false),
+        (0, [1, 0, 1, 1], true),
+        (0, [1, 1, 1, 1], false),
+        (0, [1, 0, 0, 1], false),
+        (0, [1, 0, 1, 0], false),
+        (0, [2, 1, 0, 0], true),
+        (0, [2, 2, 0, 0], false),
+        (0, [3, 0, 0, 1], true),
+        (0, [3, 0, 0, 0], false),
+        (0, [4, 0, 1, 1], false),
+    ] {
+        let ballots = [0, 0, 0, 8, 0, 0, 0, voted];
+        let vectors = vector.repeat(1 + usize::from(flags[2]));
+        let command = command.repeat(flags[3].into());
+        let changed = [head, &ballots, &flags, &vectors, &command].concat();
+        let restored = restore((3, 4), config(0), &[&changed], (1, Instant::ZERO));
+        assert_eq!(restored.is_ok(), is_sound, "{voted} {flags:?}");
+    }
 }
