@@ -50,6 +50,8 @@ mod runs;
 mod slow_link;
 mod snapshot;
 mod state;
+#[cfg(test)]
+mod tests;
 mod timeout;
 mod transfer;
 pub(crate) mod uninit;

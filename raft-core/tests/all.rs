@@ -6,6 +6,9 @@
 extern crate test_tiers;
 
 mod abandoned_writes;
+mod accessors;
+mod adapter;
+mod amnesia;
 mod backoff;
 mod backups;
 mod basics;
@@ -35,6 +38,7 @@ mod histories_restart;
 mod histories_time;
 mod hold;
 mod hostile;
+mod invalid_input;
 mod invariants;
 mod late_transfers;
 #[cfg(feature = "reads")]
@@ -70,11 +74,13 @@ mod recovery;
 mod refusals;
 mod regressions;
 mod removed;
+mod resize;
 mod rules_group;
 mod rules_hostile;
 mod rules_log;
 mod rules_persist;
 mod rules_replies;
+mod runs;
 mod serde;
 #[cfg(feature = "serde")]
 mod serde_checks;
@@ -88,6 +94,7 @@ mod snapshots_late;
 mod stored;
 mod stored_sessions;
 mod support;
+mod texts;
 mod transfers;
 mod wire;
 mod wire_golden;

@@ -11,7 +11,7 @@ use raft_core::{
 use crate::support;
 use crate::support::msg::entry_id;
 use crate::support::past::{GROUP, Item, Past, commands, encode_entries, seats};
-use crate::support::solo::{Msg, Solo, ack, append, chunk_at};
+use crate::support::solo::{Msg, Solo, ack, append, chunk_at, reject};
 
 /// The voters {1, 2, 3} and these learners.
 fn three_and(learners: &[u64]) -> Vec<raft_core::Seat> {
@@ -412,4 +412,31 @@ fn foreign_ticket_says_what_it_is() {
         text.contains("ticket") && text.contains("another node"),
         "{text}"
     );
+}
+
+#[test]
+fn membership_change_waits_for_room_in_the_window() {
+    let mut solo = Past::new(1).window(2048).establish();
+    while solo.raft.propose(b"x").is_ok() {}
+    let change = [Change::Remove(NodeId::new(3))];
+    let refused = solo.raft.reconfigure(&change);
+    assert_eq!(refused, Err(ReconfigureError::Full));
+    solo.drain();
+    solo.catch_up_all();
+    solo.raft.compact(solo.raft.delivered(), 0, 0).unwrap();
+    assert!(solo.raft.reconfigure(&change).is_ok());
+}
+
+#[test]
+fn snapshot_is_sent_only_if_a_frame_has_room_for_one_byte_of_it() {
+    // The header of a chunk takes 60 bytes, and the configuration 14.
+    for (frame, fits) in [(74, false), (75, true)] {
+        let mut solo = Past::new(1).base(4, 1, b"state").frame(frame).lead();
+        let outcome = solo.say(2, 2, reject(0, 1, 4, (0, 0)));
+        assert_eq!(
+            outcome.events.contains(&Event::SnapshotFrameTooSmall),
+            !fits
+        );
+        assert_eq!(outcome.to(2).contains(&chunk_at((4, 1), &[0], 0, 5)), fits);
+    }
 }

@@ -272,3 +272,13 @@ fn lease_does_not_count_on_members_that_know_a_shorter_stickiness() {
     let begin = contact_of(&mut solo, &[2], changed.index.value(), 1);
     assert_eq!(lease(&solo), Some(after(begin, 300)));
 }
+
+#[test]
+fn revoked_lease_returns_with_the_next_acknowledged_round() {
+    let mut solo = leader(0);
+    assert!(lease(&solo).is_some());
+    solo.raft.revoke_lease();
+    assert_eq!(lease(&solo), None);
+    let begin = contact(&mut solo, &[2], 1);
+    assert_eq!(lease(&solo), Some(after(begin, 100)));
+}

@@ -85,3 +85,10 @@ fn full_record_can_be_renamed_or_made_ordinary() {
         assert_eq!(replay(&[&wrong]).err(), Some(RestoreError::DamagedRecord));
     }
 }
+
+#[test]
+fn configuration_beyond_the_member_limit_is_refused() {
+    let past = Past::new(1).voters(&[1, 2, 3, 4, 5, 6]);
+    let refused = replay(&[&past.record()]).err();
+    assert_eq!(refused, Some(RestoreError::TooManyMembers));
+}

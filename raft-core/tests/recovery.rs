@@ -372,3 +372,12 @@ fn what_does_not_fit_is_refused() {
     assert_eq!(count + accepted, outcomes.len());
     assert_eq!(outcomes.last(), Some(&Ok(())));
 }
+
+#[cfg(feature = "witnesses")]
+#[test]
+fn witness_is_no_survivor() {
+    let record = crate::support::witnesses::witness(&[1]).record();
+    let mut recovered = Recovered::<_, MEMBERS>::new(vec![0; WINDOW]).unwrap();
+    recovered.replay(&record).unwrap();
+    assert_eq!(recovered.survivor(), Err(RecoverError::Witness));
+}

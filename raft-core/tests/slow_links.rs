@@ -95,3 +95,28 @@ fn only_a_partial_frame_of_the_leader_puts_off_an_election() {
         assert_eq!(follower.raft.role(), role);
     }
 }
+
+#[test]
+fn answer_to_an_overtaking_heartbeat_repeats_no_snapshot_chunk() {
+    let mut leader = Past::new(1).base(4, 1, b"state").lead();
+    let mut follower = Past::new(2).term(2).start();
+    let sent = leader.say(2, 2, reject(0, 1, 4, (0, 0))).to(2);
+    assert!(matches!(sent[..], [Msg::Chunk { .. }]), "{sent:?}");
+    for _ in 0..3 {
+        let answer = overtake(&mut leader, &mut follower);
+        (leader.raft.handle_frame(leader.now, SECOND, &answer)).unwrap();
+        assert_eq!(leader.drain().to(2), []);
+    }
+}
+
+#[test]
+fn follower_ignores_the_calls_for_a_leader() {
+    let mut solo = Past::new(1).start();
+    let before = solo.raft.clone();
+    solo.raft.handle_contacts(&[(SECOND, solo.now)]);
+    assert_eq!(
+        solo.raft.poll_overtaking_heartbeat(SECOND, &mut [0; 40]),
+        None
+    );
+    assert_eq!(solo.raft, before);
+}
