@@ -334,7 +334,13 @@ impl Form<'_> {
                 self.put(u64::from(self.names.attempt(from, request.attempt)));
             }
             Body::PreVoteReply(reply) => {
-                self.put(2);
+                match reply.removed_at {
+                    None => self.put(2),
+                    Some(entry) => {
+                        self.put(14);
+                        self.entry_id(entry);
+                    }
+                }
                 self.put(u64::from(self.names.attempt(to, reply.attempt)));
                 self.flag(reply.is_granted);
             }

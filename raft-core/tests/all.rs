@@ -16,6 +16,7 @@ mod boundaries;
 mod broadcast;
 mod broadcast_wire;
 mod canonical;
+mod canonical_messages;
 #[cfg(feature = "reads")]
 mod canonical_reads;
 mod capacities;
