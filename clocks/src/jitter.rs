@@ -113,4 +113,15 @@ mod tests {
             }
         }
     }
+
+    #[test]
+    fn draws_end_at_the_first_in_range_or_at_the_limit() {
+        for seed in 0..200 {
+            let mut free = Jitter::new(seed);
+            let draws = [(); 3].map(|()| free.next_u64() % 8);
+            let in_range = draws.into_iter().find(|drawn| *drawn < 5);
+            let expected = in_range.unwrap_or(draws[2] % 5);
+            assert_eq!(Jitter::new(seed).below_with_draw_limit(5, 3), expected);
+        }
+    }
 }

@@ -355,3 +355,36 @@ fn points_of<I: Identifier>(node: I, point_count: u32) -> impl Iterator<Item = P
     let positions = Positions::of(node.into());
     (0..point_count).map(move |index| Point::new(positions.at(index), node))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn homes_leave_an_eighth_of_the_slots_spare_but_at_most_32() {
+        let mut memory = [Point::new(0, 0_u8); 1_024];
+        for (slot_count, homes) in [(5, 4), (64, 56), (1_024, 992)] {
+            let middle = Point::new(1 << 31, 1);
+            let (table, _) = Table::new(&mut memory[..slot_count], [middle].into_iter()).unwrap();
+            assert_eq!(table.find(middle.position), homes / 2);
+        }
+    }
+
+    #[test]
+    fn crowded_table_gives_up_homes_until_it_is_half_empty() {
+        // All of these points have the last home, at first slot 13, and slot 15 must stay free.
+        let last = |node: u8| Point::new(u32::MAX, node);
+        let mut memory = [last(0); 16];
+        let (mut table, _) = Table::new(&mut memory[..], [last(1)].into_iter()).unwrap();
+        assert!(!table.insert(last(1)) && !table.remove(last(1)));
+        for (node, home) in (2..).zip([13, 9, 9, 9, 9, 6, 6, 6, 4]) {
+            assert!(table.insert(last(node)));
+            assert_eq!(table.find(u32::MAX), home, "{node}");
+        }
+        assert!(!table.remove(last(11)));
+        for (node, home) in [(10, 4), (9, 6)] {
+            assert!(table.remove(last(node)));
+            assert_eq!(table.find(u32::MAX), home, "{node}");
+        }
+    }
+}

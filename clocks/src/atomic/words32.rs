@@ -359,4 +359,26 @@ mod tests {
     fn size_is_as_documented() {
         assert_eq!(size_of::<Words32>(), 132);
     }
+
+    #[test]
+    fn retry_keeps_its_slot_hidden_from_further_interrupts() {
+        for interruptions in 1..=2 * SLOTS as u64 {
+            let clock = Words32::ZERO;
+            let result = clock.advance(|number| {
+                if number < interruptions {
+                    assert_eq!(nested(&clock, 0, &|| ()), Ok(number + 1));
+                }
+                Ok::<_, ()>(number + 100)
+            });
+            assert_eq!(result, Ok(interruptions + 100));
+            assert_eq!(clock.states.load(Ordering::Relaxed).count_ones(), 1);
+        }
+    }
+
+    #[test]
+    fn raise_beyond_the_limit_fails_and_changes_nothing() {
+        let clock = Words32::ZERO;
+        let innermost = || assert_eq!(clock.raise(100), Err(Crowded));
+        assert_eq!(nested(&clock, CONTEXTS_MAX - 1, &innermost), Ok(15));
+    }
 }

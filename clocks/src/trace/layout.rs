@@ -166,3 +166,34 @@ impl Layout {
 fn scaled(count: usize, step: i64) -> i64 {
     i64::try_from(count.min(1_000_000)).map_or(0, |count| count * step)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overlap_is_the_height_over_which_an_arrow_crosses_a_label() {
+        // The label covers x from 100 to 121, and y from 39 to 53.
+        for (from, to, overlap) in [
+            ((110, 10), (110, 90), 14),
+            ((110, 45), (110, 90), 8),
+            ((110, 10), (110, 45), 6),
+            ((110, 10), (110, 30), 0),
+            ((110, 60), (110, 90), 0),
+            // Each pair has an arrow that touches a corner, and one that is a pixel closer.
+            ((14, 10), (174, 90), 0),
+            ((15, 10), (175, 90), 14),
+            ((63, 10), (223, 90), 0),
+            ((62, 10), (222, 90), 14),
+            ((207, 10), (47, 90), 0),
+            ((206, 10), (46, 90), 14),
+        ] {
+            let arrow = Arrow {
+                send_event: None,
+                from,
+                to,
+            };
+            assert_eq!(arrow.overlap((100, 50), 3), overlap, "{from:?} to {to:?}");
+        }
+    }
+}

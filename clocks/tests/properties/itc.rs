@@ -6,6 +6,8 @@ mod pitfalls;
 mod reclaim;
 mod simulation;
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
 use clocks::itc::{Events, Stamp};
 use proptest::prelude::*;
 
@@ -70,4 +72,19 @@ fn example_of_the_paper() {
     assert_eq!(shown(&a), is("(1, 0)", "((2, 1), 2)"));
     a.event().unwrap();
     assert_eq!(shown(&a), is("(1, 0)", "2"));
+}
+
+#[test]
+fn joined_events_have_seen_both_sides_and_hash_by_content() {
+    let mut left = Stamp::<8>::seed();
+    let mut right = left.fork().unwrap();
+    let mut joined = Events::default();
+    joined.join(left.send().unwrap()).unwrap();
+    joined.join(right.send().unwrap()).unwrap();
+    let mut whole = Stamp::<8>::seed();
+    assert_eq!(&joined, whole.send().unwrap());
+
+    let hasher = BuildHasherDefault::<DefaultHasher>::new();
+    assert_eq!(hasher.hash_one(&joined), hasher.hash_one(whole.peek()));
+    assert_ne!(hasher.hash_one(left.peek()), hasher.hash_one(right.peek()));
 }

@@ -8,6 +8,14 @@ mod atomic;
 #[cfg(feature = "bounded")]
 mod bounded;
 mod canonical;
+#[cfg(all(
+    feature = "version",
+    feature = "itc",
+    feature = "sync",
+    feature = "atomic",
+    feature = "vector"
+))]
+mod errors;
 #[cfg(feature = "version")]
 mod example;
 #[cfg(all(feature = "vector", feature = "version"))]

@@ -42,3 +42,14 @@ proptest! {
         prop_assert_eq!(b.contradicts(a, drift), both.is_none());
     }
 }
+
+#[test]
+fn newer_of_two_equally_good_estimates_is_the_better() {
+    let [older, newer] = [1, 2].map(|at| Estimate {
+        at: Instant::from_micros(at),
+        offset: Offset::default(),
+        error: Duration::from_micros(5),
+    });
+    assert_eq!(older.better(newer, Drift::from_ppb(0)), newer);
+    assert_eq!(newer.better(older, Drift::from_ppb(0)), newer);
+}

@@ -181,3 +181,20 @@ fn damaged_fixture_is_rejected_with_the_right_error() {
     let small = vector::Sparse::<u64, 2>::from_bytes(&sparse);
     assert_eq!(small, Err(DecodeError::Capacity));
 }
+
+#[test]
+fn maximum_lengths_are_those_of_the_documented_layouts() {
+    assert_eq!(lamport::Stamp::<u32>::LEN_MAX, 12);
+    assert_eq!(hybrid::Stamp::<u32>::LEN_MAX, 12);
+    assert_eq!(bounded::Interval::LEN_MAX, 16);
+    assert_eq!(bounded::Stamp::<12>::LEN_MAX, 16);
+    assert_eq!(vector::Sparse::<u32, 3>::LEN_MAX, 2 + 3 * 12);
+    assert_eq!(vector::Bloom::<16, 3>::LEN_MAX, 64);
+    assert_eq!(version::Dot::<u32>::LEN_MAX, 12);
+    assert_eq!(version::Incarnation::<u32>::LEN_MAX, 8);
+    assert_eq!(version::Dotted::<u32, 3>::LEN_MAX, 12 + 38);
+    assert_eq!(version::Knowledge::<u32, 3>::LEN_MAX, 2 + 3 * 20);
+    assert_eq!(version::Siblings::<u32, u16, 3, 6>::LEN_MAX, 40 + 6 * 14);
+    // An id of three leaves takes exactly 8 bits, and its events up to 245.
+    assert_eq!(itc::Stamp::<3>::LEN_MAX, 1 + 31);
+}

@@ -14,6 +14,8 @@ use regex::Regex;
 
 use crate::history;
 
+mod drawing;
+
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Builds events with vector timestamps. Each step is the process, the send event that it receives

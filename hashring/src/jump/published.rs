@@ -133,3 +133,24 @@ fn next_jump_rounded(from: u64, divisor: u64) -> u64 {
     };
     u64::try_from(rounded >> (21 + bits)).unwrap_or(u64::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hash::mix64;
+
+    #[test]
+    fn jumps_of_every_size_round_as_floats_do() {
+        for seed in 0..20_000 {
+            let from = (mix64(seed) >> (32 + seed % 32)) + 1;
+            let any = (mix64(!seed) >> (33 + seed % 31)) + 1;
+            // Rounding matters most where the exact quotient is a whole number.
+            for divisor in [any, (from << (seed % 7)).min(1 << 31)] {
+                let expected = (from as f64 * (2_147_483_648.0 / divisor as f64)) as u64;
+                assert_eq!(next_jump_rounded(from, divisor), expected, "{seed}");
+                let divisor = NonZeroU32::new(divisor as u32).unwrap();
+                assert_eq!(next_jump(from, divisor), expected, "{seed}");
+            }
+        }
+    }
+}

@@ -201,3 +201,25 @@ impl SoftF32 {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hash::mix64;
+
+    #[test]
+    fn emulated_floats_round_as_real_ones_do() {
+        for seed in 0..10_000 {
+            let left = mix64(seed) >> (33 + seed % 31);
+            let right = (mix64(!seed) >> (33 + seed % 29)) + 1;
+            let product = SoftF32::new(left).times(SoftF32::new(right));
+            assert_eq!(product.floor(), (left as f32 * right as f32) as u64);
+            // The larger dividend puts all bits of the quotient before the point.
+            for dividend in [left, left << 30] {
+                let quotient = SoftF32::new(dividend).divided_by(SoftF32::new(right));
+                assert_eq!(quotient.floor(), (dividend as f32 / right as f32) as u64);
+            }
+        }
+        assert_eq!(SoftF32::new(5).divided_by(SoftF32::new(0)).floor(), 0);
+    }
+}

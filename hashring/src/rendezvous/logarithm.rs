@@ -97,3 +97,33 @@ fn slope(distance: u64) -> u64 {
         _ => 0,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hash::mix64;
+
+    #[test]
+    fn logarithm_and_its_bound_are_as_exact_as_documented() {
+        let unit = 2_f64.powi(57);
+        for seed in 1..2_000 {
+            let low = (mix64(seed) | 1 << 63) >> (1 + seed % 40);
+            let fraction = low as f64 / 2_f64.powi(64);
+            let near_one = -(-fraction).ln_1p() / core::f64::consts::LN_2;
+            for (score, exact) in [(low, -fraction.log2()), (!low, near_one)] {
+                let ratio = logarithm(score) as f64 / unit / exact;
+                assert!((ratio - 1.0).abs() < 1e-4, "{score}");
+                assert!(logarithm_min(score) <= logarithm(score));
+                assert!(logarithm(score + 1) <= logarithm(score));
+            }
+            assert!(logarithm_min(!low) as f64 / unit > 1.43 * fraction);
+        }
+    }
+
+    #[test]
+    fn extreme_scores_have_finite_positive_logarithms() {
+        assert_eq!(logarithm(u64::MAX), 1);
+        assert_eq!(logarithm(0), logarithm(1));
+        assert_eq!(logarithm(0).div_ceil(1 << 57), 64);
+    }
+}

@@ -168,3 +168,37 @@ impl WeightedScore {
             > u128::from(weight) * u128::from(self.logarithm)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scores_are_ordered_by_ratio_and_then_by_hash() {
+        let ascending =
+            [(1, 3, 9), (2, 4, 5), (3, 6, 6), (2, 3, 1)].map(|(weight, logarithm, unweighted)| {
+                WeightedScore {
+                    weight,
+                    logarithm,
+                    unweighted,
+                }
+            });
+        for (rank, score) in ascending.iter().enumerate() {
+            for (other_rank, other) in ascending.iter().enumerate() {
+                assert_eq!(score.beats(*other), rank > other_rank);
+            }
+        }
+    }
+
+    #[test]
+    fn node_is_skipped_only_if_its_bound_loses() {
+        let unweighted = 1 << 63;
+        let score = WeightedScore {
+            weight: 3,
+            logarithm: logarithm_min(unweighted),
+            unweighted,
+        };
+        let skipped = [2, 3, 4].map(|weight| score.surely_beats(weight, unweighted));
+        assert_eq!(skipped, [true, false, false]);
+    }
+}

@@ -277,3 +277,10 @@ proptest! {
         prop_assert!(moved(&old, &new, 300).is_empty());
     }
 }
+
+#[test]
+fn spare_memory_does_not_excuse_a_bucket_beyond_the_snapshot() {
+    let saved = [Saved::Free(2), Saved::Node(5_u16)];
+    let restored = Anchor::restore([Place::unused(0); 4], 9, &saved);
+    assert_eq!(restored.err(), Some(NotRestored::Damaged));
+}

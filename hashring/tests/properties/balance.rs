@@ -4,6 +4,7 @@ mod health;
 mod latency;
 mod load;
 mod membership;
+mod policy;
 mod simulation;
 mod smooth;
 mod table;

@@ -225,3 +225,21 @@ fn readers_are_spread_evenly() {
     );
     assert_eq!(reader::<u16>(&[], 1), None);
 }
+
+#[test]
+fn newcomer_inherits_the_smallest_count_and_fading_rounds_outward() {
+    let mut counted = HotKeys::<1>::default();
+    let bounds = |counted: &HotKeys<1>| {
+        [1, 2].map(|number| {
+            let hot = counted.requests(Key::number(number));
+            hot.requests_min..=hot.requests_max
+        })
+    };
+    assert_eq!(counted.top().count(), 0);
+    for number in [1, 1, 2, 2, 2, 2, 2] {
+        counted.count(Key::number(number));
+    }
+    assert_eq!(bounds(&counted), [0..=7, 5..=7]);
+    counted.fade();
+    assert_eq!(bounds(&counted), [0..=4, 2..=4]);
+}

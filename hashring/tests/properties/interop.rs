@@ -85,3 +85,11 @@ fn java_and_python_clients_hash_the_default_port_too() {
 fn twemproxy_takes_bytes_as_signed() {
     ring_agrees("twemproxy", |id| format!("cache{id}"), Ring::twemproxy);
 }
+
+#[test]
+fn cassandra_ranges_include_their_end_and_wrap_around() {
+    let ring = [(-10, 'a'), (20, 'b')];
+    let owners = [i64::MIN, -10, -9, 20, 21].map(|token| *cassandra::owner(&ring, token).unwrap());
+    assert_eq!(owners, ['a', 'a', 'b', 'b', 'a']);
+    assert_eq!(cassandra::owner(&ring[..0], 0), None);
+}

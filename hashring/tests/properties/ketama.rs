@@ -332,3 +332,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn one_slot_beyond_the_points_is_enough() {
+    let servers = [Server::new(1, b"a:1", 1)];
+    assert_eq!(
+        Ring::nginx(vec![Point::default(); 161], &servers),
+        Ok(nginx(&servers))
+    );
+}

@@ -300,3 +300,12 @@ fn constant_table_answers() {
         Err(Refused::NoRoom { needed: 1 })
     );
 }
+
+#[test]
+fn scratch_is_four_words_per_node_and_a_bit_per_entry() {
+    assert_eq!(maglev::entries(3), 300);
+    assert_eq!(
+        [320, 321].map(|entries| maglev::scratch(3, entries)),
+        [22, 23]
+    );
+}

@@ -5,11 +5,13 @@ extern crate test_tiers;
 
 mod anchor;
 mod balance;
+mod errors;
 mod example;
 mod extremes;
 mod golden;
 #[cfg(feature = "serde")]
 mod handoff;
+mod handoff_steps;
 mod hash;
 mod hot;
 mod interop;
@@ -18,6 +20,7 @@ mod ketama;
 mod maglev;
 mod migration;
 mod partitions;
+mod placement;
 mod plan;
 mod rendezvous;
 mod replicas;

@@ -386,3 +386,53 @@ fn progress_can_be_saved() {
     let bytes = postcard::to_slice(&progress, &mut memory).unwrap();
     assert_eq!(postcard::from_bytes(bytes), Ok(progress));
 }
+
+#[test]
+fn new_pace_applies_from_the_next_chunk() {
+    let mut migration = Migration::<_, _, 2>::new(plan(), pace());
+    assert_eq!(migration.poll_piece(seconds(0)), Some(piece(1000, 1099)));
+    migration.set_pace(Pace {
+        rate: NonZeroU64::new(3).unwrap(),
+        positions_max: NonZeroU32::new(5).unwrap(),
+        ..pace()
+    });
+    assert_eq!(migration.poll_piece(seconds(0)), Some(piece(1100, 1104)));
+    migration.handle_moved(seconds(0), piece(1000, 1099), 0);
+    migration.handle_moved(seconds(0), piece(1100, 1104), 7);
+    assert_eq!(
+        migration.poll_timeout(),
+        Some(Duration::from_micros(2_333_334))
+    );
+    assert!(!migration.progress().is_done());
+}
+
+#[test]
+fn both_ends_of_an_open_chunk_have_two_owners() {
+    let progress = Progress {
+        moved: 1100,
+        opened: 1200,
+    };
+    for (position, nodes) in [
+        (1099, &[3][..]),
+        (1100, &[1, 3]),
+        (1199, &[1, 3]),
+        (1200, &[1]),
+    ] {
+        let key = Key::at(position);
+        assert_eq!(
+            progress.route(&plan(), key).nodes().collect::<Vec<_>>(),
+            nodes
+        );
+        assert_eq!(piece(1100, 1199).positions.contains(key), nodes.len() == 2);
+    }
+}
+
+#[test]
+fn stopped_migration_offers_the_nodes_of_both_placements() {
+    let progress = Progress {
+        moved: 1100,
+        opened: 1100,
+    };
+    let midway = Migration::<_, _, 2>::restore(plan(), pace(), progress).stop();
+    crate::placement::assert_consistent(&midway, &[1, 2, 3]);
+}

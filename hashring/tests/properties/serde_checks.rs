@@ -1,6 +1,6 @@
 //! Values round-trip through `serde`, and deserialization rejects what a constructor rejects.
 
-use hashring::{Maglev, Partitions, Rendezvous, Weighted, WeightedRendezvous};
+use hashring::{Key, Maglev, Partitions, Placement, Rendezvous, Weighted, WeightedRendezvous};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -38,4 +38,14 @@ fn tables_round_trip_unless_empty() {
     let read: Partitions<u8, [u8; 8], hashring::basis::History> = reread(&partitions).unwrap();
     assert_eq!(read.owners(), partitions.owners());
     assert!(reread::<Partitions<u8, [u8; 0], hashring::basis::History>>(&()).is_none());
+}
+
+#[test]
+fn holders_are_written_as_a_list_without_padding() {
+    let table = Maglev::stored([7_u8, 9, 9, 7]).unwrap();
+    let holders = table.holders::<3>(Key::at(0));
+    assert_eq!(
+        postcard::to_slice(&holders, &mut [0; 8]).unwrap(),
+        [2, 7, 9]
+    );
 }

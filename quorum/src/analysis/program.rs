@@ -17,6 +17,8 @@
 //! digits.
 
 mod cheapest;
+#[cfg(test)]
+mod tests;
 
 use super::simplex::{Basis, Vector};
 use super::{Capacity, Distribution, Quorums, Strategy};

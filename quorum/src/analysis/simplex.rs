@@ -156,3 +156,32 @@ fn dot_product<const ROWS: usize>(row: &Vector<ROWS>, column: &Vector<ROWS>) -> 
         .zip(column)
         .try_fold(0i64, |sum, (a, b)| sum.checked_add(a.checked_mul(*b)?))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leaving_row_is_the_first_that_falls_to_zero() {
+        let basis = Basis::<char, 3>::new(&[0, 6, 8]);
+        assert_eq!(basis.leaving(&[1, 1, 1]), Some(0));
+        // A row that does not fall sets no limit, even if it is zero already.
+        assert_eq!(basis.leaving(&[0, 1, 1]), Some(1));
+        assert_eq!(basis.leaving(&[-1, 1, 2]), Some(2));
+        assert_eq!(basis.leaving(&[0, 3, 4]), Some(1));
+        assert_eq!(basis.leaving(&[0, -1, 0]), None);
+    }
+
+    #[test]
+    fn bound_leaves_its_slack_unless_it_is_exceeded() {
+        for (bound, slack) in [(2, None), (3, Some(0)), (10, Some(7))] {
+            let mut basis = Basis::<char, 3>::new(&[0, 6, 8]);
+            assert_eq!(basis.pivot('x', &[0, 2, 1], 0), None);
+            basis.pivot('x', &[0, 2, 1], 1).unwrap();
+            assert_eq!(basis.determinant(), 2);
+            assert_eq!(basis.bound('s', 1, bound).is_some(), slack.is_some());
+            let expected = slack.map_or(('x', 3), |slack| ('s', slack));
+            assert!(basis.solution().eq([expected]));
+        }
+    }
+}

@@ -264,3 +264,14 @@ fn sizes_are_those_that_the_documentation_names() {
     assert_eq!(size_of::<analysis::Sampler>(), 512);
     assert_eq!([6, 7, 15, 20].map(Quorums::words), [1, 2, 512, 16_384]);
 }
+
+#[test]
+fn system_without_a_quorum_has_no_latency() {
+    let system = AnyOf::new(MemberSet::first(3), &[]);
+    assert_eq!(analysis::latency(&system, |_| 1), None);
+}
+
+#[test]
+fn buffer_length_is_capped_at_that_of_the_most_members() {
+    assert_eq!([0, 21, usize::MAX].map(Quorums::words), [1, 16_384, 16_384]);
+}

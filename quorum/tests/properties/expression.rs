@@ -203,3 +203,13 @@ fn expressions_display_in_infix_notation() {
         "(1 of {0, 1, 2} and 1 of {3, 4, 5}) or 1 of {6, 7, 8}"
     );
 }
+
+#[test]
+fn debug_text_shows_members_beside_groups() {
+    let [one, two] = [0b01, 0b10].map(MemberSet::from_bits);
+    let builder = Builder::<16>::new().any(one).choose_with(1, two, 1);
+    assert_eq!(
+        format!("{:?}", builder.build().unwrap()),
+        "1 of (1 of {0}, 1)"
+    );
+}

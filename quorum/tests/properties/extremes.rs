@@ -90,3 +90,20 @@ fn commit_index_of_640_members_takes_few_passes() {
     assert_eq!(majority.committed_wide(|member| indexes.of(member)), 320);
     assert!(indexes.reads.get() <= 3 * 640, "{:?}", indexes.reads);
 }
+
+#[test]
+fn listing_quorums_asks_about_no_set_that_holds_a_smaller_quorum() {
+    let system = Custom::new(6);
+    let mut memory = [0];
+    let quorums = analysis::Quorums::of(&system, &mut memory).unwrap();
+    assert_eq!(quorums.iter().count(), 15);
+    // The sets of up to four members, after the empty and the full set as a check of the system.
+    assert_eq!(system.questions.get(), 2 + (1 + 6 + 15 + 20 + 15));
+}
+
+#[test]
+fn custom_system_is_not_asked_about_a_committed_value_again() {
+    let system = Custom::new(5);
+    assert_eq!(system.committed(|_| 7), 7);
+    assert_eq!(system.questions.get(), 1);
+}

@@ -236,3 +236,22 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn expressions_share_what_their_sizes_force() {
+    let of_five = |size| {
+        Builder::<2>::new()
+            .choose(size, MemberSet::first(5))
+            .build()
+            .unwrap()
+    };
+    assert_eq!(of_five(3).always_shares(&of_five(4), 2), Ok(()));
+    let refused = of_five(3).always_shares(&of_five(4), 3);
+    let Err(IntersectionError::Apart { first, second }) = refused else {
+        panic!("{refused:?}");
+    };
+    assert_eq!(
+        [first, second, first & second].map(MemberSet::len),
+        [3, 4, 2]
+    );
+}

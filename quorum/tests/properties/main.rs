@@ -5,6 +5,7 @@ extern crate test_tiers;
 
 mod agreement;
 mod analysis;
+mod errors;
 mod example;
 mod expression;
 mod extremes;

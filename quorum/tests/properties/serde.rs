@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use quorum::analysis::Distribution;
+use quorum::expression::Expression;
 use quorum::{Member, MemberSet, NodeId};
 use serde::de::value::{Error, U8Deserializer, U64Deserializer};
 use serde::de::{Deserialize, IntoDeserializer};
@@ -44,4 +46,25 @@ fn names_and_sets_are_plain_numbers() {
     assert_eq!(Shown(MemberSet::from_bits(0b101)).to_string(), "5");
     assert_eq!(NodeId::deserialize(read), Ok(NodeId::new(5)));
     assert_eq!(Shown(NodeId::new(5)).to_string(), "5");
+}
+
+#[test]
+fn value_of_another_type_is_told_what_was_expected() {
+    let number: U8Deserializer<Error> = 1u8.into_deserializer();
+    for (error, expected) in [
+        (
+            Distribution::deserialize(number).unwrap_err(),
+            "a list of quorums, each with a weight",
+        ),
+        (
+            Expression::<2>::deserialize(number).unwrap_err(),
+            "an expression of at most 2 steps",
+        ),
+        (
+            quorum::WideSet::<3>::deserialize(number).unwrap_err(),
+            "3 words of members",
+        ),
+    ] {
+        assert!(error.to_string().ends_with(expected), "{error}");
+    }
 }

@@ -111,3 +111,9 @@ proptest! {
         prop_assert_eq!(members.next(), None);
     }
 }
+
+#[test]
+fn node_id_converts_to_its_number() {
+    assert_eq!(NodeId::new(7).value(), 7);
+    assert_eq!(u64::from(NodeId::new(7)), 7);
+}

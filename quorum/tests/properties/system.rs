@@ -8,7 +8,7 @@ use quorum::{Joint, Majority, MemberSet, System};
 use crate::expression::rule::rules;
 use crate::intersection::listed;
 use crate::majority::members;
-use crate::model::{by_member, indexes, member};
+use crate::model::{self, by_member, indexes, member};
 
 /// The answers for each way that the first six of `varying` can agree.
 fn one_by_one(system: &impl System, agreeing: MemberSet, varying: MemberSet) -> u64 {
@@ -123,4 +123,39 @@ proptest! {
             check!(threshold);
         }
     }
+}
+
+/// Checks each method of the trait against the model of a majority of each of `configurations`.
+fn assert_majorities(system: &impl System, configurations: &[MemberSet], threshold: Option<usize>) {
+    let members: MemberSet = configurations.iter().copied().flatten().collect();
+    assert_eq!(system.members(), members);
+    assert_eq!(system.threshold(), threshold);
+    for granted in model::all_sets(4) {
+        let is_quorum = model::is_quorum_of_all(configurations, granted);
+        assert_eq!(system.is_quorum(granted), is_quorum);
+        for refused in model::all_sets(4) {
+            let outcome = model::outcome(configurations, granted, refused);
+            assert_eq!(system.outcome(granted, refused), outcome);
+        }
+    }
+    for values in model::all_values(4, 3) {
+        let committed = model::committed(configurations, &values);
+        assert_eq!(system.committed(by_member(&values)), committed);
+    }
+}
+
+#[test]
+fn every_way_to_write_majorities_answers_alike_through_the_trait() {
+    let [old, new] = [0b0111, 0b1110].map(MemberSet::from_bits);
+    let builder = Builder::<9>::default().majority(old);
+    assert_majorities(&Majority::new(old), &[old], Some(2));
+    assert_majorities(&Joint::simple(old), &[old], Some(2));
+    assert_majorities(&Threshold::new(old, 2).unwrap(), &[old], Some(2));
+    assert_majorities(&builder.build().unwrap(), &[old], Some(2));
+
+    let [first, second] = [old, new].map(Majority::new);
+    let expression = builder.majority(new).all_of(2).build().unwrap();
+    assert_majorities(&Joint::new(new, Some(old)), &[old, new], None);
+    assert_majorities(&Both { first, second }, &[old, new], None);
+    assert_majorities(&expression, &[old, new], None);
 }

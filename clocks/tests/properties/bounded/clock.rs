@@ -343,3 +343,37 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn commit_wait_that_would_never_end_is_refused() {
+    for (ppb, stamp) in [(500_000_000, 5), (0, u64::MAX), (1_000, u64::MAX - 1)] {
+        let mut clock = Clock::new(Drift::from_ppb(ppb), Duration::MAX);
+        clock.synchronise(Estimate {
+            at: Instant::ZERO,
+            offset: Offset::default(),
+            error: Duration::ZERO,
+        });
+        let wait = clock.commit_wait(Instant::ZERO, WallTime::from_micros(stamp));
+        assert_eq!(wait, Err(Unknown::Expired), "{ppb}");
+    }
+}
+
+#[test]
+fn estimate_is_compared_with_the_last_until_that_expires() {
+    let exact = |at, offset| Estimate {
+        at: Instant::from_micros(at),
+        offset: Offset::from_micros(offset),
+        error: Duration::ZERO,
+    };
+    for (at, offset, expected) in [
+        (9, 0, Synchronised::Outdated),
+        (10, 0, Synchronised::Agrees),
+        (110, 1, Synchronised::Contradicts),
+        (111, 1, Synchronised::First),
+    ] {
+        let mut clock = Clock::new(Drift::from_ppb(0), Duration::from_micros(100));
+        clock.synchronise(exact(10, 0));
+        assert_eq!(clock.valid_until(), Some(Instant::from_micros(110)));
+        assert_eq!(clock.synchronise(exact(at, offset)), expected);
+    }
+}

@@ -96,3 +96,11 @@ proptest! {
         prop_assert!(growth <= exact + (elapsed >> 32) + 1);
     }
 }
+
+#[test]
+fn drift_keeps_its_parts_per_billion() {
+    for ppb in [0, 15_000, u32::MAX] {
+        assert_eq!(Drift::from(ppb).as_ppb(), ppb);
+        assert_eq!(u32::from(Drift::from_ppb(ppb)), ppb);
+    }
+}

@@ -459,3 +459,34 @@ fn dropped_ticket_does_not_end_the_writes() {
     clock.handle_persist_abandoned();
     assert_eq!(clock, before);
 }
+
+#[test]
+fn run_may_end_at_the_durable_bound_but_not_beyond() {
+    let mut clock = Persisted::found(limits(50, 50), Duration::from_micros(100), 1);
+    let bound = store(&mut clock, 1_000);
+    let before = clock.clone();
+    // The bound is the first timestamp of the next microsecond, and each has 4,096.
+    let refused = clock.tick_run(at(1_150), 4_098.try_into().unwrap());
+    assert_eq!(refused.err(), Some(Refused::NotDurable));
+    assert_eq!(clock, before);
+    let run = clock
+        .tick_run(at(1_150), 4_097.try_into().unwrap())
+        .unwrap();
+    assert_eq!((run.len(), run.last()), (4_097, Some(bound)));
+    assert_eq!(clock.last(), bound);
+}
+
+#[test]
+fn bound_is_lowered_only_beyond_ten_seconds_and_the_reserve() {
+    let mut clock = with_bound_far_ahead();
+    let plausible = clock.poll_timeout().unwrap().as_micros() - 10_000_100;
+    assert!(clock.poll_persist(at(plausible)).is_none());
+    assert!(clock.poll_persist(at(plausible - 1)).is_some());
+}
+
+#[test]
+fn ticket_of_a_write_that_never_began_is_foreign() {
+    let mut clock = with_bound_far_ahead();
+    let ticket = clock.clone().poll_persist(at(2_000)).unwrap().into_ticket();
+    assert_eq!(clock.handle_persisted(ticket), Err(ForeignTicket));
+}

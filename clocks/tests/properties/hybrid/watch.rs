@@ -91,3 +91,26 @@ fn trust_accepts_a_monotonic_clock_that_started_again() {
     watch.trust(since_start(100), at(1_100));
     assert_eq!(watch.check(since_start(200), at(1_200)), Ok(()));
 }
+
+#[test]
+fn step_of_exactly_the_tolerance_is_no_jump() {
+    for (wall, expected) in [
+        (1_089, Err(Jump::Back(by(11)))),
+        (1_090, Ok(())),
+        (1_110, Ok(())),
+        (1_111, Err(Jump::Ahead(by(11)))),
+    ] {
+        let mut watch = Watch::new(by(10), since_start(0), at(1_000));
+        assert_eq!(watch.check(since_start(100), at(wall)), expected);
+    }
+}
+
+#[test]
+fn trust_ignores_a_reading_up_to_ten_seconds_behind() {
+    let latest = 10_000_005;
+    for (now, kept) in [(4, 4), (5, latest), (latest + 1, latest + 1)] {
+        let mut watch = Watch::new(by(1), since_start(latest), at(0));
+        watch.trust(since_start(now), at(7));
+        assert_eq!(watch, Watch::new(by(1), since_start(kept), at(7)));
+    }
+}

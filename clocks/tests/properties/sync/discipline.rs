@@ -364,3 +364,78 @@ fn display_read_far_ahead_pauses_and_reports_the_remainder() {
     assert_eq!(shown(12 * HOUR), 24 * HOUR + SECOND);
     assert_eq!(shown(25 * HOUR), 25 * HOUR);
 }
+
+/// Compares the fixed-point controller with the documented one in floating point. The second scale
+/// takes the time constant beyond 32 bits of microseconds.
+#[test]
+fn gains_are_those_of_the_documentation() {
+    for scale in [1, 100] {
+        let time_constant = 256 * SECOND * scale;
+        let mut discipline = Discipline::new(Config {
+            time_constant: Duration::from_micros(time_constant),
+            step_min: Duration::MAX,
+            ..Config::default()
+        });
+        discipline.steer(estimate(0, 0));
+        let (mut now, mut offset, mut frequency) = (0, 0.0, 0.0);
+        for (secs, measured) in [
+            (800, 900),
+            (20, 5_000),
+            (60, -3_000),
+            (2_000, 700),
+            (64, 9_000),
+            (200, -400),
+        ] {
+            let elapsed = secs * SECOND * scale;
+            let measured = measured * scale as i64;
+            now += elapsed;
+            discipline.steer(estimate(now, measured));
+
+            let elapsed = elapsed as f64;
+            let gain = (elapsed / time_constant.min(now / 8) as f64).min(1.0);
+            offset += frequency * elapsed;
+            let error = measured as f64 - offset;
+            offset += gain * error;
+            frequency += gain * gain / 4.0 * error / elapsed;
+
+            let shown = Offset::between(at(now), discipline.now(at(now)).unwrap());
+            let model = shown.saturating_add(discipline.remaining()).as_micros();
+            assert!((model as f64 - offset).abs() < 2.0 * scale as f64);
+            assert!((f64::from(discipline.frequency_ppb()) - frequency * 1e9).abs() < 2.0);
+        }
+    }
+}
+
+#[test]
+fn difference_that_drift_cannot_explain_leaves_the_frequency_alone() {
+    // In 100 s, twice the drift of 100 ppm explains 20 ms beyond the step threshold of 128 ms.
+    for (difference, ppm) in [
+        (148_000, 100),
+        (148_010, 0),
+        (-148_000, -100),
+        (-148_010, 0),
+    ] {
+        let mut discipline = started();
+        discipline.steer(estimate(100 * SECOND, 10_000_000_000 + difference));
+        assert_eq!(discipline.frequency_ppb() / 1_000, ppm, "{difference}");
+    }
+}
+
+#[test]
+fn clock_is_settled_within_its_distance_from_the_last_estimate() {
+    let mut discipline = started();
+    assert!(!discipline.is_settled(Duration::MAX));
+    discipline.steer(estimate(SECOND, 10_000_000_070));
+    assert!(discipline.is_settled(Duration::from_micros(70)));
+    assert!(!discipline.is_settled(Duration::from_micros(69)));
+}
+
+#[test]
+fn display_slews_at_the_configured_rate_in_both_directions() {
+    for sign in [-1, 1] {
+        let mut discipline = started();
+        discipline.steer(estimate(SECOND, 10_000_000_000 + sign * 100_000));
+        discipline.now(at(101 * SECOND));
+        assert!(discipline.remaining().as_micros().abs_diff(sign * 50_000) <= 1);
+    }
+}

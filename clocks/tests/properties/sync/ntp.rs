@@ -215,3 +215,11 @@ fn kiss_codes_are_parsed() {
 pub(super) fn some_time() -> WallTime {
     WallTime::from_micros(ROLLOVER + 7)
 }
+
+#[test]
+fn timestamp_is_later_for_less_than_half_an_era() {
+    let since_zero = |bits| Timestamp::from_bits(bits).since(Timestamp::from_bits(0));
+    let longest = Duration::from_micros((1 << 31) * 1_000_000 - 1);
+    assert_eq!(since_zero((1 << 63) - 1), Some(longest));
+    assert_eq!(since_zero(1 << 63), None);
+}

@@ -96,3 +96,17 @@ proptest! {
         _ = (exchange.offset_nanos(), exchange.delay_nanos());
     }
 }
+
+#[test]
+fn error_is_the_unexplained_delay_with_rounding_and_drift() {
+    // The offset is from 4,970 to 5,010 us, or from 4,969 to 5,012 after rounding. The local clock
+    // counts up to 42 us, which at a drift of 10 % adds a ninth of that.
+    let exchange = exchange(1_000_000, 5_000_000, 30_000, 10_000, 0);
+    for (delay_min, ppb, error) in [(0, 0, 22), (5, 0, 17), (0, 100_000_000, 27)] {
+        let path = path_in_micros(delay_min, 0);
+        let estimate = exchange.estimate(path, Drift::from_ppb(ppb)).unwrap();
+        assert_eq!(estimate.at, Instant::from_micros(1_030));
+        assert_eq!(estimate.offset.as_micros(), 4_990);
+        assert_eq!(estimate.error.as_micros(), error);
+    }
+}

@@ -247,3 +247,52 @@ fn middle_does_not_overflow() {
     );
     assert_eq!(between(-5, -2).middle().as_micros(), -4);
 }
+
+#[test]
+fn source_that_touches_the_possible_offsets_is_no_falseticker() {
+    // Two exact sources leave only the offset 0.
+    let exact = Some(time_source(0, 0, 1));
+    for (offset, standing) in [
+        (-11, Standing::Liar),
+        (-10, Standing::Outlier),
+        (10, Standing::Outlier),
+        (11, Standing::Liar),
+    ] {
+        let selection = select(&[exact, exact, Some(time_source(offset, 10, 1))], 1).unwrap();
+        assert_eq!(selection.standings[2], standing, "{offset}");
+    }
+}
+
+#[test]
+fn source_as_far_off_as_the_jitter_survives() {
+    for (offset, standing) in [(10, Standing::Survivor), (11, Standing::Outlier)] {
+        let sources = [0, 0, 0, offset].map(|offset| Some(time_source(offset, 100, 10)));
+        assert_eq!(select(&sources, 1).unwrap().standings[3], standing);
+    }
+}
+
+#[test]
+fn bare_majority_with_midpoints_outside_its_overlap_is_used() {
+    let sources = [-18, 18, 500].map(|offset| Some(time_source(offset, 20, 1)));
+    assert_eq!(
+        Interval::from(select(&sources, 1).unwrap().estimate),
+        between(-2, 2)
+    );
+}
+
+#[test]
+fn errors_of_seconds_still_weigh_by_their_inverse() {
+    let sources = [
+        Some(time_source(0, 1_000_000, 1)),
+        Some(time_source(500, 4_000_000, 1)),
+    ];
+    assert_eq!(
+        select(&sources, 0).unwrap().estimate.offset.as_micros(),
+        100
+    );
+}
+
+#[test]
+fn width_is_the_distance_between_the_ends() {
+    assert_eq!(between(-2, 5).width(), Duration::from_micros(7));
+}

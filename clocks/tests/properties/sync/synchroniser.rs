@@ -12,6 +12,7 @@ use crate::sync::path_in_micros;
 
 mod invariants;
 mod network;
+mod polling;
 mod recovery;
 mod wrong_clock;
 

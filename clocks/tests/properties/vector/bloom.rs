@@ -119,3 +119,15 @@ fn clock_without_counters_or_hashes_has_maximum_doubt() {
     assert_eq!(after::<0, 2>(0..3).guess(&after(0..1)).doubt_ppm, 1_000_000);
     assert_eq!(after::<2, 0>(0..3).guess(&after(0..1)).doubt_ppm, 1_000_000);
 }
+
+#[test]
+fn doubt_grows_with_the_counters_that_differ() {
+    // The doubt is ((differing + 2) / 8)^2.
+    for (differing, doubt_ppm) in [(0, 62_500), (1, 140_625), (4, 562_500), (7, 1_000_000)] {
+        let mut bytes = [0; 32];
+        bytes[..4 * differing].fill(1);
+        let later = Bloom::<8, 2>::from_bytes(&bytes).unwrap();
+        assert_eq!(later.guess(&Bloom::default()).doubt_ppm, doubt_ppm);
+        assert_eq!(Bloom::default().guess(&later).doubt_ppm, doubt_ppm);
+    }
+}

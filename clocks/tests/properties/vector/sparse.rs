@@ -178,3 +178,18 @@ fn unsorted_list_is_not_deserialised() {
         assert!(read(refused).is_err(), "{refused:?}");
     }
 }
+
+#[test]
+fn swapped_clocks_have_the_reverse_relation() {
+    let [one, other] = [1, 2].map(|process| sparse::<4>(&Map::from([(process, 1)])));
+    let empty = Sparse::default();
+    for (left, right, relation) in [
+        (&one, &one, Causality::Equal),
+        (&empty, &one, Causality::Before),
+        (&one, &empty, Causality::After),
+        (&one, &other, Causality::Concurrent),
+    ] {
+        assert_eq!(left.causality(right), relation);
+        assert_eq!(right.causality(left), relation.reverse());
+    }
+}

@@ -125,3 +125,11 @@ fn no_version_is_in_its_own_past() {
         size_of::<VersionVector<u64, 4>>() + 16
     );
 }
+
+#[test]
+fn version_keeps_its_dot_apart_from_its_past() {
+    let mut past = Vector::new();
+    past.advance(dot(1, 2)).unwrap();
+    let version = Version::new(dot(1, 4), past.clone()).unwrap();
+    assert_eq!((version.dot(), version.past()), (dot(1, 4), &past));
+}

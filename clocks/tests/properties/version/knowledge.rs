@@ -181,3 +181,15 @@ fn knowledge_has_golden_bytes() {
     // 4 entries of 24 bytes, and a length.
     assert_eq!(size_of::<Knowledge<u64, 4>>(), 4 * 24 + 8);
 }
+
+#[test]
+fn replicas_are_decoded_only_in_ascending_order() {
+    let read = |ids: [u8; 2]| {
+        let entries = ids.map(|id| [&[id][..], &1_u64.to_be_bytes(), &[0; 8]].concat());
+        Known::from_bytes(&[vec![0, 2], entries.concat()].concat())
+    };
+    assert_eq!(read([0, 1]), Ok(arrive(&[(0, 1), (1, 1)]).0));
+    assert_eq!(read([1, 1]), Err(DecodeError::NotCanonical));
+    assert_eq!(read([1, 0]), Err(DecodeError::NotCanonical));
+    assert_eq!(Known::from_bytes(&[0, 0]), Ok(Known::default()));
+}

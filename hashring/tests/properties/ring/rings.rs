@@ -1,6 +1,7 @@
 //! The guarantees of `Ring`.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::num::NonZeroU16;
 
 use hashring::hash::mix64;
@@ -312,4 +313,28 @@ fn adversarial_identifiers_lose_no_point() {
         assert_eq!(ring.insert(*node), Ok(()));
     }
     assert_eq!(ring.nodes().count(), 2000);
+}
+
+#[test]
+fn rings_compare_hash_and_print_by_their_nodes() {
+    let single = |slot_count, node| ring::<u8>(7, slot_count, [Weighted::new(node, 2)]).unwrap();
+    let [small, large, other] = [single(15, 1_u8), single(99, 1), single(15, 2)];
+    assert_eq!(small, large);
+    assert_ne!(small, other);
+    let hasher = BuildHasherDefault::<DefaultHasher>::new();
+    assert_eq!(hasher.hash_one(&small), hasher.hash_one(&large));
+    assert_ne!(hasher.hash_one(&small), hasher.hash_one(&other));
+    assert_eq!(format!("{small:?}"), "{1: Some(2)}");
+}
+
+#[test]
+fn inserted_node_needs_one_slot_beyond_all_points() {
+    for (slot_count, result, points) in [
+        (14, Err(Refused::NoRoom { needed: 15 }), 7),
+        (15, Ok(()), 14),
+    ] {
+        let mut ring = ring::<u8>(7, slot_count, [Weighted::new(1_u8, 1)]).unwrap();
+        assert_eq!(ring.insert(Weighted::new(2, 1)), result);
+        assert_eq!(ring.point_count(), points);
+    }
 }

@@ -146,3 +146,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn least_possible_load_is_an_acceptable_limit() {
+    let either = AnyOf::new(MemberSet::first(2), &[0b01, 0b10]);
+    let bounds =
+        |load_max_ppb| least_cost(&either, &either, BILLION, &EQUAL, load_max_ppb, messages);
+    assert_eq!(bounds(BILLION / 2), Some([u64::from(BILLION); 2]));
+    assert_eq!(bounds(BILLION / 2 - 1), None);
+}

@@ -467,3 +467,54 @@ fn systems_with_too_many_members_together_are_refused() {
         Err(TooManyMembers { members: 21 })
     );
 }
+
+#[test]
+fn capacity_of_twenty_members_is_the_inverse_of_their_load() {
+    // Three reads of 4 members for each write of 20 ask 8 members on average.
+    let balance = Balance::symmetric(MemberSet::first(20), 4, 20, 750_000_000).unwrap();
+    assert_eq!(balance.load_lower_ppb(), 400_000_000);
+    assert_eq!(balance.load_upper_ppb(), 400_000_000);
+    assert_eq!(balance.capacity_ppb(), 2_500_000_000);
+}
+
+#[test]
+fn probabilities_are_rounded_to_nearest_and_never_zero() {
+    let [a, b, c] = [1, 2, 4].map(MemberSet::from_bits);
+    for (weights, expected) in [
+        ([2, 0, 1], [(a, 666_666_667), (c, 333_333_333)]),
+        ([0, 100, 200], [(b, 333_333_333), (c, 666_666_667)]),
+        ([200, 100, 0], [(a, 666_666_667), (b, 333_333_333)]),
+        (
+            [u64::MAX, 1, u64::MAX],
+            [(a, BILLION / 2), (c, BILLION / 2)],
+        ),
+    ] {
+        let distribution = Distribution::new([a, b, c].into_iter().zip(weights)).unwrap();
+        assert!(distribution.iter().eq(expected), "{weights:?}");
+    }
+}
+
+#[test]
+fn evenly_spaced_draws_give_each_quorum_exactly_its_weight() {
+    // Weights of 4 fill a column of the alias table exactly.
+    for weights in [[4, 1, 4, 7], [7, 4, 4, 1], [4, 4, 2, 6], [1, 1, 7, 7]] {
+        let quorums = (0..).map(MemberSet::from_bits);
+        let sampler = Distribution::new(quorums.zip(weights)).unwrap().sampler();
+        let mut drawn = [0; 4];
+        for step in 0..16 {
+            drawn[sampler.sample(step << 60).bits() as usize] += 1;
+        }
+        assert_eq!(drawn, weights);
+    }
+}
+
+#[test]
+fn workloads_without_weight_do_not_count_towards_the_limit() {
+    let rows = AnyOf::new(MemberSet::first(6), &[0b000_111, 0b111_000]);
+    let mut workloads = [(0, 0); 11];
+    workloads[10] = (50, 3);
+    assert_load(
+        mean_balance(&rows, &dual(&rows), &workloads, &EQUAL),
+        [5, 12],
+    );
+}

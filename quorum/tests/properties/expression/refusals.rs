@@ -145,3 +145,11 @@ fn first_mistake_is_the_one_reported() {
     let builder = new().choose(0, THREE).choose(9, THREE).all_of(7);
     assert_eq!(refused(builder), ExpressionError::NothingNeeded);
 }
+
+#[test]
+fn groups_count_towards_the_overflow_of_weights() {
+    let heavy = quorum::WideSet::first(1);
+    let gate = |weight| new().any(THREE).weigh_wide(weight, &heavy).any_of(1);
+    assert!(gate(u32::MAX - 1).build().is_ok());
+    assert_eq!(refused(gate(u32::MAX)), ExpressionError::WeightOverflow);
+}

@@ -71,3 +71,10 @@ fn wide_set_serializes_as_its_words() {
     assert_eq!(postcard::from_bytes(&[0b111, 0b1]), Ok(set));
     assert!(postcard::from_bytes::<WideSet<3>>(&[0b111, 0b1]).is_err());
 }
+
+#[test]
+fn weight_without_members_is_refused() {
+    let read = |members| postcard::from_bytes::<Expression<2>>(&[2, 0, 0, members, 2, 1, 0b110, 2]);
+    assert!(read(0b1).is_ok());
+    assert!(read(0).is_err());
+}

@@ -105,3 +105,15 @@ fn text_names_wide_members() {
     let expression: Expression<2, 2> = Builder::wide().choose_wide(2, &members).build().unwrap();
     assert_eq!(expression.to_string(), "2 of {64, 0, 1}");
 }
+
+#[test]
+fn members_beyond_256_words_are_refused() {
+    let refusal = |index| {
+        let mut set = WideSet::<258>::EMPTY;
+        set.insert(index);
+        assert_eq!(set.words()[index / 64].bits(), 1 << (index % 64));
+        Builder::<2, 258>::wide().choose_wide(1, &set).build().err()
+    };
+    assert_eq!(refusal(256 * 64 - 1), None);
+    assert_eq!(refusal(256 * 64), Some(ExpressionError::TooWide));
+}

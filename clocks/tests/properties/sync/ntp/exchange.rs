@@ -247,3 +247,28 @@ fn negative_delay_is_clamped_within_the_precision_and_refused_beyond() {
     });
     assert_eq!(coarse, Ok(Duration::from_micros(1)));
 }
+
+#[test]
+fn precision_of_the_server_adds_to_an_error_that_may_reach_the_limit() {
+    let exchange = Exchange::new(ASKED, Timestamp::from_bits(5));
+    let heard = Timestamp::at(WallTime::from_micros(HEARD));
+    for (precision, micros) in [(-128, 1), (-10, 977), (0, 1_000_000), (2, 4_000_000)] {
+        let answer = Packet {
+            precision,
+            ..answer(&exchange.question(), heard, heard)
+        };
+        let judged = |error_max| {
+            let assumptions = Assumptions {
+                error_max: Duration::from_micros(error_max),
+                ..Assumptions::default()
+            };
+            exchange.judge(NOW, &answer, &assumptions)
+        };
+        // Half the round trip, and a microsecond each for the local precision and the drift.
+        let error = 1_002 + micros;
+        let estimate = judged(error).unwrap().estimate;
+        assert_eq!(estimate.error.as_micros(), error);
+        assert_eq!(estimate.offset.wall(NOW).as_micros(), HEARD + 1_000);
+        assert_eq!(judged(error - 1), Err(Refusal::TooInexact));
+    }
+}

@@ -95,3 +95,13 @@ fn newer_sample_wins_once_the_clock_has_wandered() {
 fn filter_needs_264_bytes() {
     assert_eq!(size_of::<Filter>(), 264);
 }
+
+#[test]
+fn latest_of_equally_good_samples_is_chosen_however_many_came() {
+    let mut filter = Filter::default();
+    for offset in 0..300 {
+        filter.insert(sample(0, offset, 50));
+        let measured = filter.measure(Instant::ZERO, DRIFT).unwrap();
+        assert_eq!(measured.sample, sample(0, offset, 50));
+    }
+}
