@@ -25,6 +25,8 @@ mod common;
 mod contract;
 mod cuts;
 mod directories;
+mod disks;
+mod errors;
 mod files;
 mod forwarding;
 mod hosts;

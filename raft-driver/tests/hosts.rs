@@ -1,11 +1,13 @@
-//! Hosts of many groups. All but `threads` run on `testing::Hosts`.
+//! Hosts of many groups. Most tests run on `testing::Hosts`, and those of `threads` do not.
 
+mod backups;
 mod catalog;
 mod fixtures;
 mod health;
 mod isolation;
 mod journal;
 mod memory;
+mod mistakes;
 mod overload;
 mod quiet;
 mod repairs;

@@ -18,6 +18,7 @@ mod sim;
 mod starts;
 mod states;
 mod steady_writes;
+mod stops;
 mod storage;
 mod technician;
 mod versions;

@@ -19,6 +19,7 @@ mod membership;
 mod ok_to_stop;
 mod on_disk;
 mod origin;
+mod recovery;
 mod replicas;
 mod slow_links;
 mod snapshots;

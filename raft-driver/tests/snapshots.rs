@@ -5,7 +5,7 @@ use raft_driver::{
     Output, Part, Place, Sink, Snapshot, Source, State, Stored, Why,
 };
 
-use crate::world::{Frame, LOADS, List, Medium, REFUSES_SNAPSHOTS, World, name};
+use crate::world::{Frame, LATE_CHUNK, LOADS, List, Medium, REFUSES_SNAPSHOTS, World, name};
 
 pub(crate) fn is_chunk(frame: &Frame) -> bool {
     by_protocol!(
@@ -259,4 +259,40 @@ fn snapshot_without_room_at_a_follower_is_reported() {
         node.poll_notice(),
         Some(Notice::SnapshotTooLarge { bytes: 400 })
     );
+}
+
+#[test]
+fn chunk_waits_for_a_slow_disk_and_is_fetched_again_if_that_had_no_room() {
+    let (mut world, follower, _) = lagging(100);
+    LATE_CHUNK.set(Some(Stored::Later));
+    world.run(100);
+    assert_eq!(notice(&mut world, follower), None);
+    assert!(world.node(follower).state().0.is_empty());
+
+    LATE_CHUNK.set(Some(Stored::Full));
+    world.run(1);
+    assert_eq!(
+        notice(&mut world, follower),
+        Some(Notice::SnapshotTooLarge { bytes: 400 })
+    );
+    LATE_CHUNK.set(Some(Stored::Done(())));
+    assert_catches_up(&mut world, follower, 100);
+    LATE_CHUNK.set(None);
+}
+
+/// Both snapshots use the same buffer of the disk.
+#[test]
+fn transfer_starts_over_after_the_follower_has_saved_its_own_snapshot() {
+    let (mut world, follower, chunk) = lagging(100);
+    let last_sent = |world: &World| world.sent.iter().rfind(|frame| is_chunk(frame)).cloned();
+    world.run_until(|world| last_sent(world).unwrap().bytes != chunk.bytes);
+    world.with(follower, |node, _, _| assert!(node.checkpoint().unwrap()));
+    world.serve(follower);
+    world.run(1000);
+    assert_eq!(
+        notice(&mut world, follower),
+        None,
+        "no mixture was assembled"
+    );
+    assert_catches_up(&mut world, follower, 100);
 }

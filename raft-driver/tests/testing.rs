@@ -208,3 +208,43 @@ fn a_learner_does_not_take_a_candidate_for_its_leader() {
         assert_eq!(cluster.handle(3).status().leader, None);
     }
 }
+
+#[test]
+#[should_panic(expected = "the settings are wrong: queue_bytes_max")]
+fn wrong_settings_are_a_panic() {
+    Cluster::with_settings(1, Settings::new().queue_bytes_max(0), 0, Sum);
+}
+
+#[test]
+#[should_panic(expected = "waited in vain for all running members to catch up, for 2s")]
+fn a_member_that_is_cut_off_does_not_count_as_converged() {
+    let mut cluster = trio();
+    let leader = cluster.leader();
+    cluster.partition(&[leader % 3 + 1]);
+    assert_eq!(add(&mut cluster, leader, 1), Ok(1));
+    cluster.set_time_limit(2 * SECOND);
+    cluster.assert_converged();
+}
+
+#[test]
+#[should_panic(expected = "the state of node 1 cannot be read")]
+fn a_view_that_panics_is_not_tried_again() {
+    Cluster::new(1, Sum).assert_converged_by(|sum| sum.0.checked_sub(2).unwrap());
+}
+
+#[test]
+fn by_default_no_command_frees_space() {
+    let mut cluster = Cluster::with_settings(1, Settings::new().state_bytes_max(1), 0, Sum);
+    let node = cluster.handle(1).with_detailed_errors();
+    cluster.block_on(node.snapshot()).unwrap();
+    assert_eq!(cluster.block_on(node.execute(&0)), Err(Error::StateFull));
+}
+
+#[test]
+fn handles_calls_and_readers_of_events_can_be_printed() {
+    let cluster = Cluster::new(1, Sum);
+    let node = cluster.handle(1);
+    assert_eq!(format!("{node:?}"), format!("Handle({:?})", node.status()));
+    assert_eq!(format!("{:?}", node.events()), "Events { .. }");
+    assert!(format!("{:?}", node.execute(&1)).starts_with("Call("));
+}

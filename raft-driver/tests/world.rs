@@ -20,6 +20,8 @@ thread_local! {
     pub(crate) static LOADS: Cell<u32> = const { Cell::new(0) };
     /// Lists behave like an older program that does not know the format.
     pub(crate) static REFUSES_SNAPSHOTS: Cell<bool> = const { Cell::new(false) };
+    /// If set, disks store snapshot chunks in the background, and polling gives this result.
+    pub(crate) static LATE_CHUNK: Cell<Option<Stored>> = const { Cell::new(None) };
     /// Disks ask for a snapshot after this many records, as `Files` does when its journal is long.
     /// After twice as many, they no longer let compaction wait.
     pub(crate) static RECORDS_MAX: Cell<u32> = const { Cell::new(u32::MAX) };
@@ -94,7 +96,12 @@ impl<D: Disk<List>> Disk<List> for CountingDisk<D> {
     }
 
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, D::Error> {
-        self.disk.keep(part)
+        let stored = self.disk.keep(part)?;
+        Ok(LATE_CHUNK.get().map_or(stored, |_| Stored::Later))
+    }
+
+    fn poll_keep(&mut self) -> Result<Stored, D::Error> {
+        Ok(LATE_CHUNK.get().expect("a chunk is in flight"))
     }
 
     fn read(&mut self, of: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, D::Error> {

@@ -293,3 +293,33 @@ fn the_old_group_stops_a_node_that_bootstraps_and_not_one_that_joins_another_gro
         assert_eq!(network.stop().is_none(), has_joined);
     }
 }
+
+#[test]
+fn a_hello_of_release_2_may_arrive_in_pieces_and_needs_an_address() {
+    use node_io::peer::{Legacy as _, Parsed};
+
+    let hello = |address: &[u8]| {
+        let len = address.len() as u32;
+        [&7_u64.to_le_bytes()[..], &len.to_le_bytes(), address].concat()
+    };
+    let read = |bytes: &[u8]| legacy::Released.read_hello(bytes);
+    let mut bytes = hello(ANNOUNCE.as_bytes());
+    assert!((0..20).all(|len| matches!(read(&bytes[..len]), Parsed::Incomplete)));
+    bytes.extend(b"the first frame");
+    let Parsed::Done(greeting, 20) = read(&bytes) else {
+        panic!("{:?}", read(&bytes));
+    };
+    assert_eq!((greeting.node(), &*greeting.address), (id(7), ANNOUNCE));
+
+    assert!(matches!(
+        read(&hello(&[b'a'; 255])[..12]),
+        Parsed::Incomplete
+    ));
+    for wrong in [
+        &hello(&[b'a'; 256])[..12],
+        &hello(b"portless"),
+        &hello(b"\xff:1"),
+    ] {
+        assert!(matches!(read(wrong), Parsed::Invalid), "{wrong:?}");
+    }
+}

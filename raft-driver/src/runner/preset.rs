@@ -186,6 +186,33 @@ mod tests {
     }
 
     #[test]
+    fn timers_follow_from_the_link_and_the_number_of_followers() {
+        let can = |bit_rate, members| Preset::can(bit_rate, members).unwrap();
+        // The heartbeat, both election timeouts and the frame timeout, in milliseconds.
+        for (preset, expected) in [
+            (Preset::ethernet(), [100, 500, 1000, 100]),
+            (can(1_000_000, 2), [100, 500, 1000, 100]),
+            (can(250_000, 5), [1048, 2161, 2947, 104]),
+            (Preset::ieee802154(1), [400, 1300, 2000, 100]),
+            (Preset::ieee802154(99), [25_200, 81_900, 126_000, 2520]),
+            (
+                Preset::lora(Duration::from_millis(10), 3),
+                [5000, 16_250, 25_000, 500],
+            ),
+        ] {
+            let (min, max) = preset.election_timeout();
+            let timers = [
+                preset.heartbeat_interval(),
+                min,
+                max,
+                preset.frame_timeout(),
+            ];
+            assert_eq!(timers.map(|timer| timer.as_millis()), expected);
+            assert_eq!(preset.call_timeout().as_millis(), 5 * expected[2]);
+        }
+    }
+
+    #[test]
     fn bit_rate_in_kilobits_or_of_the_data_phase_is_refused() {
         assert_eq!(
             [0, 250, 2_000_000].map(|bit_rate| Preset::can(bit_rate, 3)),

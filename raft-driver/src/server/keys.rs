@@ -184,3 +184,6 @@ pub(super) fn read_section(from: &mut dyn Read) -> io::Result<Vec<u8>> {
         Err(io::ErrorKind::UnexpectedEof.into())
     }
 }
+
+#[cfg(test)]
+mod tests;

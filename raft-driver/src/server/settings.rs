@@ -286,3 +286,6 @@ impl Settings {
 pub(super) fn wrong(rule: &str) -> io::Error {
     invalid_input(format!("the settings are wrong: {rule}"))
 }
+
+#[cfg(test)]
+mod tests;

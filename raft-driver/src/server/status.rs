@@ -507,3 +507,6 @@ pub(super) fn begin_alarms(text: &mut String, succession: Option<Succession>) {
     let value = u8::from(succession.is_some_and(|succession| succession.conflict.is_some()));
     let _ = writeln!(text, "raft_alarm{{alarm=\"succession_conflict\"}} {value}");
 }
+
+#[cfg(test)]
+mod tests;

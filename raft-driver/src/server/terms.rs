@@ -76,3 +76,12 @@ fn terms_keep_their_bytes_and_contradict_only_another_log() {
         assert!(terms.contradict(last, own), "{own:?}");
     }
 }
+
+#[test]
+fn only_the_latest_1024_terms_are_kept() {
+    let id = |index, term| EntryId::new(LogIndex::new(index), raft_core::Term::new(term));
+    let mut terms = Terms::default();
+    (1..=1025).for_each(|term| terms.note(id(10 * u64::from(term), term)));
+    assert_eq!((terms.0.len(), terms.0[0]), (1024, (20, 2)));
+    assert_eq!(terms.latest_start(), Some(LogIndex::new(10_250)));
+}

@@ -9,7 +9,8 @@ use raft_driver::GroupId;
 use raft_driver::server::{Context, Error, StateMachine, Stop, Streamed, inspect};
 
 use super::cluster::{
-    Cluster, Site, assert_says, numbers, pad_until, push, snapshot, status_when, stop_of,
+    Cluster, SETTINGS, Site, assert_says, files, numbers, pad_until, push, snapshot, status_when,
+    stop_of,
 };
 use super::ledger::{Command, Fault, Hook, Ledger, Line, Probe, Subject, record};
 
@@ -291,4 +292,28 @@ fn a_streamed_snapshot_is_read_without_a_node() {
         failing.into_reader().unwrap_err().kind(),
         ErrorKind::TimedOut
     );
+}
+
+#[test]
+fn a_limit_is_refused_for_a_state_on_disk_that_tells_no_size() {
+    let site = Site::switched().with(SETTINGS.state_bytes_max(1 << 20));
+    let error = Cluster::<Stored>::planned(site, 1)
+        .try_start(1)
+        .unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::InvalidInput);
+    assert_says(error, "implement `size_bytes`");
+}
+
+#[test]
+fn a_checkpoint_is_no_backup() {
+    let mut cluster = Cluster::<Stored>::on(Site::switched(), 1);
+    push(&cluster[1], 1..=1);
+    cluster[1].snapshot().wait().unwrap();
+    cluster.stop(1);
+    let checkpoint = files(&cluster.site.path(1), "snapshot-").pop().unwrap();
+    let restored = cluster
+        .site
+        .builder(2)
+        .restore(checkpoint, cluster.state(2));
+    assert_says(restored.unwrap_err(), "it is a checkpoint");
 }

@@ -1,15 +1,18 @@
-//! Members compare their states, in virtual time.
+//! Members compare their states, mostly in virtual time.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::time::Duration;
 
-use raft_driver::server::{Alarm, Context, Digest, Frozen, InMemory, Settings, Verification};
+use raft_driver::server::{
+    Alarm, Context, Digest, Error, Frozen, InMemory, Settings, Verification,
+};
 use raft_driver::testing::Cluster;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{assert_says, ids};
+use super::ledger::{Fault, Hook};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -194,4 +197,16 @@ fn digests_never_change() {
     let exact = [1, 189, 249, 182, 195, 149, 186, 238, 136, 71, 1, 0];
     let by_default = [1, 198, 246, 162, 189, 249, 210, 157, 199, 33, 0, 0];
     assert_eq!(sent, [exact, by_default]);
+}
+
+#[test]
+fn a_state_that_cannot_be_hashed_fails_the_call_and_not_the_node() {
+    let cluster = super::cluster::Cluster::holding(1..=1);
+    cluster
+        .probe(1)
+        .set(Hook::Write, Fault::Fail(std::io::ErrorKind::Other));
+    let failure = Error::Snapshot("planted in Write".into());
+    assert_eq!(cluster[1].verify().wait(), Err(failure));
+    cluster.probe(1).clear();
+    assert_eq!(cluster[1].verify().wait().unwrap().agreeing, ids(&[1]));
 }

@@ -127,6 +127,7 @@ enum Mistake {
     IndexNotStored,
     IndexNotInSnapshot,
     RestoreMerges,
+    RestoreFails,
 }
 
 /// A state on disk, which adds numbers up.
@@ -158,6 +159,9 @@ impl StateMachine for Database {
     }
 
     fn restore(&mut self, snapshot: Streamed) -> io::Result<()> {
+        if self.mistake == Some(Mistake::RestoreFails) {
+            return Err(io::Error::other("planted"));
+        }
         let text = io::read_to_string(snapshot.into_reader()?)?;
         let numbers: Vec<u64> = text.split(' ').flat_map(str::parse).collect();
         if self.mistake != Some(Mistake::RestoreMerges) {
@@ -178,11 +182,7 @@ impl StateMachine for Database {
 #[test]
 fn the_mistakes_of_a_state_on_disk_are_told_apart() {
     let check = |mistake| {
-        let make = || Database {
-            sum: Arc::default(),
-            index: 0,
-            mistake,
-        };
+        let make = || database(0, mistake);
         check_state_by(make, &[1, 2, 0], |database| database.sum.load(Relaxed))
     };
     check(None).unwrap();
@@ -194,4 +194,54 @@ fn the_mistakes_of_a_state_on_disk_are_told_apart() {
     ] {
         assert_found(check(Some(mistake)), kind, applied);
     }
+}
+
+fn database(index: u64, mistake: Option<Mistake>) -> Database {
+    Database {
+        sum: Arc::default(),
+        index,
+        mistake,
+    }
+}
+
+#[test]
+fn a_used_state_and_a_failed_restore_are_found_before_the_first_command() {
+    for (index, kind, what, hint) in [
+        (
+            1,
+            DifferenceKind::AppliedIndex,
+            "this has applied 1",
+            "store `Context::index`",
+        ),
+        (
+            0,
+            DifferenceKind::Snapshot,
+            "`restore` has failed for a snapshot: planted",
+            "a snapshot must",
+        ),
+    ] {
+        let found = check_state_by(
+            || database(index, Some(Mistake::RestoreFails)),
+            &[1],
+            |_| (),
+        );
+        let text = assert_found(found.clone(), kind, 0);
+        assert!(text.starts_with("before the first command"), "{text}");
+        assert!(text.contains(&format!("{what}\nhint: {hint}")), "{text}");
+        assert_eq!(format!("{found:?}"), format!("Err({text})"));
+    }
+}
+
+#[test]
+fn long_values_are_cut_around_their_difference_and_a_nan_is_explained() {
+    let views = AtomicU64::new(0);
+    let long = |_: &Database| format!("{0}{1}{0}", "x".repeat(500), views.fetch_add(1, Relaxed));
+    let found = check_state_by(|| database(0, None), &[], long);
+    let text = assert_found(found, DifferenceKind::Nondeterminism, 0);
+    let excerpt = format!("found: ...{}1{}...\nhint", "x".repeat(200), "x".repeat(199));
+    assert!(text.contains(&excerpt), "{text}");
+
+    let found = check_state_by(|| database(0, None), &[], |_| f32::NAN);
+    let text = assert_found(found, DifferenceKind::Nondeterminism, 0);
+    assert!(text.contains("found: NaN\n  (they print alike"), "{text}");
 }

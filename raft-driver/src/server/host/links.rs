@@ -243,3 +243,6 @@ fn questions_and_findings_keep_their_bytes() {
     let expected = [7, 1, 2, 3, 4, 5, 0, 4, 5, 1, 1, b'a', 4, 5, 2];
     assert_eq!(bytes(Message::Findings((1, 2), findings)), expected);
 }
+
+#[cfg(test)]
+mod tests;

@@ -142,3 +142,6 @@ impl Pace {
         (self.own > 1 || self.has_changed).then_some(self.own)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -227,3 +227,6 @@ impl Peers {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -274,3 +274,6 @@ impl Status {
         text
     }
 }
+
+#[cfg(test)]
+mod tests;

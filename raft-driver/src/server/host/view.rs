@@ -253,3 +253,6 @@ impl View {
         Ok(has_updates.then_some(changed))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -178,3 +178,6 @@ impl Replica {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -106,3 +106,6 @@ impl Receiver {
         loaded
     }
 }
+
+#[cfg(test)]
+mod tests;

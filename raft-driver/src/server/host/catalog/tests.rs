@@ -161,3 +161,72 @@ fn a_plan_and_a_renewal_keep_their_bytes() {
     let renewal = postcard::to_allocvec(&Command::Renew(1, 2, 3));
     assert_eq!(renewal.unwrap(), [10, 1, 2, 3]);
 }
+
+fn with_hosts(count: u64) -> Catalog {
+    Catalog::new(7, (1..=count).map(|id| (id, (String::new(), id))).collect())
+}
+
+#[track_caller]
+fn assert_refuses(catalog: &mut Catalog, command: &Command, part: &str) {
+    let before = catalog.clone();
+    let why = catalog.apply(command).unwrap_err();
+    assert!(why.contains(part), "{why}");
+    assert_eq!(*catalog, before);
+}
+
+#[test]
+fn a_cluster_of_256_hosts_takes_new_addresses_and_no_new_host() {
+    let mut catalog = with_hosts(255);
+    let add = |id| Command::AddHost(id, "new:1".into());
+    catalog.apply(&add(256)).unwrap();
+    assert_refuses(&mut catalog, &add(257), "at most 256 hosts");
+    catalog.apply(&add(1)).unwrap();
+    assert_eq!(catalog.hosts[&1].address, "new:1");
+}
+
+#[test]
+fn a_catalog_that_has_used_up_its_ids_takes_only_reports() {
+    let mut catalog = with_hosts(1);
+    catalog.counter = u32::MAX / 2;
+    catalog.apply(&Command::Rebalance).unwrap();
+    catalog.counter += 1;
+    assert_refuses(&mut catalog, &Command::Rebalance, "used up its ids");
+    catalog.apply(&Command::Report(Vec::new())).unwrap();
+}
+
+#[test]
+fn a_group_of_five_moves_two_members_at_a_time_and_can_always_move_one_back() {
+    let mut catalog = with_hosts(8);
+    let create = Command::Create {
+        name: "a".into(),
+        kind: "k".into(),
+        placement: Choice::On((1..=5).collect()),
+        backup: None,
+        down: Vec::new(),
+    };
+    catalog.apply(&create).unwrap();
+    let (id, group) = catalog.find("a").unwrap();
+    let progress = Progress {
+        group: 1,
+        is_settled: true,
+    };
+    let formed = Command::Report(vec![(id, group.epoch, progress)]);
+    let shift = |from, to| Command::Move {
+        name: "a".into(),
+        from,
+        to,
+        down: Vec::new(),
+    };
+    for command in [formed, shift(2, 6), shift(3, 7)] {
+        catalog.apply(&command).unwrap();
+    }
+    assert_refuses(&mut catalog, &shift(4, 8), "of the group \"a\" are moving");
+    assert_refuses(&mut catalog, &shift(4, 8), "the hosts [2, 3]");
+    catalog.apply(&shift(6, 2)).unwrap();
+    assert!(
+        catalog.groups[&id]
+            .staying()
+            .map(NodeId::value)
+            .eq([1, 2, 7, 4, 5])
+    );
+}

@@ -1,0 +1,78 @@
+//! Recoveries and restores that meet what an earlier run has left behind.
+
+use std::fs;
+
+use raft_driver::server::{Intent, Reason, inspect};
+
+use super::cluster::{Cluster, PREFIX, assert_says, damage, numbers, wait_for};
+use super::ledger::Ledger;
+
+#[test]
+fn a_recovery_clears_the_marks_of_the_lost_cluster() {
+    let mut cluster = Cluster::holding(1..=3);
+    let lost = cluster[1].status().cluster.unwrap();
+    cluster.stop(1);
+    let marks = ["1/diverged", "1/displaced"].map(|name| cluster.site.path(name));
+    marks.iter().for_each(|mark| fs::write(mark, "").unwrap());
+    let error = cluster.try_start(1).unwrap_err();
+    assert_eq!(Reason::of(&error), Some(Reason::Contradicted));
+
+    let recovered = cluster.site.builder(1).recover(lost, Ledger::default());
+    cluster.adopt(recovered.unwrap());
+    assert!(!marks.iter().any(|mark| mark.exists()));
+    cluster.restart(1);
+    cluster.assert_holds(1..=3);
+}
+
+#[test]
+fn a_postponed_intent_is_decided_by_the_next_start_and_not_by_a_dry_run() {
+    let mut cluster = Cluster::holding(1..=3);
+    cluster.stop(1);
+    let lost = inspect(cluster.site.path(1)).unwrap().group;
+    let postponed = || cluster.site.builder(1).postpone_intent();
+    let asked = postponed().check_recover::<Ledger>(lost);
+    assert_says(asked.unwrap_err(), "leave out `postpone_intent`");
+    let offline = postponed().recover(lost, Ledger::default()).unwrap();
+    assert_eq!(numbers(&offline), [1, 2, 3]);
+    assert_eq!(offline.status().succession, None);
+    drop(offline);
+
+    cluster.start(1);
+    cluster.assert_holds(1..=3);
+    let succession = wait_for(|| cluster[1].status().succession);
+    assert_eq!(
+        (succession.intent, succession.is_inferred),
+        (Intent::Successor, true)
+    );
+    cluster.stop(1);
+    let asked = cluster.site.builder(1).check_recover::<Ledger>(lost);
+    assert_says(asked.unwrap_err(), "recovered already");
+}
+
+#[test]
+fn a_restored_node_refuses_a_backup_that_it_can_no_longer_compare() {
+    let mut cluster = Cluster::holding(1..=3);
+    let backup = cluster.backup(1, "backup");
+    cluster.stop(1);
+    let restore = || cluster.site.builder(2).restore(&backup, Ledger::default());
+    assert_eq!(numbers(&restore().unwrap()), [1, 2, 3]);
+    damage(&backup, 30);
+    assert_says(restore().unwrap_err(), "use another copy");
+    fs::remove_file(&backup).unwrap();
+    assert_eq!(numbers(&restore().unwrap()), [1, 2, 3]);
+}
+
+#[test]
+fn the_other_protocol_does_not_inspect_a_directory() {
+    let mut cluster = Cluster::switched(1);
+    cluster.stop(1);
+    let path = cluster.site.path(1);
+    let inspected = by_protocol!(
+        paxos_driver::server::inspect(path),
+        raft_driver::raft_driver::server::inspect(path)
+    );
+    assert_says(
+        inspected.unwrap_err(),
+        &format!("it belongs to {PREFIX}-test"),
+    );
+}
