@@ -257,3 +257,6 @@ impl<S: State> defmt::Format for Member<S> {
         defmt::write!(f, "Member {{ has_failed: {}, .. }}", has_failed);
     }
 }
+
+#[cfg(test)]
+mod tests;

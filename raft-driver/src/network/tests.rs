@@ -323,3 +323,18 @@ fn a_hello_of_release_2_may_arrive_in_pieces_and_needs_an_address() {
         assert!(matches!(read(wrong), Parsed::Invalid), "{wrong:?}");
     }
 }
+
+#[test]
+fn the_queue_holds_16_mib_behind_unread_frames_and_a_closed_one_fails_the_wait() {
+    let queue = inbound::Queue::default();
+    let mut inbound = Inbound::default();
+    inbound.push(id(0), b"unread");
+    let frame = vec![0; 4 << 20];
+    (1..=5).for_each(|from| queue.push(id(from), &frame));
+    queue.wait(FOREVER, &mut inbound).unwrap();
+    assert!(inbound.iter().map(|(from, _)| from.value()).eq(0..=4));
+
+    queue.close();
+    let error = queue.wait(FOREVER, &mut inbound).unwrap_err();
+    assert!(error.to_string().contains("has panicked"), "{error}");
+}

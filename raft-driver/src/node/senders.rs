@@ -247,4 +247,22 @@ mod tests {
         assert!(!has_slot(1, 111) && !has_slot(2, 111));
         assert!(has_slot(1, 112));
     }
+
+    #[test]
+    fn a_repeated_command_gets_its_index_until_that_is_too_far_back() {
+        let number = |count| Number { start: 1, count };
+        let classify = |history: &mut History, count| {
+            history.classify(Instant::ZERO, DELAY_MAX, number(count))
+        };
+        let mut history = History::new(NodeId::new(1), number(0), Instant::ZERO);
+        for (count, index) in [(0, 10), (1, 11), (15, 11 + 65_532)] {
+            assert!(matches!(classify(&mut history, count), Arrival::First));
+            history.note_proposed(count, LogIndex::new(index));
+        }
+        assert!(matches!(classify(&mut history, 0), Arrival::Late));
+        assert!(matches!(classify(&mut history, 1), Arrival::Proposed(11)));
+        assert!(matches!(classify(&mut history, 17), Arrival::First));
+        assert!(matches!(classify(&mut history, 1), Arrival::Late));
+        assert!(matches!(classify(&mut history, 2), Arrival::First));
+    }
 }

@@ -260,3 +260,6 @@ impl Link for Network {
         usize::try_from(bytes).unwrap_or(usize::MAX)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,7 +4,7 @@ use std::fs;
 
 use raft_driver::server::{Intent, Reason, inspect};
 
-use super::cluster::{Cluster, PREFIX, assert_says, damage, numbers, wait_for};
+use super::cluster::{Cluster, PREFIX, SETTINGS, assert_says, damage, numbers, padding, wait_for};
 use super::ledger::Ledger;
 
 #[test]
@@ -49,6 +49,7 @@ fn a_postponed_intent_is_decided_by_the_next_start_and_not_by_a_dry_run() {
     assert_says(asked.unwrap_err(), "recovered already");
 }
 
+#[slow]
 #[test]
 fn a_restored_node_refuses_a_backup_that_it_can_no_longer_compare() {
     let mut cluster = Cluster::holding(1..=3);
@@ -75,4 +76,27 @@ fn the_other_protocol_does_not_inspect_a_directory() {
         inspected.unwrap_err(),
         &format!("it belongs to {PREFIX}-test"),
     );
+}
+
+#[test]
+fn a_displaced_node_serves_again_once_no_other_cluster_claims_it() {
+    let mut cluster = Cluster::holding(1..=3);
+    cluster.stop(1);
+    let mark = cluster.site.path("1/displaced");
+    fs::write(&mark, "").unwrap();
+    cluster.start(1);
+    cluster.assert_holds(1..=3);
+    assert!(!mark.exists());
+}
+
+#[test]
+fn a_dry_run_finds_the_members_in_entries_that_have_left_the_window() {
+    let mut cluster = Cluster::with(SETTINGS.snapshot_log_bytes_min(1 << 30), 2);
+    for _ in 0..16 {
+        cluster[2].execute(&padding()).wait().unwrap();
+    }
+    let lost = cluster[2].status().cluster.unwrap();
+    cluster.stop(2);
+    let asked = cluster.site.builder(2).check_recover::<Ledger>(lost);
+    assert_says(asked.unwrap_err(), "node 1 of cluster");
 }

@@ -245,3 +245,26 @@ fn long_values_are_cut_around_their_difference_and_a_nan_is_explained() {
     let text = assert_found(found, DifferenceKind::Nondeterminism, 0);
     assert!(text.contains("found: NaN\n  (they print alike"), "{text}");
 }
+
+#[test]
+fn a_node_stops_if_restore_leaves_the_state_at_another_index() {
+    let make = |_| database(0, Some(Mistake::IndexNotInSnapshot));
+    let mut cluster = raft_driver::testing::Cluster::new(1, make);
+    let directory = tempfile::tempdir().unwrap();
+    let backup = directory.path().join("backup");
+    cluster.block_on(cluster.handle(1).execute(&1)).unwrap();
+    cluster.block_on(cluster.handle(1).backup(&backup)).unwrap();
+    cluster.wipe(1);
+    let members = [(1, "node-1".into())];
+    let started = cluster.start(
+        1,
+        &Default::default(),
+        &members,
+        (Some(&backup), None),
+        make(1),
+    );
+    crate::common::assert_says(
+        started.unwrap_err(),
+        "include the applied index in its snapshots",
+    );
+}

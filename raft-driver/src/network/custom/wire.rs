@@ -270,3 +270,14 @@ fn session_messages_keep_their_bytes_and_survive_reordering() {
     let message = join(&[1, 3, 1, b'a']).unwrap();
     assert_eq!(split(&message), Some(((4, 5), Some("a"), &[8, 9][..])));
 }
+
+#[test]
+fn unfinished_messages_of_256_senders_are_dropped_until_they_are_repeated() {
+    for (senders, is_kept) in [(255, true), (256, false)] {
+        let mut parts = Parts::default();
+        let mut join = |from, number| parts.join(NodeId::new(from), &[6, 0, number, 2, number]);
+        assert!((0..senders).all(|from| join(from, 0).is_none()));
+        assert_eq!(join(0, 1).is_some(), is_kept);
+        assert_eq!(join(0, 0).is_some(), !is_kept);
+    }
+}

@@ -70,3 +70,6 @@ impl Clock {
         self.host = self.host.min(now);
     }
 }
+
+#[cfg(test)]
+mod tests;
