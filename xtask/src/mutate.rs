@@ -127,6 +127,10 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
 /// `cargo xtask mutants`: all mutants of the files with Raft's rules.
 pub(crate) fn central_files(context: &Context, words: &[String]) -> Result<()> {
     let mut arguments = Arguments::parse(words)?;
+    ensure!(
+        arguments.packages.is_empty() && !arguments.is_hand_written,
+        "cargo xtask mutants [--shard I/N] [--only TEXT]... [--list]"
+    );
     arguments.shard.get_or_insert((0, 1));
     arguments.packages = ["quorum", "clocks", "raft-core"].map(String::from).into();
     measure(context, &arguments, &CENTRAL_FILES)
@@ -145,8 +149,9 @@ fn measure(context: &Context, arguments: &Arguments, files: &[&str]) -> Result<(
         sample.extend(drawn);
     }
     ensure!(
-        !sample.is_empty(),
-        "no mutant that compiles is selected; {USAGE}"
+        !sample.is_empty() || arguments.only.is_empty(),
+        "no mutant that compiles is called {:?}",
+        arguments.only
     );
     if arguments.lists {
         for mutant in &sample {

@@ -145,12 +145,11 @@ impl<'c> Build<'c> {
 
     /// Builds the quick and slow tests of a package's targets.
     pub(super) fn tests(&self, package: &str, targets: &[&str]) -> Result<Vec<Test>> {
-        // The tests of paxos-driver are those of raft-driver, compiled against it.
-        let (package, targets) = match package {
-            "paxos-driver" => ("raft-driver", &["--test=on_paxos"][..]),
-            _ => (package, targets),
+        // Most tests of paxos-driver are those of raft-driver, compiled against it.
+        let mut tests = match package {
+            "paxos-driver" => self.tests("raft-driver", &["--test=on_paxos"])?,
+            _ => Vec::new(),
         };
-        let mut tests = Vec::new();
         for program in unit::test_programs(self.cargo_test(package)?.args(targets), |_| true)? {
             tests.extend(Test::all_of(&program)?);
         }

@@ -98,11 +98,11 @@ fn judge<'m>(suite: &Suite, mutants: &[&'m Mutant]) -> Result<Vec<&'m str>> {
         .map(|(mutant, name)| (mutant.number, suite.select(|test| test.is_called(name))));
     let mut survivors = Vec::new();
     for ((mutant, name), verdict) in pairs.iter().zip(suite.judge(trials)?) {
-        if verdict == Verdict::Survives {
-            println!("   {}: NOT CAUGHT by {name}", mutant.name);
-            survivors.push(mutant.name.as_str());
-        } else {
+        if matches!(verdict, Verdict::Fails(_)) {
             println!("   {}: {verdict}", mutant.name);
+        } else {
+            println!("   {}: {verdict}, NOT CAUGHT by {name}", mutant.name);
+            survivors.push(mutant.name.as_str());
         }
     }
     Ok(survivors)
