@@ -24,6 +24,9 @@ pub(crate) const REACHED: &str = "MUSEUM_REACHED";
 /// not read the environment.
 const SELECTOR_MODULE: &str = include_str!("selector.rs.in");
 
+/// The files that declare the selector. Some test programs include source files with `#[path]`.
+const ROOTS: [&str; 3] = ["/src/lib.rs", "/tests/all.rs", "/tests/properties/main.rs"];
+
 /// Separate workspaces, which are not copied.
 const LEFT_OUT: [&str; 3] = ["fuzz/", "examples/firmware/", ".ci/"];
 
@@ -87,7 +90,7 @@ impl Copy {
             if is_in("tests") || path.starts_with("test-support/") {
                 tests.push(bytes.clone());
             }
-            if !mutated.contains(path.as_str()) && !copy.is_mutated_root(&path) {
+            if !mutated.contains(path.as_str()) && copy.crate_of_root(&path).is_none() {
                 copy.put(&path, &bytes, &mut kept)?;
                 continue;
             }
@@ -113,18 +116,21 @@ impl Copy {
         Ok(copy)
     }
 
-    fn is_mutated_root(&self, path: &str) -> bool {
-        let folder = path.strip_suffix("/src/lib.rs");
-        folder.is_some_and(|folder| self.crates.contains(folder))
+    /// The folder of the mutated crate, if this is one of its [`ROOTS`].
+    fn crate_of_root(&self, path: &str) -> Option<&String> {
+        let folder = ROOTS.iter().find_map(|root| path.strip_suffix(root))?;
+        self.crates.get(folder)
     }
 
     /// Declares the selector in the root of a mutated crate. Its unstable features let a `const fn`
     /// select a mutant.
     fn with_selector(&self, path: &str, text: String) -> String {
-        if !self.is_mutated_root(path) {
+        let Some(folder) = self.crate_of_root(path) else {
             return text;
-        }
-        format!("#![feature(core_intrinsics, const_eval_select)] {text}\nmod museum_selector;\n")
+        };
+        let module = self.source.join(folder).join("src/museum_selector.rs");
+        let features = "#![feature(core_intrinsics, const_eval_select)]";
+        format!("{features} {text}\n#[path = {module:?}]\nmod museum_selector;\n")
     }
 
     /// Runs `work` while the mutant is applied without a selector, which needs a build of its own.
