@@ -134,8 +134,6 @@ impl<S: StateMachine> App for Typed<S> {
             self.state.set_owner(cluster).map_err(failed)?;
         }
 
-        // If the owner is still `None`, the state has the default `set_owner`, which stores
-        // nothing.
         let is_first = self.cluster.replace(cluster).is_none();
         // If the owner is still `None`, the state has the default `set_owner`, which stores
         // nothing. Warn about that once.
