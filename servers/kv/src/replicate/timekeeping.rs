@@ -18,10 +18,11 @@
 //! that offset, and converts the absolute times of clients with it. Each node stores it for the
 //! next full stop.
 //!
-//! A leader of an earlier release is no source, so its successor starts from the wall clocks.
+//! All this begins once every voter supports it. `mixed` has the rule until then.
 //!
 //! Times are in microseconds since 1970, and `now` is a reading of this node's monotonic clock.
 
+mod mixed;
 mod report;
 
 use core::cell::Cell;
@@ -99,6 +100,8 @@ pub(crate) struct Timekeeper {
     steady: SteadyClock,
     /// Without a source, this is only the lower bound that the log gives.
     clock: Cell<Clock>,
+    /// The time by the rule of earlier releases, from the first reading on.
+    own: Cell<Option<Clock>>,
     source: Option<Source>,
     /// The latest reports of the source itself, oldest first.
     samples: VecDeque<Clock>,
@@ -124,6 +127,17 @@ pub(crate) struct Timekeeper {
 
 fn wall() -> i64 {
     i64::try_from(wall_clock().as_micros()).map_or(MICROS_MAX, |wall| wall.min(MICROS_MAX))
+}
+
+fn micros(time: Timestamp) -> i64 {
+    time.0
+        .min((MICROS_MAX / MILLISECOND).cast_unsigned())
+        .cast_signed()
+        * MILLISECOND
+}
+
+const fn agree(one: i64, other: i64) -> bool {
+    (one - other).abs() <= TOLERANCE
 }
 
 /// The offset in milliseconds for a difference from the wall clocks. Ordinary skew counts as none.
@@ -172,6 +186,7 @@ impl Timekeeper {
         Self {
             clock: Cell::new(Clock::new(0, steady.now().as_micros() as i64, LAGGING)),
             steady,
+            own: Cell::new(None),
             samples: VecDeque::new(),
             source: None,
             ahead,
@@ -194,12 +209,20 @@ impl Timekeeper {
 
     /// The current time, which is no earlier than `log_time`, the latest time in the log.
     pub(super) fn read(&self, log_time: Timestamp) -> Now {
-        let mut time = self.catch_up(log_time, self.now());
+        let now = self.now();
+        if self.own.get().is_none() {
+            self.own_time(micros(log_time), now);
+        }
+        let mut time = self.catch_up(log_time, now);
         let mut ahead = self.ahead;
         // A guess is good enough for the stale reads of a node that has only just started.
         if self.source.is_none() {
             let wall = wall();
-            time = time.max(estimate(wall, ahead, time));
+            time = time.max(if self.follows_older_leader() {
+                self.own_time(micros(log_time), now)
+            } else {
+                estimate(wall, ahead, time)
+            });
             ahead = offset(time - wall);
         }
         let time = Timestamp((time / MILLISECOND).cast_unsigned()).max(log_time);
@@ -214,6 +237,11 @@ impl Timekeeper {
         }
     }
 
+    /// Whether the latest leader that this node knows of runs an earlier release.
+    fn follows_older_leader(&self) -> bool {
+        self.source.is_none() && self.void_term > 0
+    }
+
     fn now(&self) -> i64 {
         self.steady.now().as_micros() as i64
     }
@@ -222,11 +250,7 @@ impl Timekeeper {
     fn catch_up(&self, log_time: Timestamp, now: i64) -> i64 {
         let clock = self.clock.get();
         let time = clock.at(now);
-        let logged = log_time
-            .0
-            .min((MICROS_MAX / MILLISECOND).cast_unsigned())
-            .cast_signed()
-            * MILLISECOND;
+        let logged = micros(log_time);
         if logged > time {
             self.clock.set(Clock::new(logged, now, clock.rate));
         }
@@ -351,7 +375,6 @@ impl Timekeeper {
         let date = self.date(now);
         let agreed = date.clamp(earliest, latest);
 
-        let agree = |one: i64, other: i64| (one - other).abs() <= TOLERANCE;
         let difference = self.clock.get().at(now) - agreed;
         self.set_rate(-difference.signum() * SLEW, now);
         // This node's own clock is never delayed, so it can confirm a change at once.
@@ -473,7 +496,9 @@ pub(super) fn take_over(engine: &mut impl Replica) -> bool {
     let keeper = &mut common.time;
     let now = keeper.now();
     keeper.catch_up(common.store.clock(), now);
-    if keeper.source.is_none() && !keeper.start_from_wall_clocks(&others, now) {
+    if keeper.follows_older_leader() || mixed::has_older_voter(&common.links, &others) {
+        keeper.start_in_mixed_group(&others, micros(common.store.clock()), now);
+    } else if keeper.source.is_none() && !keeper.start_from_wall_clocks(&others, now) {
         return false;
     }
     keeper.source = Some(Source {
@@ -505,7 +530,15 @@ pub(crate) fn tick(engine: &mut dyn Replica) {
         keeper.clock.set(Clock::new(0, now, LAGGING));
     }
     keeper.catch_up(common.store.clock(), now);
-    if let Some(others) = others {
+    if keeper.own.get().is_some() {
+        keeper.own_time(micros(common.store.clock()), now);
+    }
+    if others
+        .as_ref()
+        .is_some_and(|others| mixed::has_older_voter(&common.links, others))
+    {
+        keeper.steer_in_mixed_group(now);
+    } else if let Some(others) = others {
         // A shard may hold keys outside its map, during a move.
         let is_empty = common.store.is_empty()
             && common.store.shard().is_none()

@@ -1,0 +1,76 @@
+//! The time of a group that has a voter of an earlier release.
+//!
+//! Such a voter reports no clock, so there may be no majority to ask, and as a leader it goes by its
+//! own time. An upgraded leader must stay close to that time, and so follows the same rule: it takes
+//! its wall clock at the first use, and ignores later steps of more than a second. It departs from
+//! that rule only for a wall clock that the previous leader's time confirms.
+
+use quorum::NodeId;
+
+use super::report::keeps_time;
+use super::{Clock, TOLERANCE, Timekeeper, agree, offset, wall};
+use crate::io::transport::Links;
+
+/// Whether one of the `voters` ran an earlier release when it was last connected.
+pub(super) fn has_older_voter(links: &Links, voters: &[u64]) -> bool {
+    let mut links = voters.iter().filter_map(|id| links.find(NodeId::new(*id)));
+    links.any(|link| link.connections() > 0 && !keeps_time(link))
+}
+
+/// The wall clock's time, unless that has stepped away from `clock`.
+fn follow(clock: Clock, wall: i64, now: i64) -> i64 {
+    let expected = clock.at(now);
+    if agree(wall, expected) {
+        wall
+    } else {
+        expected
+    }
+}
+
+impl Timekeeper {
+    /// The time that this node would have with an earlier release. `logged` is the log's latest.
+    pub(super) fn own_time(&self, logged: i64, now: i64) -> i64 {
+        let wall = wall();
+        let time = self
+            .own
+            .get()
+            .map_or(wall, |own| follow(own, wall, now))
+            .max(logged);
+        self.own.set(Some(Clock::new(time, now, 0)));
+        time
+    }
+
+    /// Sets the time of a new leader.
+    pub(super) fn start_in_mixed_group(&mut self, others: &[u64], logged: i64, now: i64) {
+        let known = self.clock.get().at(now);
+        // A voter confirms its wall clock if that agrees with its bound on the last leader's time.
+        let reports = others
+            .iter()
+            .filter_map(|node| self.recent_report(*node, now));
+        let confirmed = reports
+            .filter(|(report, _)| agree(report.wall, report.time))
+            .map(|(report, arrival)| report.wall + now - arrival);
+        let confirmed = confirmed
+            .chain(Some(wall()).filter(|wall| agree(*wall, known)))
+            .filter(|wall| *wall >= known - TOLERANCE);
+
+        let own = self.own_time(logged, now);
+        let time = confirmed
+            .max()
+            .filter(|wall| !agree(*wall, own))
+            .unwrap_or(own)
+            .max(known);
+        self.clock.set(Clock::new(time, now, 0));
+        self.ahead = offset(time - wall());
+    }
+
+    /// At the source: follows this node's wall clock, and takes its steps for an offset.
+    pub(super) fn steer_in_mixed_group(&mut self, now: i64) {
+        let wall = wall();
+        let time = follow(self.clock.get(), wall, now);
+        self.clock.set(Clock::new(time, now, 0));
+        if time == wall || !agree(self.date(now), wall) {
+            self.ahead = offset(time - wall);
+        }
+    }
+}
