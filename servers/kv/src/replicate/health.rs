@@ -155,6 +155,8 @@ impl Monitor {
             Some("this node has not checked its health for some seconds; see its log")
         } else if inner.unlinked_ticks > SILENT_TICKS_MAX {
             Some("this node cannot connect to its leader; see its log")
+        } else if inner.is_in_minority() {
+            Some("neither this node nor its leader hears a majority; see `kv status`")
         } else if forwards && inner.unsound_leader_ticks > SILENT_TICKS_MAX {
             Some("the leader cannot take writes; see `kv status`")
         } else {
@@ -338,6 +340,23 @@ pub(crate) fn tick(engine: &dyn Replica) {
 impl Inner {
     fn is_expired(&self) -> bool {
         self.renewed.is_some_and(|at| at.elapsed() >= AGE_MAX)
+    }
+
+    /// Whether the voters that this node or its leader hears are no majority. A Paxos leader does not
+    /// step down for that, so its followers still hear it.
+    fn is_in_minority(&self) -> bool {
+        let is_silent = |id: u64| {
+            self.reports
+                .get(&id)
+                .is_some_and(|(_, ticks)| *ticks >= SILENT_TICKS_MAX)
+                && find(&self.members, id) == Health::Failed
+        };
+        let voters = self.soundness.health.voters();
+        let silent = voters
+            .iter()
+            .filter(|(id, _)| is_silent(id.value()))
+            .count();
+        silent > 0 && 2 * silent >= voters.len()
     }
 
     /// Replaces the verdict on one member.
