@@ -74,6 +74,8 @@ pub(crate) struct Machine {
     pub(crate) journal: Options,
     pub(crate) disk_millis_max: u64,
     pub(crate) disk_hangs_until: Cell<Instant>,
+    /// How often a segment of the journal has been synced.
+    pub(crate) journal_syncs: Cell<u64>,
     capacity: Cell<Option<u64>>,
 }
 
@@ -102,6 +104,7 @@ impl Machine {
             journal: Options::new(),
             disk_millis_max: 0,
             disk_hangs_until: Cell::new(Instant::now()),
+            journal_syncs: Cell::new(0),
             capacity: Cell::new(None),
         }
     }

@@ -7,13 +7,17 @@
 //! - `world`: the settings of a run, and what is true in it.
 //! - `host`, `network`: the processes, and the connections between them.
 //! - `faults`, `operator`: what happens to the group.
-//! - `clients`, `queues`, `lease`, `monitor`: the workloads, each with its invariants.
+//! - `clients`, `queues`, `lease`, `full_stop`: the workloads, each with its invariants.
+//! - `monitor`, `health`: the invariants of the nodes' state. `excuses`: the bounds on time.
 //! - `seeds`, `scenarios`: the tests, with random and with chosen events.
 //!
 //! `docs/testing.md` says how to run it, and what stays outside.
 
 mod clients;
+mod excuses;
 mod faults;
+mod full_stop;
+mod health;
 mod host;
 mod lease;
 mod monitor;
@@ -36,7 +40,6 @@ use tokio::time::{sleep, timeout};
 use tracing_subscriber::fmt::format::Writer;
 
 use crate::base::simulated;
-use operator::Remedy;
 use world::{Invariant, Outcome, Plan, World};
 
 /// How long faults are injected.
@@ -80,12 +83,13 @@ fn simulate(plan: Plan, story: impl AsyncFnOnce(&Rc<World>)) -> Outcome {
     outcome
 }
 
-/// The story of a seed: a group works under faults, recovers, and perhaps survives a disaster.
+/// The story of a seed: a group works under faults, recovers, and perhaps survives a full stop.
 async fn random_story(world: &Rc<World>) {
-    faults::before_founding(world);
+    let correct_clocks = faults::before_founding(world);
     expect(world, "the group forms", operator::found(world)).await;
     let clients = clients::Workload::new(world);
     let queues = expect(world, "a write succeeds", queues::Queues::create(world)).await;
+    correct_clocks();
     let lease = Rc::new(lease::Lease::default());
 
     let mut tasks = clients.start();
@@ -104,16 +108,11 @@ async fn random_story(world: &Rc<World>) {
         let _ = expect(world, "the clients and the operator finish", task).await;
     }
     expect(world, "all members are sound", monitor::settle(world)).await;
-    if world.chance(250) {
-        expect(
-            world,
-            "a new group takes over",
-            operator::survive_disaster(world, world.pick(&[Remedy::Recover, Remedy::Restore])),
-        )
-        .await;
+    expect(world, "the lock is read", lease.check(world)).await;
+    if world.chance(500) {
+        expect(world, "a full stop ends", full_stop::check(world)).await;
     }
     expect(world, "all keys are read", async {
-        lease.check(world).await;
         queues.check().await;
         clients.check().await;
         monitor::settle(world).await;

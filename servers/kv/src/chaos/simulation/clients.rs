@@ -10,6 +10,7 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
 use super::world::{HOSTS, Invariant, World};
+use crate::base::watch::Instant;
 use crate::chaos::fault_test::clients::Clients;
 use crate::chaos::fault_test::verdict::{Verdict, check_history};
 use crate::io::client::Connection;
@@ -116,14 +117,16 @@ async fn fill_log(world: Rc<World>) {
 /// While two nodes believe that they lead, writes at the newer one and then reads at the older one.
 /// Random clients rarely meet that moment.
 async fn hunt_stale_reads(world: Rc<World>) {
-    while world.next_request(50).await {
+    while !world.is_work_over.get() {
+        sleep(RETRY_DELAY).await;
+        let is_idle = Instant::now() < world.idle_until.get();
         let Some(leader) = world.leader() else {
             continue;
         };
         let mut others = world.hosts.iter().filter(|host| host.id() != leader);
         let reader = match others.find(|host| host.look(|engine| engine.leads()) == Some(true)) {
             Some(deposed) => deposed.id(),
-            None if world.chance(20) => world.pick(&world.member_ids()),
+            None if !is_idle && world.chance(20) => world.pick(&world.member_ids()),
             None => continue,
         };
         let Answer::Reply(written) = Client::at(&world, leader).ask("INCR counter").await else {

@@ -12,9 +12,9 @@ use super::world::World;
 use crate::base::watch::Instant;
 
 /// Begins a fault at a host, for a time.
-type Inject = fn(&World, &Host, Duration);
+pub(super) type Inject = fn(&World, &Host, Duration);
 
-pub(super) const FAULTS: [(&str, Inject); 16] = [
+pub(super) const FAULTS: [(&str, Inject); 17] = [
     ("kills", |_, host, time| host.kill(time)),
     ("power cuts", |_, host, time| host.cut_power(time)),
     ("power cuts during a write", cut_power_during_write),
@@ -23,6 +23,7 @@ pub(super) const FAULTS: [(&str, Inject); 16] = [
     ("full disks", fill_disk),
     ("hung disks", hang_disk),
     ("isolated nodes", isolate),
+    ("firewalls that reject", reject),
     ("split groups", split),
     ("one-way partitions", cut_some_routes),
     ("slow links", slow_down),
@@ -35,11 +36,23 @@ pub(super) const FAULTS: [(&str, Inject); 16] = [
     }),
 ];
 
-/// In some runs a clock is wrong from the beginning.
-pub(super) fn before_founding(world: &World) {
+/// In some runs one clock is wrong from the beginning. In others all are, until the returned
+/// function corrects them, which leaves the group with an offset.
+pub(super) fn before_founding(world: &World) -> impl FnOnce() {
+    let hosts = if world.chance(250) {
+        &world.hosts[..]
+    } else {
+        &[]
+    };
+    let error = clock_error(world);
+    for host in hosts {
+        host.machine.wall_error.set(error);
+        world.excuses.note_wrong_clock(world, host.id());
+    }
     if world.chance(150) {
         set_wrong_clock(world, world.host(1));
     }
+    move || hosts.iter().for_each(|host| host.machine.wall_error.set(0))
 }
 
 /// Injects one fault after the other. It uses only some kinds, so that those meet more often.
@@ -106,13 +119,13 @@ fn fill_disk(world: &World, host: &Host, time: Duration) {
         .set_capacity(Some(world.pick(&[0, used / 2, used, used + 20_000])));
 }
 
-fn hang_disk(_: &World, host: &Host, time: Duration) {
+pub(super) fn hang_disk(_: &World, host: &Host, time: Duration) {
     host.machine
         .disk_hangs_until
         .update(|until| until.max(Instant::now() + time));
 }
 
-fn cut_routes(world: &World, time: Duration, is_cut: impl Fn(u64, u64) -> bool) {
+pub(super) fn cut_routes(world: &World, time: Duration, is_cut: impl Fn(u64, u64) -> bool) {
     world.excuses.note_delay(time);
     for from in &world.hosts {
         for to in world.hosts.iter().filter(|to| is_cut(from.id(), to.id())) {
@@ -123,6 +136,19 @@ fn cut_routes(world: &World, time: Duration, is_cut: impl Fn(u64, u64) -> bool) 
 
 pub(super) fn isolate(world: &World, host: &Host, time: Duration) {
     cut_routes(world, time, |from, to| from == host.id() || to == host.id());
+}
+
+/// Isolates a node so that its peers take it for dead. They may then elect a leader while it still
+/// leads, which in Raft a silent partition does not allow.
+fn reject(world: &World, host: &Host, time: Duration) {
+    isolate(world, host, time);
+    // Reads wait behind writes, so only an idle leader could answer a stale one.
+    if world.chance(500) {
+        world.idle_until.set(Instant::now() + time);
+    }
+    for other in &world.hosts {
+        other.route_to(host.id()).rejects.extend(time);
+    }
 }
 
 fn split(world: &World, host: &Host, time: Duration) {
@@ -160,12 +186,17 @@ fn clock_victim<'a>(world: &'a World, host: &'a Host) -> &'a Host {
     world.plan.bad_clock.map_or(host, |id| world.host(id))
 }
 
+/// How many milliseconds a wrong wall clock is ahead.
+pub(super) fn clock_error(world: &World) -> i64 {
+    world.pick(&[700, 5000, 600_000, 7_200_000]) * world.pick(&[-1, 1])
+}
+
 fn set_wrong_clock(world: &World, host: &Host) {
     let host = clock_victim(world, host);
-    let millis = world.pick(&[700, 5000, 600_000, 7_200_000]) * world.pick(&[-1, 1]);
+    let millis = clock_error(world);
     info!("the wall clock of node {} is {millis} ms ahead", host.id());
-    world.excuses.note_wrong_clock(host.id());
     host.machine.wall_error.set(millis);
+    world.excuses.note_wrong_clock(world, host.id());
 }
 
 fn start_with_wrong_clock(world: &World, host: &Host, time: Duration) {
@@ -175,8 +206,8 @@ fn start_with_wrong_clock(world: &World, host: &Host, time: Duration) {
 
 fn let_clock_drift(world: &World, host: &Host, _: Duration) {
     let host = clock_victim(world, host);
-    world.excuses.note_wrong_clock(host.id());
     host.machine
         .wall_drift
         .set(world.pick(&[-80_000, -500, 500, 80_000]));
+    world.excuses.note_wrong_clock(world, host.id());
 }

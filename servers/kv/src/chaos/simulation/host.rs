@@ -29,6 +29,7 @@ use crate::base::stream::Stream;
 use crate::base::watch::Instant;
 use crate::io::access::Access;
 use crate::io::settings::{Changes, Settings};
+use crate::io::storage::offset;
 use crate::replicate::replica::Replica;
 use crate::replicate::setup;
 use crate::run::node::Node;
@@ -126,6 +127,11 @@ impl Host {
     /// Whether `/readyz` would succeed.
     pub(super) fn is_ready(&self) -> bool {
         self.with_node(Node::obstacle) == Some(None)
+    }
+
+    /// The offset of the group's time with which the node would start, in milliseconds.
+    pub(super) fn stored_offset(&self) -> i64 {
+        offset::load(&mut *self.machine.directory.borrow_mut()).unwrap()
     }
 
     /// `SIGKILL`, with no start for `time`.
@@ -229,7 +235,7 @@ fn clean_up(world: &World, host: &Host, tasks: LocalSet, exit: Option<anyhow::Re
         }
     }
     host.has_been_ready.set(false);
-    world.excuses.look_for_outage(world);
+    world.excuses.observe(world);
     host.look(|engine| {
         world.count("saved snapshots", engine.metrics().snapshots_saved.get());
         world.count(

@@ -33,6 +33,8 @@ type Packet = (Instant, Vec<u8>);
 #[derive(Default)]
 pub(super) struct Route {
     pub(super) cut: Period,
+    /// Connections are reset and refused, as if the process had ended.
+    pub(super) rejects: Period,
     pub(super) slow: Period,
     /// Each packet may break the connection.
     pub(super) flaky: Period,
@@ -161,6 +163,10 @@ impl Dialer {
 
     fn connect(&self) -> Option<UnboundedSender<Packet>> {
         self.node.address_and_hello(self.peer, 0)?;
+        if self.route().rejects.is_active() {
+            self.node.with_engine(|engine| engine.peer_down(self.peer));
+            return None;
+        }
         if self.is_silent_for(Duration::ZERO) {
             return None;
         }
@@ -206,7 +212,10 @@ impl Dialer {
         loop {
             link.until(|link| link.is_cut_off() || link.queued() > 0)
                 .await;
-            if link.is_cut_off() || (self.route().flaky.is_active() && self.world.chance(150)) {
+            let route = self.route();
+            let breaks =
+                route.rejects.is_active() || (route.flaky.is_active() && self.world.chance(150));
+            if link.is_cut_off() || breaks {
                 return;
             }
             let mut frames = link.urgent.take();

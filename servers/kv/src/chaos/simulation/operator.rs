@@ -75,7 +75,7 @@ async fn order(world: &World, line: &str) -> String {
 }
 
 /// Adds a node with an empty directory.
-async fn join(world: &World, id: u64) {
+pub(super) async fn join(world: &World, id: u64) {
     info!("OPERATOR node {id} joins");
     let host = world.host(id);
     host.machine.directory.take();
@@ -152,14 +152,15 @@ async fn back_up(world: &World, member: u64) -> Option<(Origin, Store)> {
     Some((origin, store))
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Remedy {
+    Restart,
     Recover,
     Restore,
 }
 
-/// Replaces a settled group by a recovery or a restore. No client writes, so nothing may be lost.
-pub(super) async fn survive_disaster(world: &World, remedy: Remedy) {
+/// Cuts the power of a settled group, and brings it back. No client writes, so nothing may be lost.
+pub(super) async fn survive_full_stop(world: &World, remedy: Remedy, meanwhile: impl FnOnce()) {
     let members = world.member_ids();
     let survivor = world.host(world.pick(&members));
     let backup = if remedy == Remedy::Restore {
@@ -169,13 +170,22 @@ pub(super) async fn survive_disaster(world: &World, remedy: Remedy) {
     };
     // A follower may apply an entry before its own disk has it.
     sleep(world.millis(100, 200)).await;
+    let downtime = world.millis(2000, 6000);
+    for host in &world.hosts {
+        host.cut_power(downtime + world.millis(0, 500));
+    }
+    sleep(downtime / 2).await;
+    meanwhile();
+    if remedy == Remedy::Restart {
+        world.count("restarts after a full stop", 1);
+        return settle(world).await;
+    }
+
     info!("OPERATOR node {} begins a new group", survivor.id());
     for host in &world.hosts {
         host.duty.set(Duty::Nothing);
-        host.cut_power(world.millis(500, 3000));
     }
     survivor.down.wait_for_end().await;
-
     {
         let _machine = survivor.machine.enter();
         if let Some(backup) = backup {

@@ -152,6 +152,100 @@ fn a_leader_that_reports_no_time_makes_none_jump() {
     });
 }
 
+/// Founds a group in which node 1 leads, and only the `upgraded` nodes report their time.
+async fn found_mixed_group(world: &World, upgraded: &[u64]) {
+    for host in &world.hosts {
+        host.reports_time.set(upgraded.contains(&host.id()));
+    }
+    operator::found(world).await;
+    lead(world, 1).await;
+}
+
+#[test]
+fn a_clock_that_steps_in_a_mixed_group_changes_no_lock() {
+    for upgraded in [&[3][..], &[2, 3]] {
+        play(async |world| {
+            found_mixed_group(world, upgraded).await;
+            let check = lock(world).await;
+            for (error, leader) in [(0, 3), (0, 1), (HOUR_MILLIS, 3), (HOUR_MILLIS, 1)] {
+                set_clocks(world, upgraded, error);
+                sleep(SECOND).await;
+                lead(world, leader).await;
+                check().await;
+            }
+        });
+    }
+}
+
+#[test]
+fn a_followers_slow_clock_hides_no_downtime_in_a_mixed_group() {
+    play(async |world| {
+        found_mixed_group(world, &[2, 3]).await;
+        let check = lock(world).await;
+        set_clocks(world, &[2], -HOUR_MILLIS);
+        for id in [2, 3] {
+            reboot(world, &[id], 2 * SECOND).await;
+        }
+        lead(world, 3).await;
+        check().await;
+    });
+}
+
+#[test]
+fn the_only_upgraded_voter_keeps_pace_with_the_older_ones() {
+    play(async |world| {
+        found_mixed_group(world, &[3]).await;
+        lead(world, 3).await;
+        // Earlier releases follow their wall clocks while NTP adjusts those gradually.
+        for host in &world.hosts {
+            host.machine.wall_drift.set(80_000);
+        }
+        sleep(3 * SECOND).await;
+        let time = |id| world.host(id).look(|engine| engine.time().time.0).unwrap();
+        assert!(
+            time(3).abs_diff(time(1)) < 20,
+            "{} and {}",
+            time(3),
+            time(1)
+        );
+    });
+}
+
+#[test]
+fn no_node_of_an_idle_minority_stays_ready() {
+    play(async |world| {
+        operator::found(world).await;
+        operator::join(world, 4).await;
+        settle(world).await;
+        lead(world, 1).await;
+        faults::cut_routes(world, 6 * SECOND, |from, to| (from <= 2) != (to <= 2));
+        sleep(5 * SECOND).await;
+        for id in 1..=4 {
+            assert!(!world.host(id).is_ready(), "node {id}");
+        }
+        settle(world).await;
+    });
+}
+
+#[test]
+fn a_node_whose_disk_is_full_or_hangs_is_neither_ready_nor_sound() {
+    const CHECKS: &str = "checks of health with a failed disk";
+    let fill: faults::Inject = |_, host, time| {
+        host.disk_full.extend(time);
+        host.machine.set_capacity(Some(0));
+    };
+    for inject in [fill, faults::hang_disk] {
+        play(async |world| {
+            operator::found(world).await;
+            inject(world, world.host(3), 60 * SECOND);
+            while !world.outcome.borrow().counts.contains_key(CHECKS) {
+                ask(world, &format!("SET long {}", "x".repeat(12_000))).await;
+                sleep(SECOND / 3).await;
+            }
+        });
+    }
+}
+
 #[test]
 fn a_wrong_clock_shows_in_the_status_and_the_metrics_until_it_is_corrected() {
     play(async |world| {
@@ -224,7 +318,7 @@ fn a_restore_and_a_recovery_keep_the_offset_of_a_group() {
         set_clocks(world, &[1, 2, 3], 0);
         sleep(SECOND).await;
         for remedy in [Remedy::Recover, Remedy::Restore] {
-            operator::survive_disaster(world, remedy).await;
+            operator::survive_full_stop(world, remedy, || ()).await;
             check().await;
         }
     });

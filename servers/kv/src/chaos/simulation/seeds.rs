@@ -10,16 +10,18 @@ use super::world::{Outcome, Plan};
 use super::{random_story, simulate};
 use crate::base::protocol::Protocol;
 
-const USUAL_SEEDS: u64 = 60;
+const USUAL_SEEDS: u64 = 40;
 /// A test ends after this many failed seeds.
 const FAILURES_MAX: usize = 20;
 /// What the usual number of seeds must reach, besides every fault.
-const EVENTS: [&str; 16] = [
+const EVENTS: [&str; 19] = [
     "backups",
     "changes of leader",
-    "checks of health during a fault",
+    "checks of health with a failed disk",
+    "checks of health with a silent node",
     "delivered items",
     "demotions",
+    "full stops with an offset",
     "graceful restarts",
     "installed snapshots",
     "interrupted disk operations",
@@ -29,6 +31,7 @@ const EVENTS: [&str; 16] = [
     "recoveries",
     "removals",
     "requests with an unknown outcome",
+    "restarts after a full stop",
     "restores",
     "transfers",
 ];

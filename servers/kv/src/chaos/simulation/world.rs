@@ -12,8 +12,8 @@ use proof_kit::random::Stream;
 use tokio::sync::Notify;
 use tokio::time::{sleep, sleep_until};
 
+use super::excuses::Excuses;
 use super::host::Host;
-use super::lease::Excuses;
 use crate::base::protocol::Protocol;
 use crate::base::simulated::{Machine, Ports};
 use crate::base::watch::Instant;
@@ -123,7 +123,7 @@ pub(super) struct World {
     /// The nodes that the operator has added, and has not begun to remove.
     pub(super) members: RefCell<BTreeSet<u64>>,
     pub(super) excuses: Excuses,
-    /// Until then no client writes.
+    /// Until then clients write only to test a deposed leader.
     pub(super) idle_until: Cell<Instant>,
     pub(super) are_faults_over: Cell<bool>,
     pub(super) is_work_over: Cell<bool>,
@@ -173,6 +173,11 @@ impl World {
             host.look(|engine| engine.leads().then(|| (engine.term_number(), host.id())))?
         });
         terms.max().map(|(_, id)| id)
+    }
+
+    /// The true time since 1970.
+    pub(super) fn date_millis(&self) -> i64 {
+        self.workstation.wall_clock().as_millis() as i64
     }
 
     pub(super) fn between(&self, min: u64, max: u64) -> u64 {

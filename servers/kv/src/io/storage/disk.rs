@@ -113,6 +113,10 @@ impl Directory for Disk {
     }
 
     fn sync(&mut self, name: &str) -> Result<()> {
+        #[cfg(test)]
+        if let Some(machine) = simulated::current().filter(|_| name.starts_with("segment-")) {
+            machine.journal_syncs.update(|count| count + 1);
+        }
         self.directory().sync(name)
     }
 

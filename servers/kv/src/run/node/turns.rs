@@ -27,6 +27,10 @@ pub(super) struct Turns {
 
 /// The CPU time that the current thread has used since it started.
 fn cpu_time() -> Duration {
+    #[cfg(test)]
+    if crate::base::simulated::current().is_some() {
+        return Duration::ZERO;
+    }
     clock_gettime(ClockId::ThreadCPUTime)
         .try_into()
         .unwrap_or_default()
