@@ -14,6 +14,7 @@ on_both_protocols! {
     members_that_were_started_far_apart_do_not_grant_a_lease_twice,
     owners_are_served_in_turn_and_only_the_token_releases,
     a_lease_ends_without_further_requests,
+    a_start_with_a_wrong_clock_ends_no_lease,
     a_restored_service_issues_no_token_twice,
 }
 
@@ -103,6 +104,37 @@ fn a_lease_ends_without_further_requests(protocol: Protocol) {
     bootstrap(&mut nodes);
     await_grant(&nodes[0], 1, LEASE);
     until(|| (nodes[0].call("GET /locks", "").body == "[]").then_some(()));
+}
+
+fn a_start_with_a_wrong_clock_ends_no_lease(protocol: Protocol) {
+    let scratch = tempfile::tempdir().unwrap();
+    let mut clocks = loopback::WallClocks::new(LOCKS, scratch.path()).unwrap();
+    let program = clocks.program().display().to_string().leak();
+    let mut nodes = nodes::<3>(program, protocol, &["--lease-ms-max=3600000"]);
+    let members = bootstrap(&mut nodes);
+    let hour = Duration::from_secs(3600);
+    let held = await_grant(&nodes[0], 1, hour);
+
+    // One node starts behind, one ahead, and then all. Each time a wrong clock leads.
+    for (restarted, seconds) in [(1..2, -86_400), (2..3, 86_400), (0..3, 86_400)] {
+        clocks.start_ahead(seconds).unwrap();
+        let restarted = &mut nodes[restarted];
+        restarted.iter_mut().for_each(Node::kill);
+        restarted
+            .iter_mut()
+            .for_each(|node| node.start("--bootstrap", &members));
+        let leader = &restarted[0];
+        until(|| {
+            leader
+                .operate(&format!("POST /transfer?to={}", leader.id), "")
+                .text()
+                .ok()
+        });
+        assert_eq!(leader.call(&acquire(2, hour), "").status, 423);
+        assert_eq!(token(leader.call(&acquire(1, hour), "")), held);
+        clocks.correct().unwrap();
+        assert_eq!(leader.call(&acquire(2, hour), "").status, 423);
+    }
 }
 
 fn a_restored_service_issues_no_token_twice(protocol: Protocol) {

@@ -71,6 +71,37 @@ fn a_connection_has_no_name() {
     });
 }
 
+/// The README states these limits.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_node_that_started_hours_ahead_expires_late_and_writes_again_after_a_restart() {
+    let scratch = tempfile::tempdir().unwrap();
+    let mut clocks =
+        loopback::WallClocks::new(env!("CARGO_BIN_EXE_cache"), scratch.path()).unwrap();
+    let mut cluster = Cluster::new(clocks.program(), "4MiB");
+    let set = ["SET", "key", "value", "EX", "600"];
+    clocks.start_ahead(7200).unwrap();
+    start(&mut cluster, &[1]).await;
+    assert_eq!(cluster.ask(1, &set).await.unwrap(), "OK");
+
+    clocks.correct().unwrap();
+    let left = cluster.ask(1, &["TTL", "key"]).await.unwrap();
+    let seconds: u64 = left
+        .trim_matches(|it: char| !it.is_ascii_digit())
+        .parse()
+        .unwrap();
+    assert!((7200..=7800).contains(&seconds), "{left}");
+    let refusal = format!("{:?}", cluster.ask(1, &set).await);
+    assert!(
+        refusal.contains("set back by more than an hour"),
+        "{refusal}"
+    );
+
+    cluster.kill(1).await.unwrap();
+    start(&mut cluster, &[1]).await;
+    assert_eq!(cluster.ask(1, &set).await.unwrap(), "OK");
+}
+
 #[slow]
 #[test]
 fn values_survive_who_dies_who_joins_and_who_leaves() {

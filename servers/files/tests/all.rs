@@ -19,6 +19,8 @@ mod split;
 mod succession;
 mod support;
 mod upgrade;
+#[cfg(target_os = "linux")]
+mod wrong_clocks;
 
 #[test]
 fn command_line_is_as_promised() {

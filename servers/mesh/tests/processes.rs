@@ -214,6 +214,28 @@ async fn both_sides_of_a_cut_write_and_every_kind_of_value_merges() {
     comes_true(&cluster, 2, "MESH.SIBLINGS text -> one").await;
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_start_with_a_wrong_clock_does_not_decide_which_write_wins() {
+    let scratch = tempfile::tempdir().unwrap();
+    let clocks = loopback::WallClocks::new(PROGRAM, scratch.path()).unwrap();
+    let mut cluster = Cluster::start(&clocks.program(), 2).await.unwrap();
+    for seconds in [86_400, -86_400] {
+        clocks.start_ahead(seconds).unwrap();
+        cluster.kill(1).await.unwrap();
+        cluster.restart(1).await.unwrap();
+        for (here, there) in [(1, 0), (0, 1)] {
+            talk(&cluster, here, &format!("SET text {here}:{seconds} -> +OK")).await;
+            comes_true(
+                &cluster,
+                there,
+                &format!("MESH.SIBLINGS text -> {here}:{seconds}"),
+            )
+            .await;
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_node_that_is_killed_alone_keeps_all_that_it_acknowledged() {
     let mut cluster = start(2).await;

@@ -14,6 +14,8 @@ mod node;
 pub mod process;
 pub mod proxy;
 mod wait;
+#[cfg(target_os = "linux")]
+mod wall_clock;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
@@ -24,6 +26,8 @@ use std::{fs, io};
 pub use node::{Cluster, Node};
 pub use process::Process;
 pub use wait::Wait;
+#[cfg(target_os = "linux")]
+pub use wall_clock::WallClocks;
 
 /// The blocks lie below the range that port 0 and outgoing connections draw from.
 const FIRST_PORT: u16 = 10_000;
