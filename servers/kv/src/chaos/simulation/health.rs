@@ -62,7 +62,12 @@ pub(super) fn check_silence(world: &World, host: &Host) {
         world.count("checks of health with a silent node", 1);
         check_unsound(world, host, *id, "is silent");
     }
-    if !voters.is_empty() && !is_majority(&voters, |id| reached.contains(&id)) && host.is_ready() {
+    let has_run_long = host.started.get().elapsed() >= DETECTION_TIME_MAX;
+    if has_run_long
+        && !voters.is_empty()
+        && !is_majority(&voters, |id| reached.contains(&id))
+        && host.is_ready()
+    {
         let text = format!("node {} is ready, and hears no majority", host.id());
         world.fail(Invariant::TrueHealth, text);
     }
@@ -106,7 +111,13 @@ impl DiskWatch {
             );
         }
         if world.excuses.delays_since(since).is_zero() {
-            for judge in &world.hosts {
+            // A follower may still go by the verdict of a former leader.
+            let must_know = |judge: u64| {
+                judge == host.id()
+                    || world.leader() == Some(judge)
+                    || since.elapsed() >= DETECTION_TIME_MAX
+            };
+            for judge in world.hosts.iter().filter(|judge| must_know(judge.id())) {
                 check_unsound(world, judge, host.id(), "cannot store");
             }
         }

@@ -70,6 +70,8 @@ pub(super) struct Host {
     /// The routes from here to each host.
     pub(super) routes: [Route; HOSTS as usize],
     pub(super) peer_port: RefCell<Option<UnboundedSender<Incoming>>>,
+    /// When the current process began to serve.
+    pub(super) started: Cell<Instant>,
     /// The current process has been seen ready for clients.
     pub(super) has_been_ready: Cell<bool>,
     /// If not, its links have the version of release 5, so it leads by its own wall clock.
@@ -93,6 +95,7 @@ impl Host {
             disk_full: Period::default(),
             routes: Default::default(),
             peer_port: RefCell::default(),
+            started: Cell::new(Instant::now()),
             has_been_ready: Cell::new(false),
             reports_time: Cell::new(true),
             node: RefCell::default(),
@@ -289,6 +292,7 @@ async fn serve(world: Rc<World>, host: Rc<Host>) -> anyhow::Result<()> {
     let (engine, reports) = restored.start(plan.window_bytes)?;
     let node = Node::new(engine, None, network);
     host.node.replace(Rc::downgrade(&node));
+    host.started.set(Instant::now());
 
     let routing = Routing::new(None, String::new());
     spawn_local(Rc::clone(&routing).follow(Rc::clone(&node)));

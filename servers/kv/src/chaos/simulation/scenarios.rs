@@ -228,6 +228,22 @@ fn no_node_of_an_idle_minority_stays_ready() {
 }
 
 #[test]
+fn a_restarted_node_does_not_catch_up_with_a_former_leader() {
+    play(async |world| {
+        operator::found(world).await;
+        operator::join(world, 4).await;
+        settle(world).await;
+        lead(world, 1).await;
+        for (id, seconds) in [(1, 1), (2, 1), (3, 4), (4, 4)] {
+            world.host(id).cut_power(seconds * SECOND);
+        }
+        sleep(3 * SECOND).await;
+        assert!(!world.host(2).has_been_ready.get());
+        settle(world).await;
+    });
+}
+
+#[test]
 fn a_node_whose_disk_is_full_or_hangs_is_neither_ready_nor_sound() {
     const CHECKS: &str = "checks of health with a failed disk";
     let fill: faults::Inject = |_, host, time| {

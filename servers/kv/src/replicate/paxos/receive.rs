@@ -9,7 +9,9 @@
 //! *journal* is the write-ahead log, and the *window* is the log's tail in memory.
 
 use anyhow::anyhow;
+use clocks::Canonical as _;
 use paxos_core::multi::{Entry, FrameError, Slot};
+use paxos_core::{Ballot, elect};
 use quorum::NodeId;
 use tracing::{debug, info, warn};
 
@@ -25,6 +27,18 @@ use crate::replicate::amnesia;
 use crate::replicate::common::{Common, LOADING};
 use crate::replicate::decided::Run;
 use crate::replicate::engine::readiness::Readiness;
+
+/// Whether a frame from the owner of `ballot` shows that it still uses that ballot. A former leader
+/// goes on taking part in elections, and may be far behind.
+fn claims_leadership(frame: &[u8], ballot: Ballot) -> bool {
+    match elect::Message::from_bytes(frame) {
+        Ok(elect::Message::Answer {
+            leader, is_content, ..
+        }) => is_content && leader == Some(ballot),
+        Ok(elect::Message::Ask { .. }) => false,
+        Err(_) => true,
+    }
+}
 
 impl Engine {
     /// Handles a message from a peer. An error means that this node cannot go on.
@@ -171,6 +185,7 @@ impl Engine {
         if self.machine.leader() == Some(rank)
             && let Readiness::Starting(_) = self.common.readiness
             && let Some(ballot) = self.machine.ballot()
+            && claims_leadership(frame, ballot)
         {
             let end = write_index(Slot::new(sender.decided), 0);
             self.common.readiness = Readiness::CatchingUp(super::term_of(ballot), end);
