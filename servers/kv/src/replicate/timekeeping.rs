@@ -100,8 +100,8 @@ pub(crate) struct Timekeeper {
     steady: SteadyClock,
     /// Without a source, this is only the lower bound that the log gives.
     clock: Cell<Clock>,
-    /// The time by the rule of earlier releases, from the first reading on.
-    own: Cell<Option<Clock>>,
+    /// The time by the rule of earlier releases.
+    own: Cell<Clock>,
     source: Option<Source>,
     /// The latest reports of the source itself, oldest first.
     samples: VecDeque<Clock>,
@@ -183,10 +183,11 @@ impl Timekeeper {
     pub(super) fn new(ahead: i64) -> Self {
         let ahead = ahead.clamp(-MICROS_MAX / MILLISECOND, MICROS_MAX / MILLISECOND);
         let steady = SteadyClock::default();
+        let now = steady.now().as_micros() as i64;
         Self {
-            clock: Cell::new(Clock::new(0, steady.now().as_micros() as i64, LAGGING)),
+            clock: Cell::new(Clock::new(0, now, LAGGING)),
             steady,
-            own: Cell::new(None),
+            own: Cell::new(Clock::new(wall(), now, 0)),
             samples: VecDeque::new(),
             source: None,
             ahead,
@@ -210,9 +211,6 @@ impl Timekeeper {
     /// The current time, which is no earlier than `log_time`, the latest time in the log.
     pub(super) fn read(&self, log_time: Timestamp) -> Now {
         let now = self.now();
-        if self.own.get().is_none() {
-            self.own_time(micros(log_time), now);
-        }
         let mut time = self.catch_up(log_time, now);
         let mut ahead = self.ahead;
         // A guess is good enough for the stale reads of a node that has only just started.
@@ -530,9 +528,7 @@ pub(crate) fn tick(engine: &mut dyn Replica) {
         keeper.clock.set(Clock::new(0, now, LAGGING));
     }
     keeper.catch_up(common.store.clock(), now);
-    if keeper.own.get().is_some() {
-        keeper.own_time(micros(common.store.clock()), now);
-    }
+    keeper.own_time(micros(common.store.clock()), now);
     if others
         .as_ref()
         .is_some_and(|others| mixed::has_older_voter(&common.links, others))

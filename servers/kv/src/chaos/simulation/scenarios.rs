@@ -167,9 +167,9 @@ fn a_clock_that_steps_in_a_mixed_group_changes_no_lock() {
         play(async |world| {
             found_mixed_group(world, upgraded).await;
             let check = lock(world).await;
-            for (error, leader) in [(0, 3), (0, 1), (HOUR_MILLIS, 3), (HOUR_MILLIS, 1)] {
-                set_clocks(world, upgraded, error);
-                sleep(SECOND).await;
+            set_clocks(world, upgraded, HOUR_MILLIS);
+            sleep(SECOND).await;
+            for leader in [3, 1] {
                 lead(world, leader).await;
                 check().await;
             }

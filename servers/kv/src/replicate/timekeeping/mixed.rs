@@ -2,7 +2,7 @@
 //!
 //! Such a voter reports no clock, so there may be no majority to ask, and as a leader it goes by its
 //! own time. An upgraded leader must stay close to that time, and so follows the same rule: it takes
-//! its wall clock at the first use, and ignores later steps of more than a second. It departs from
+//! its wall clock at its start, and ignores later steps of more than a second. It departs from
 //! that rule only for a wall clock that the previous leader's time confirms.
 
 use quorum::NodeId;
@@ -30,13 +30,8 @@ fn follow(clock: Clock, wall: i64, now: i64) -> i64 {
 impl Timekeeper {
     /// The time that this node would have with an earlier release. `logged` is the log's latest.
     pub(super) fn own_time(&self, logged: i64, now: i64) -> i64 {
-        let wall = wall();
-        let time = self
-            .own
-            .get()
-            .map_or(wall, |own| follow(own, wall, now))
-            .max(logged);
-        self.own.set(Some(Clock::new(time, now, 0)));
+        let time = follow(self.own.get(), wall(), now).max(logged);
+        self.own.set(Clock::new(time, now, 0));
         time
     }
 
