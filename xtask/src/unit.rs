@@ -180,7 +180,9 @@ pub(crate) fn long(context: &Context) -> Result<()> {
     }
     ensure!(passed > 0, "no test ran");
     for selection in ignored::LONG_ALONE {
-        let names = tools::passed_tests(&mut selection.command(context, Tiers::Long)?)?;
+        let mut cargo = selection.command(context, Tiers::Long)?;
+        // service-redb is not optimised here, so its measurement only has to work.
+        let names = tools::passed_tests(cargo.env("COMMANDS", "1000"))?;
         ensure!(!names.is_empty(), "no test {:?} ran", selection.filters);
         passed += names.len();
     }

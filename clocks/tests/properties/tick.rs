@@ -46,6 +46,18 @@ fn frequent_observation_does_not_drift() {
 }
 
 #[test]
+fn fast_counter_stays_exact_for_weeks() {
+    // After five days, the count of ticks times a million no longer fits into 64 bits.
+    let hertz = 48_000_000;
+    let mut clock = clock(hertz);
+    for minutes in 0..14 * 24 * 60 {
+        let total = minutes * (60 * u64::from(hertz) + 1);
+        let expected = Instant::from_micros(exact(total, hertz));
+        assert_eq!(clock.observe(shown(total)), expected);
+    }
+}
+
+#[test]
 fn wrap_period_is_two_to_the_32_ticks() {
     assert_eq!(clock(1).wrap_period(), Duration::from_secs(1 << 32));
     assert_eq!(clock(32_768).wrap_period(), Duration::from_secs(131_072));
