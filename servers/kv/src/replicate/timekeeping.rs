@@ -494,10 +494,12 @@ pub(super) fn take_over(engine: &mut impl Replica) -> bool {
     let keeper = &mut common.time;
     let now = keeper.now();
     keeper.catch_up(common.store.clock(), now);
-    if keeper.follows_older_leader() || mixed::has_older_voter(&common.links, &others) {
-        keeper.start_in_mixed_group(&others, micros(common.store.clock()), now);
-    } else if keeper.source.is_none() && !keeper.start_from_wall_clocks(&others, now) {
-        return false;
+    if keeper.source.is_none() {
+        if keeper.follows_older_leader() || mixed::has_older_voter(&common.links, &others) {
+            keeper.start_in_mixed_group(&others, micros(common.store.clock()), now);
+        } else if !keeper.start_from_wall_clocks(&others, now) {
+            return false;
+        }
     }
     keeper.source = Some(Source {
         term,

@@ -192,6 +192,47 @@ fn a_followers_slow_clock_hides_no_downtime_in_a_mixed_group() {
 }
 
 #[test]
+fn a_clock_that_was_ahead_at_a_start_changes_no_lock_of_an_idle_mixed_group() {
+    play(async |world| {
+        found_mixed_group(world, &[2, 3]).await;
+        let check = lock(world).await;
+        set_clocks(world, &[3], HOUR_MILLIS);
+        for id in [2, 3] {
+            reboot(world, &[id], 2 * SECOND).await;
+        }
+        set_clocks(world, &[3], 0);
+        lead(world, 3).await;
+        check().await;
+    });
+}
+
+#[test]
+fn upgraded_leaders_of_a_mixed_group_hand_their_time_over() {
+    play(async |world| {
+        set_clocks(world, &[1, 2, 3], -HOUR_MILLIS);
+        found_mixed_group(world, &[2, 3]).await;
+        lead(world, 2).await;
+        let check = lock(world).await;
+        set_clocks(world, &[1, 2, 3], 0);
+        reboot(world, &[3], SECOND).await;
+        lead(world, 3).await;
+        check().await;
+    });
+}
+
+#[test]
+fn the_time_of_a_mixed_group_does_not_step_back_with_a_clock() {
+    play(async |world| {
+        found_mixed_group(world, &[3]).await;
+        lead(world, 3).await;
+        let check = lock(world).await;
+        set_clocks(world, &[3], -800);
+        sleep(SECOND).await;
+        check().await;
+    });
+}
+
+#[test]
 fn the_only_upgraded_voter_keeps_pace_with_the_older_ones() {
     play(async |world| {
         found_mixed_group(world, &[3]).await;

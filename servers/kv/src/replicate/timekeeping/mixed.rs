@@ -3,12 +3,13 @@
 //! Such a voter reports no clock, so there may be no majority to ask, and as a leader it goes by its
 //! own time. An upgraded leader must stay close to that time, and so follows the same rule: it takes
 //! its wall clock at its start, and ignores later steps of more than a second. It departs from
-//! that rule only for a wall clock that the previous leader's time confirms.
+//! that rule only for a wall clock that the previous leader's time confirms, or if a majority has
+//! earlier wall clocks.
 
 use quorum::NodeId;
 
 use super::report::keeps_time;
-use super::{Clock, TOLERANCE, Timekeeper, agree, offset, wall};
+use super::{Clock, SLEW, TOLERANCE, Timekeeper, agree, agreed_range, offset, wall};
 use crate::io::transport::Links;
 
 /// Whether one of the `voters` ran an earlier release when it was last connected.
@@ -35,7 +36,18 @@ impl Timekeeper {
         time
     }
 
-    /// Sets the time of a new leader.
+    /// The latest time that a majority's wall clocks allow, if a majority reports them.
+    fn latest_wall(&self, others: &[u64], now: i64) -> Option<i64> {
+        let reports = others
+            .iter()
+            .filter_map(|node| self.recent_report(*node, now));
+        let walls = reports.map(|(report, arrival)| report.wall + now - arrival);
+        let walls = Vec::from_iter(walls.chain([wall()]));
+        let voters = others.len() + 1;
+        (2 * walls.len() > voters).then(|| agreed_range(walls, voters).1)
+    }
+
+    /// Sets the time of a new leader that has no source.
     pub(super) fn start_in_mixed_group(&mut self, others: &[u64], logged: i64, now: i64) {
         let known = self.clock.get().at(now);
         // A voter confirms its wall clock if that agrees with its bound on the last leader's time.
@@ -49,7 +61,12 @@ impl Timekeeper {
             .chain(Some(wall()).filter(|wall| agree(*wall, known)))
             .filter(|wall| *wall >= known - TOLERANCE);
 
+        // This node may have started with a wall clock that was ahead, and is corrected by now.
         let own = self.own_time(logged, now);
+        let own = self
+            .latest_wall(others, now)
+            .filter(|latest| (known - TOLERANCE..own - TOLERANCE).contains(latest))
+            .unwrap_or(own);
         let time = confirmed
             .max()
             .filter(|wall| !agree(*wall, own))
@@ -63,7 +80,10 @@ impl Timekeeper {
     pub(super) fn steer_in_mixed_group(&mut self, now: i64) {
         let wall = wall();
         let time = follow(self.clock.get(), wall, now);
-        self.clock.set(Clock::new(time, now, 0));
+        // A step back could revive a key that a client has seen expired, so the clock slows down.
+        let reached = self.clock.get().at(now);
+        let rate = if time < reached { -SLEW } else { 0 };
+        self.clock.set(Clock::new(time.max(reached), now, rate));
         if time == wall || !agree(self.date(now), wall) {
             self.ahead = offset(time - wall);
         }
