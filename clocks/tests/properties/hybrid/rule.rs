@@ -271,3 +271,9 @@ fn horizon_of_the_layout_is_an_error() {
         Time::<12>::HORIZON
     );
 }
+
+#[test]
+fn latest_wall_time_is_beyond_the_horizon_even_without_limits() {
+    let mut clock = Clock::<16>::new(UNLIMITED);
+    assert_eq!(clock.tick(at(u64::MAX)), Err(TickError::Horizon));
+}
