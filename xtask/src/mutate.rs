@@ -187,7 +187,10 @@ fn test(build: &Build, package: &str, mutants: &[&Mutant], page: &str) -> Result
     tests.push(build.doctests(package)?);
     let suite = Suite::control(tests, &build.logs())?;
     let mut tally = Tally::default();
-    let (shared, apart): (Vec<&Mutant>, _) = mutants.iter().partition(|it| build.can_select(it));
+    let (shared, apart): (Vec<&Mutant>, _) = mutants.iter().partition(|mutant| {
+        let is_unreached = suite.reaching(mutant.number).is_empty();
+        build.can_select(mutant) && !(is_unreached && build.may_change_constant(mutant))
+    });
     let trials = shared
         .iter()
         .map(|it| (it.number, suite.reaching(it.number)));
@@ -195,6 +198,10 @@ fn test(build: &Build, package: &str, mutants: &[&Mutant], page: &str) -> Result
         tally.add(&mutant.name, &verdict, page);
     }
     for mutant in apart {
+        if !build.compiles_with(mutant)? {
+            println!("   {}: breaks a constant, and does not count", mutant.name);
+            continue;
+        }
         let judge = |targets| -> Result<Verdict> {
             let built = build.tests(package, &[targets])?;
             let tests = suite.select(|test| built.iter().any(|it| it.name == test.name));

@@ -28,7 +28,7 @@ use page::Page;
 use table::Row;
 use trial::{Arms, TESTS, Trial};
 
-pub(crate) use compose::{arm_at, compose, is_in_iterator_function};
+pub(crate) use compose::{arm_at, compose, is_in_const_function, is_in_iterator_function};
 pub(crate) use findings::hash;
 pub(crate) use mutant::{Edit, Kind, Mutant, read_all};
 pub(crate) use scratch::{Copy, REACHED, SELECTOR};

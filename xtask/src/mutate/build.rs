@@ -11,7 +11,9 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use super::suite::Test;
-use crate::mutation::{Copy, Mutant, arm_at, compose, is_in_iterator_function};
+use crate::mutation::{
+    Copy, Mutant, arm_at, compose, is_in_const_function, is_in_iterator_function,
+};
 use crate::tools::{self, Context};
 use crate::unit;
 
@@ -43,8 +45,7 @@ pub(super) fn first_that_compile(
         let package = package_of(&batch[0]);
         let (build, rejected) = Build::without_errors(context, package, together)?;
         for mutant in batch.iter().filter(|it| !rejected.contains(&it.number)) {
-            let compiles = || Ok(tools::succeeds(&mut build.check(package)));
-            if build.can_select(mutant) || build.with_applied(mutant, compiles)? {
+            if build.can_select(mutant) || build.compiles_with(mutant)? {
                 found.push(mutant.clone());
             }
             if found.len() == wanted {
@@ -132,6 +133,19 @@ impl<'c> Build<'c> {
 
     pub(super) fn can_select(&self, mutant: &Mutant) -> bool {
         self.selectable.contains(&mutant.number)
+    }
+
+    /// Whether the mutant may change a constant, which a selected one never does.
+    pub(super) fn may_change_constant(&self, mutant: &Mutant) -> bool {
+        mutant.edits.iter().any(|edit| {
+            let text = self.context.read(&edit.file);
+            text.is_ok_and(|text| is_in_const_function(&text, edit))
+        })
+    }
+
+    pub(super) fn compiles_with(&self, mutant: &Mutant) -> Result<bool> {
+        let mut check = self.check(package_of(mutant));
+        self.with_applied(mutant, || Ok(tools::succeeds(&mut check)))
     }
 
     /// Runs `work` while the mutant is in the sources.

@@ -200,6 +200,12 @@ pub(crate) fn is_in_iterator_function(text: &str, edit: &Edit) -> bool {
     enclosing(&lines, &edit.old).is_some_and(|function| ends_in_iterator(&lines, function))
 }
 
+/// Whether the edit is in a function that the compiler may evaluate.
+pub(crate) fn is_in_const_function(text: &str, edit: &Edit) -> bool {
+    let lines: Vec<&str> = text.lines().collect();
+    enclosing(&lines, &edit.old).is_some_and(|function| lines[function.head].contains("const fn "))
+}
+
 /// The innermost function whose body holds all of `changed`.
 fn enclosing(lines: &[&str], changed: &Range<usize>) -> Option<Function> {
     let heads = (0..changed.start)
