@@ -359,17 +359,10 @@ impl Timekeeper {
     /// large one is the offset meanwhile. Only a group that `is_empty` can safely skip time.
     fn steer(&mut self, others: &[u64], is_empty: bool, now: i64) {
         let own = wall();
-        let reports = others
-            .iter()
-            .filter_map(|node| self.recent_report(*node, now));
-        let walls = reports.map(|(report, arrival)| report.wall + now - arrival);
-        let walls = Vec::from_iter(walls.chain([own]));
-        let voters = others.len() + 1;
-        if 2 * walls.len() <= voters {
+        let Some((earliest, latest)) = self.majority_walls(own, others, now) else {
             self.doubt_ticks = 0;
             return self.set_rate(0, now);
-        }
-        let (earliest, latest) = agreed_range(walls, voters);
+        };
         let date = self.date(now);
         let agreed = date.clamp(earliest, latest);
 
@@ -392,6 +385,18 @@ impl Timekeeper {
             self.clock.set(Clock::new(self.date(now), now, 0));
             self.ahead = 0;
         }
+    }
+
+    /// The earliest and the latest time that a majority's wall clocks allow, if a majority reports
+    /// them. `own` is this node's wall clock.
+    fn majority_walls(&self, own: i64, others: &[u64], now: i64) -> Option<(i64, i64)> {
+        let reports = others
+            .iter()
+            .filter_map(|node| self.recent_report(*node, now));
+        let walls = reports.map(|(report, arrival)| report.wall + now - arrival);
+        let walls = Vec::from_iter(walls.chain([own]));
+        let voters = others.len() + 1;
+        (2 * walls.len() > voters).then(|| agreed_range(walls, voters))
     }
 
     /// Logs when this node's wall clock has become wrong, and when it is right again.

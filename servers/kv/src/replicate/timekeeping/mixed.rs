@@ -9,7 +9,7 @@
 use quorum::NodeId;
 
 use super::report::keeps_time;
-use super::{Clock, SLEW, TOLERANCE, Timekeeper, agree, agreed_range, offset, wall};
+use super::{Clock, SLEW, TOLERANCE, Timekeeper, agree, offset, wall};
 use crate::io::transport::Links;
 
 /// Whether one of the `voters` ran an earlier release when it was last connected.
@@ -36,17 +36,6 @@ impl Timekeeper {
         time
     }
 
-    /// The latest time that a majority's wall clocks allow, if a majority reports them.
-    fn latest_wall(&self, others: &[u64], now: i64) -> Option<i64> {
-        let reports = others
-            .iter()
-            .filter_map(|node| self.recent_report(*node, now));
-        let walls = reports.map(|(report, arrival)| report.wall + now - arrival);
-        let walls = Vec::from_iter(walls.chain([wall()]));
-        let voters = others.len() + 1;
-        (2 * walls.len() > voters).then(|| agreed_range(walls, voters).1)
-    }
-
     /// Sets the time of a new leader that has no source.
     pub(super) fn start_in_mixed_group(&mut self, others: &[u64], logged: i64, now: i64) {
         let known = self.clock.get().at(now);
@@ -64,7 +53,8 @@ impl Timekeeper {
         // This node may have started with a wall clock that was ahead, and is corrected by now.
         let own = self.own_time(logged, now);
         let own = self
-            .latest_wall(others, now)
+            .majority_walls(wall(), others, now)
+            .map(|(_, latest)| latest)
             .filter(|latest| (known - TOLERANCE..own - TOLERANCE).contains(latest))
             .unwrap_or(own);
         let time = confirmed
