@@ -12,6 +12,8 @@ use harness::flash_histories::{
 use crate::faults::{Case, for_each_seed, goes_on};
 
 const PAGE: usize = 512;
+/// The bytes of a page's label and seals.
+const HEADER: usize = 48;
 /// It has write words of 8 bytes, so each field is one step.
 const MODEL: &Model = &MODELS[3];
 
@@ -32,6 +34,30 @@ fn cut(history: &mut History, call: Call<'_>, step: usize, tear: Tear) {
 fn updated(mut history: History) -> History {
     *history.board.interface() = Interface::Blocking;
     history
+}
+
+fn page_of(history: &History, page: usize) -> Vec<u8> {
+    let cells = history.board.cells();
+    cells.bytes[cells.allowed.start + page * PAGE..][..PAGE].to_vec()
+}
+
+fn has_data(history: &History, page: usize) -> bool {
+    page_of(history, page)[HEADER..] != [0xff; PAGE - HEADER]
+}
+
+/// Updates the firmware, and cuts the power cleanly at this step of the migration.
+fn migrated_until(history: History, step: usize) -> History {
+    let mut history = updated(history);
+    cut(&mut history, Call::Open, step, Tear::Untouched);
+    history
+}
+
+/// The number of steps after which the migration has copied a first word to a blank page.
+fn steps_to_reach(start: &dyn Fn() -> History, page: usize) -> usize {
+    assert!(!has_data(&start(), page));
+    (0..PAGE)
+        .find(|step| has_data(&migrated_until(start(), *step), page))
+        .expect("the new segment includes the page")
 }
 
 /// Cuts the power at every word of the migration, without and with a clean cut in the next start.
@@ -146,13 +172,23 @@ fn the_migration_keeps_the_area_that_a_fading_number_falls_back_to() {
 
 #[test]
 fn a_repeated_migration_adopts_no_page_of_the_first_attempt() {
-    survives_clean_cuts(&|| {
+    let start = || {
         let mut history = started(6, 1);
         history.call(Call::Append(300), None).expect("room");
         // The marker is there at the next start, and gone at the one after it.
         cut(&mut history, Call::Append(200), 27, Tear::LooksUntouched);
         history
-    });
+    };
+    survives_clean_cuts(&start);
+
+    // The first attempt copies two records to the pages 2 and 3. The second needs only page 2.
+    let steps = steps_to_reach(&start, 3);
+    let interrupted = || migrated_until(start(), steps);
+    let mut history = interrupted();
+    history.call(Call::Open, None).expect("no fault");
+    assert_eq!(history.acknowledged.len(), 1);
+    assert!(has_data(&history, 2) && !has_data(&history, 3));
+    survives_clean_cuts(&interrupted);
 }
 
 #[test]
@@ -188,16 +224,28 @@ fn the_migration_spares_data_in_pages_that_the_release_never_used() {
 
 #[test]
 fn a_torn_erase_of_a_page_behind_the_thirds_is_not_taken_for_other_data() {
-    for (starts, step) in (1..=3).flat_map(|starts| (0..20).map(move |step| (starts, step))) {
-        let _case = Case((starts, step));
-        let mut history = started(4, starts);
+    // The second area migrates to the pages 2 and 3, and page 3 is behind the thirds.
+    let start = || {
+        let mut history = started(4, 2);
         history.call(Call::Append(470), None).expect("room");
-        let mut history = updated(history);
-        cut(&mut history, Call::Open, 72, Tear::Untouched);
+        history
+    };
+    let steps = steps_to_reach(&start, 3);
+    let mut reached = 0;
+    for (step, again) in (0..12).flat_map(|step| (0..12).map(move |again| (step, again))) {
+        let _case = Case((step, again));
+        let mut history = migrated_until(start(), steps);
+        let before = page_of(&history, 3);
         cut(&mut history, Call::Open, step, Tear::Partial);
-        cut(&mut history, Call::Open, step % 6, Tear::Untouched);
+        let has_lost_label = page_of(&history, 3)[..HEADER] != before[..HEADER];
+        let has_garbage = has_lost_label && has_data(&history, 3);
+
+        // The third attempt erases page 2, which may have the only label that is left.
+        cut(&mut history, Call::Open, again, Tear::Untouched);
+        reached += usize::from(has_garbage && page_of(&history, 2) == [0xff; PAGE]);
         goes_on(&mut history, Call::Open);
     }
+    assert!(reached > 0);
 }
 
 #[slow]

@@ -61,6 +61,8 @@ fn the_next_segment_is_gone_after_a_release_of_space_a_close_and_a_crash() {
     let ends: [fn(&mut Journal<SimulatedDirectory>); 3] = [
         |journal| {
             assert!(journal.release_space());
+            // The appends would use up a next segment that was left.
+            assert!(!has_next(&mut journal.directory().clone()));
             // No other is begun while the reserve is missing.
             (0..5).for_each(|_| _ = append(journal));
         },
