@@ -35,7 +35,7 @@ pub struct History {
     /// The start number that each member saw last. It is kept however many starts follow.
     pub(super) start_seen_by: BTreeMap<NodeId, u64>,
     /// The latest sighting of each incarnation of each peer, the most recent last.
-    sightings: Vec<(NodeId, Sighting)>,
+    pub(super) sightings: Vec<(NodeId, Sighting)>,
     /// The address that this node announced when it last met a member of its cluster.
     pub(super) settled: Option<String>,
     /// Every member has used the current protocol.

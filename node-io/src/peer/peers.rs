@@ -141,6 +141,7 @@ impl Peers {
         // `is_stored` says whether the latest writes succeeded. `renewed_at` is when a new start
         // number was last stored, or `None` if this run has stored none yet.
         let history = lock(&state).history.clone();
+        let mut storable_sightings = history.sightings.clone();
         let mut is_stored = store(
             || lock(&state),
             &mut directory,
@@ -175,11 +176,16 @@ impl Peers {
                 }
 
                 // The lineage goes first. A member of a copy that remembered its peers without it
-                // could displace another node. So the history must not be the newer of the two.
-                let history = lock(&state).history.clone();
+                // could displace another node. So new sightings wait until the lineage is stored.
+                let mut history = lock(&state).history.clone();
                 let updated = succession.update(&state, &mut directory);
+                match updated {
+                    Ok(()) => storable_sightings.clone_from(&history.sightings),
+                    Err(_) => history.sightings.clone_from(&storable_sightings),
+                }
 
-                // Store the history in any case, and add a new start number if one is due.
+                // The rest of the history is stored in any case, because it may record a rollback.
+                // It gets a new start number if one is due.
                 let is_renewal_due = renewed_at.is_none_or(|at| at.elapsed() >= RENEWAL_TIME);
                 let start = random().ok().filter(|_| is_renewal_due);
                 is_stored = store(|| lock(&state), &mut directory, history, start, is_stored);

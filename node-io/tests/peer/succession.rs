@@ -277,3 +277,28 @@ fn a_restored_cluster_admits_a_new_node_with_its_backup_or_without_one() {
         );
     }
 }
+
+#[test]
+fn a_member_of_a_copy_stores_no_new_peer_until_it_has_stored_the_lineage() {
+    let originals = String::from_iter((0..100).map(|host| format!("original old-{host}:1\n")));
+    let lineage = decisions::parse(&format!("cluster 2\ncopies 1\n{originals}as copy"));
+    let founder = successor(2, (1, 9), lineage);
+    let mut directory = SimulatedDirectory::new();
+    let known = History::parse("node 3 1 1 host-3:1").unwrap();
+    known.store(&mut directory).unwrap();
+
+    // At first the disk has room for the history, but not for the lineage.
+    for (capacity, is_stored) in [(Some(1000), false), (None, true)] {
+        directory.set_capacity(capacity);
+        let peers = Peers::open(directory.clone(), identity(2, 2), settings(2)).unwrap();
+        assert!(Pair::connect(&founder, &peers).carries(b"a"));
+        assert!(peers.lineage().is_some() && peers.history().address_of(id(1)).is_some());
+        drop(peers);
+
+        let history = History::load(&mut directory).unwrap().unwrap();
+        assert_eq!(Lineage::load(&mut directory).unwrap().is_some(), is_stored);
+        assert_eq!(history.address_of(id(1)).is_some(), is_stored);
+        assert_eq!(history.address_of(id(3)), Some("host-3:1"));
+        assert_eq!(history.own_address(), Some("host-2:1"));
+    }
+}
