@@ -92,8 +92,11 @@ fn ask_earlier_release(outsider: &Peers, remote: SocketAddr) -> Option<Answer> {
         is_remembered: false,
     };
     let mut hello = Connection::dial(Instant::now(), outsider, target, &[], None);
-    let closed = exchange(&mut hello, remote, || true)?;
-    closed.other_cluster().map(Answer::Earlier)
+    match exchange(&mut hello, remote, || true)? {
+        // It may be a member that has stalled since the probe.
+        Closed::Silent => Some(Answer::Silent),
+        closed => closed.other_cluster().map(Answer::Earlier),
+    }
 }
 
 fn look_up(name: &str) -> Vec<SocketAddr> {

@@ -57,10 +57,23 @@ fn an_inquiry_tells_a_node_from_an_earlier_release_and_from_an_empty_proxy() {
     assert!(matches!(found, Some(Answer::Node(peer)) if peer.identity == identity(1, 2)));
     assert_eq!((old.stop(), old.refusals()), (None, 0));
 
-    // An earlier release whose refusal comes too late counts as absent.
-    let found = (0..10).find_map(|_| ask(Security::Loopback, &old, 1));
+    let found = ask(Security::Loopback, &old, 1);
     assert!(matches!(found, Some(Answer::Earlier(cluster)) if cluster.value() == 1));
     assert!(ask(Security::Loopback, &old, 2).is_none());
+}
+
+#[slow]
+#[test]
+fn an_earlier_release_that_stalls_after_the_probe_is_not_taken_for_absent() {
+    // The listener hangs up on the probe, and leaves the next connection in its backlog.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let mut inquiry = TcpInquiry::new("test", id(9), Security::Loopback).unwrap();
+    let answers = thread::scope(|scope| {
+        scope.spawn(|| drop(listener.accept()));
+        inquiry.ask(&[address])
+    });
+    assert!(matches!(answers[..], [(_, Answer::Silent)]), "{answers:?}");
 }
 
 #[test]
