@@ -3,7 +3,7 @@
 //! `histories_replication` covers the rules for the commit and match indexes (C-26 to C-32).
 
 use raft_core::error::{CompactError, ProposeError, RestoreError};
-use raft_core::{Committed, Event, LogIndex, Recovered, Role};
+use raft_core::{Committed, ENTRY_HEADER_BYTES, Event, LogIndex, Recovered, Role};
 
 use crate::support::past::{Item, Past, command, commands, voters};
 use crate::support::solo::{Msg, Solo, ack, append, reject};
@@ -193,6 +193,37 @@ fn acknowledgement_names_the_room_and_regained_room_is_told() {
         told.iter().any(|room| *room > 500),
         "without being asked: {told:?}"
     );
+}
+
+#[test]
+fn regained_room_is_told_only_if_it_was_below_a_frame_and_has_more_than_doubled() {
+    let entry = |bytes: u32| {
+        let payload = vec![1; bytes as usize - ENTRY_HEADER_BYTES];
+        (1, Item::Command(payload))
+    };
+    for (before, after, is_told) in [
+        (511, 1100, true),
+        (512, 1100, false),
+        (513, 1100, false),
+        (300, 598, false),
+        (300, 600, false),
+        (300, 602, true),
+    ] {
+        let mut solo = Past::new(2).window(4096).frame(512).term(1).start();
+        // Compaction will free the first entry. The second leaves `before` bytes of the window.
+        solo.hear(1, 1, &append((0, 0), 0, 1, &[entry(after)]));
+        let rest = *rooms(&mut solo).last().unwrap();
+        solo.hear(1, 1, &append((1, 1), 1, 2, &[entry(rest - before)]));
+        assert_eq!(rooms(&mut solo), [before]);
+
+        assert_eq!(next_applied(&mut solo), Some(1));
+        solo.raft.compact(LogIndex::new(1), 0, 0).unwrap();
+        let expected = is_told.then_some(after);
+        assert_eq!(rooms(&mut solo), expected.as_slice(), "{before} to {after}");
+        // The answer to a heartbeat names the room in any case.
+        solo.hear(1, 1, &append((2, 1), 1, 3, &[]));
+        assert_eq!(rooms(&mut solo), [after]);
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The rules that all state machines of the project share, and mistakes of a driver.
 
 use paxos_core::ForeignTicket;
-use paxos_core::clocks::{BufferTooSmall, Canonical, Duration, Instant};
+use paxos_core::clocks::{BufferTooSmall, Canonical, DecodeError, Duration, Instant};
 use paxos_core::egalitarian::{
     Access, Config, Egalitarian, InputError, Outcome, ProposeError, Recovered,
 };
@@ -54,6 +54,54 @@ fn no_change_on_error() {
     assert_eq!(node.propose(op), Err(ProposeError::NoSuchPart(op)));
     assert!(!node.recover(instance(0, 5)) && !node.recover(instance(3, 1)));
     assert_eq!(format!("{node:?}"), before);
+}
+
+#[test]
+fn an_instance_needs_a_member_as_its_owner_and_a_number_from_one() {
+    let mut group = Group::new((3, 4));
+    let x = group.write(0, 0);
+    group.tell(0, x, &[1]);
+    // An agreement has no dependencies, whose own check would refuse the same instances.
+    let mut frame = group.network.pop().unwrap().bytes;
+    let malformed = Err(InputError::Malformed(DecodeError::NotCanonical));
+    for (owner, number, expected) in [
+        (0, 0, malformed),
+        (0, 1, Ok(())),
+        (0, u64::MAX, Ok(())),
+        (2, 1, Ok(())),
+        (3, 1, malformed),
+        (4, 1, malformed),
+    ] {
+        frame[9] = owner;
+        frame[10..18].copy_from_slice(&number.to_be_bytes());
+        let result = group.hosts[0].machine.handle_frame(at(0), 1, &frame);
+        assert_eq!(result, expected, "{owner} {number}");
+    }
+}
+
+#[test]
+fn a_status_gets_a_snapshot_only_if_more_than_a_window_of_commits_is_missing() {
+    // The tags in `docs/WIRE.md`. The highest bit says that the commit has a value.
+    const COMMIT: u8 = 0x86;
+    const SNAPSHOT: u8 = 13;
+    for (missed, expected) in [
+        (0, None),
+        (1, Some((COMMIT, 8 + 53))),
+        (4, Some((COMMIT, 8 + 4 * 53))),
+        (5, Some((SNAPSHOT, Node::FRAME_BYTES_MIN))),
+    ] {
+        let mut group = Group::new((3, 4));
+        (0..2).for_each(|_| _ = group.commit(0, 0, &[1, 2]));
+        (0..missed).for_each(|_| _ = group.commit(0, 0, &[1]));
+        // Member 2 asks for commits after a whole timeout without progress.
+        (0..2).for_each(|_| group.tick(&[2]));
+        let status = group.network.drain(..).rfind(|it| it.to == 0).unwrap();
+        group.deliver(&status);
+        let frames = group.network.iter().map(|it| (it.bytes[8], it.bytes.len()));
+        assert_eq!(frames.collect::<Vec<_>>(), expected.as_slice(), "{missed}");
+        group.flush();
+        assert_eq!(group.hosts[2].machine.executed(), [2 + missed, 0, 0]);
+    }
 }
 
 #[test]
