@@ -394,3 +394,31 @@ fn a_receipt_is_reported_as_contact_only_while_the_peer_is_connected_too() {
         );
     }
 }
+
+#[test]
+fn an_attempt_looks_up_the_peer_only_once() {
+    let mut node = Node::new(1);
+    let [old, new] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let address = |listener: &TcpListener| listener.local_addr().unwrap().to_string();
+    // Hangs up after the next hello, and returns the address that was dialled.
+    let next_dial = |node: &mut Node| loop {
+        node.reactor.send(id(2), b"frame");
+        node.poll(STEP);
+        for listener in [&old, &new] {
+            listener.set_nonblocking(true).unwrap();
+            if let Ok((stream, _)) = listener.accept() {
+                stream.set_nonblocking(true).unwrap();
+                while stream.peek(&mut [0]).is_err() {
+                    node.poll(STEP);
+                }
+                return address(listener);
+            }
+        }
+    };
+    node.seen.book.insert(id(2), address(&old));
+    assert_eq!(next_dial(&mut node), address(&old));
+    node.seen.book.insert(id(2), address(&new));
+    // The same attempt goes on with the handshake of an earlier release.
+    assert_eq!(next_dial(&mut node), address(&old));
+    assert_eq!(node.seen.dials, 1);
+}
