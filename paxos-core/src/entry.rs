@@ -84,6 +84,22 @@ impl<V: Canonical> Canonical for Entry<V> {
     }
 }
 
+#[cfg(not(target_os = "none"))]
+impl<V: Canonical> Entry<V> {
+    /// As [`take`](Canonical::take), but drops the value where it is decoded. The optimiser can
+    /// then leave out the allocation and the copy of a value on the heap. Firmware does without
+    /// this second decoder, to save flash.
+    #[inline]
+    pub(crate) fn skip(bytes: &[u8]) -> Result<((), &[u8]), DecodeError> {
+        let (kind, rest) = u8::take(bytes)?;
+        match kind {
+            NOOP => Ok(((), rest)),
+            COMMAND | STOP => V::take(rest).map(|(_, rest)| ((), rest)),
+            _ => Err(DecodeError::NotCanonical),
+        }
+    }
+}
+
 impl Canonical for Slot {
     const LEN_MAX: usize = 8;
 
@@ -95,5 +111,25 @@ impl Canonical for Slot {
     #[inline]
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
         u64::take(bytes).map(|(number, rest)| (Self(number), rest))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clocks::Canonical;
+
+    type Entry = super::Entry<crate::Bytes<2>>;
+
+    #[test]
+    fn skipping_an_entry_agrees_with_decoding_it() {
+        for kind in 0..=u8::MAX {
+            for len in 0..4 {
+                let bytes = [kind, 0, len, 7, 8, 9];
+                for end in 0..=bytes.len() {
+                    let decoded = Entry::take(&bytes[..end]).map(|(_, rest)| ((), rest));
+                    assert_eq!(Entry::skip(&bytes[..end]), decoded);
+                }
+            }
+        }
     }
 }

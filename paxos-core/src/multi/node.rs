@@ -399,7 +399,10 @@ where
                 round,
                 wants_reply,
             } => {
+                #[cfg(target_os = "none")]
                 check_entries(rest, Entry::<V>::take)?;
+                #[cfg(not(target_os = "none"))]
+                check_entries(rest, Entry::<V>::skip)?;
                 if self.follow(from, ballot) {
                     self.grant_lease(now);
                     self.elector.acquit_leader();
