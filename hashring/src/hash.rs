@@ -31,6 +31,11 @@ mod xx;
 
 pub use crc::crc32;
 pub(crate) use crc::crc32_continue;
+// The CRC-32 of a lookup. `crc32` is `const`, so it cannot use the CPU's special instructions.
+#[cfg(not(feature = "std"))]
+pub(crate) use crc::crc32 as crc32_of_key;
+#[cfg(feature = "std")]
+pub(crate) use crc32fast::hash as crc32_of_key;
 pub use fnv::fnv1a64;
 pub use sip::sip24;
 pub use xx::xx64;

@@ -62,6 +62,8 @@
 //!
 //! None is on by default.
 //!
+//! - `std`: the ring of nginx and librdkafka's partitioner hash keys with `crc32fast`, which uses
+//!   the CPU's instructions for that. The results are the same.
 //! - `serde`: `Serialize` and `Deserialize`.
 //! - `defmt`: `defmt::Format`, for logging on microcontrollers.
 //!

@@ -7,7 +7,7 @@
 use core::num::NonZeroU32;
 
 use crate::bits::halves;
-use crate::hash::crc32;
+use crate::hash::crc32_of_key;
 
 /// The partition that the Java client and kafka-python choose, and librdkafka with
 /// `partitioner=murmur2_random`.
@@ -31,7 +31,7 @@ pub fn partition(key: &[u8], partitions: NonZeroU32) -> u32 {
 #[doc(alias = "consistent_random")]
 #[must_use]
 pub fn librdkafka_partition(key: &[u8], partitions: NonZeroU32) -> Option<u32> {
-    (!key.is_empty()).then(|| crc32(key) % partitions)
+    (!key.is_empty()).then(|| crc32_of_key(key) % partitions)
 }
 
 /// The 32-bit MurmurHash2 with Kafka's seed. The multiplier and shifts are the standard ones.

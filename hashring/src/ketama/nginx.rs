@@ -7,7 +7,7 @@
 use core::iter::successors;
 
 use super::{Program, Ring, Server};
-use crate::hash::{crc32, crc32_continue};
+use crate::hash::{crc32, crc32_continue, crc32_of_key};
 use crate::ring::Point;
 use crate::{Identifier, Refused};
 
@@ -23,7 +23,7 @@ impl Program for Nginx {
     /// The CRC-32 of the key.
     #[inline]
     fn position(key: &[u8]) -> u32 {
-        crc32(key)
+        crc32_of_key(key)
     }
 }
 
@@ -31,7 +31,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Nginx> 
     /// Builds the ring of an nginx `upstream` with `hash .. consistent` and these servers.
     ///
     /// The key is the value of the variables after `hash`, such as the path and query for
-    /// `$request_uri`.
+    /// `$request_uri`. On a server, turn on the feature `std`, which hashes long keys much faster.
     ///
     /// # Names
     ///

@@ -1,7 +1,7 @@
 //! Hash functions against the results of other implementations, for each input length.
 
 use hashring::hash::{crc32, fnv1a64, mix64, sip24, xx64};
-use hashring::ketama::{Memcached, Program};
+use hashring::ketama::{Memcached, Nginx, Program};
 use proptest::prelude::*;
 
 /// The results of well-known implementations, recorded by the script in the same folder. Up to
@@ -83,6 +83,16 @@ fn all_are_the_same_in_a_constant() {
             crc32(bytes)
         )
     );
+}
+
+/// With the feature `std` a lookup has another implementation, whose method depends on the length.
+#[test]
+fn a_lookup_has_the_same_crc32_at_every_length() {
+    let bytes = Vec::from_iter((0..600).flat_map(|word| mix64(word).to_le_bytes()));
+    for len in (0..600).chain([2_047, 2_048, 4_099]) {
+        let key = &bytes[len % 17..][..len];
+        assert_eq!(Nginx::position(key), crc32(key), "{len} bytes");
+    }
 }
 
 proptest! {
