@@ -27,6 +27,8 @@ pub(crate) enum Shape {
     Single,
     /// The number of members.
     Members,
+    /// Members, and the length of a key.
+    Keys,
     /// Members, length of an entry, entries in flight.
     Entries,
 }
@@ -113,6 +115,7 @@ impl Group {
         match self.shape {
             Shape::Single => title.to_owned(),
             Shape::Members => format!("{title}: n = {members}"),
+            Shape::Keys => format!("{title}: n = {members}, {payload_bytes} B"),
             Shape::Entries => {
                 format!("{title}: n = {members}, {payload_bytes} B, w = {window}")
             }

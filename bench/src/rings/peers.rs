@@ -63,9 +63,12 @@ pub(super) fn consistent(nodes: u32) -> consistent_hash_ring::Ring<u32, Mixed> {
         .build()
 }
 
+pub(super) fn address(node: u32) -> SocketAddr {
+    SocketAddr::from((node.to_be_bytes(), 80))
+}
+
 /// The servers of a ring for [`Continuum`], as addresses.
 pub(super) fn buckets(nodes: u32) -> Vec<Bucket> {
-    let address = |node: u32| SocketAddr::from((node.to_be_bytes(), 80));
     (0..nodes)
         .map(|node| Bucket::new(address(node), 1))
         .collect()
@@ -73,7 +76,12 @@ pub(super) fn buckets(nodes: u32) -> Vec<Bucket> {
 
 /// The number of the server that has this key.
 pub(super) fn server(ring: &Continuum, key: Key) -> u32 {
-    match ring.node(&key.hash().to_le_bytes()) {
+    server_of(ring, &key.hash().to_le_bytes())
+}
+
+/// The same for a key that is not hashed yet.
+pub(super) fn server_of(ring: &Continuum, key: &[u8]) -> u32 {
+    match ring.node(key) {
         Some(SocketAddr::V4(address)) => u32::from(*address.ip()),
         Some(SocketAddr::V6(_)) | None => u32::MAX,
     }
