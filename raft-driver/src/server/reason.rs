@@ -7,7 +7,7 @@ use std::sync::{Mutex, OnceLock};
 use std::{error, fmt, io};
 
 use node_io::ClusterId;
-use node_io::peer::{self, Objection, Peers, Succession};
+use node_io::peer::{self, History, Objection, Peers, Succession};
 use quorum::NodeId;
 use raft_core::GroupId;
 
@@ -195,6 +195,14 @@ pub(crate) struct Findings {
 impl Findings {
     pub(super) fn succession(&self) -> Option<Succession> {
         self.peers.get()?.succession()
+    }
+
+    /// The node's history, with the address that it announces now, even if it has met no peer.
+    pub(super) fn history(&self) -> Option<History> {
+        let peers = self.peers.get()?;
+        let mut history = peers.history();
+        history.settle(&peers.settings().announce);
+        Some(history)
     }
 
     /// Turns an error of the network into a stop, and keeps its reason.

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use node_io::ClusterId;
-use node_io::peer::Predecessor;
+use node_io::peer::{History, Predecessor};
 use quorum::NodeId;
 use raft_core::{EntryId, GroupId};
 use serde::{Deserialize, Serialize};
@@ -68,6 +68,10 @@ pub(crate) struct Roster {
     /// Where each term of the applied log begins. A snapshot stores this after the revision.
     #[serde(skip)]
     pub(super) terms: Terms,
+    /// In a backup: the addresses that members have last announced, where the list has others. They
+    /// are what one node has seen, and are not replicated. They are stored after the terms.
+    #[serde(skip)]
+    pub(super) moved: BTreeMap<u64, String>,
 }
 
 impl Roster {
@@ -91,26 +95,81 @@ impl Roster {
         }
     }
 
+    /// Notes where the members have last run, according to the history of the node `own`. A member
+    /// can move without a change of the list, and a successor must still find it.
+    pub(super) fn note_moves(&mut self, own: NodeId, history: &History) {
+        let met = self
+            .iter()
+            .map(|(node, _)| (node, history.address_of(node)));
+        let moved = met
+            .chain([(own, history.own_address())])
+            .filter_map(|(node, address)| {
+                let address = address.filter(|address| !address.is_empty())?;
+                let is_new = self
+                    .get(node)
+                    .is_none_or(|listing| listing.address != address);
+                is_new.then(|| (node.value(), address.into()))
+            });
+        self.moved = moved.collect();
+    }
+
     /// Describes this list's cluster as the predecessor of a new one, which takes over its log up
     /// to `last`. Returns `None` if the list belongs to no cluster.
     pub(super) fn predecessor(&self, last: EntryId) -> Option<Predecessor> {
+        // The stored addresses count too, because the members still dial them.
+        let stored = self.members.values().map(|member| &member.address);
         Some(Predecessor {
             cluster: ClusterId::new(self.group?),
-            addresses: self
-                .members
-                .values()
-                .map(|member| member.address.clone())
-                .collect(),
+            addresses: self.moved.values().chain(stored).cloned().collect(),
             last: (last.term.value().into(), last.index.value()),
         })
     }
 
-    /// The members and their addresses, or none if this is not the list of `group`.
-    pub(super) fn addresses_in(&self, group: GroupId) -> BTreeMap<NodeId, String> {
+    /// The members, each with the address at which it has last run.
+    pub(super) fn latest_addresses(&self) -> BTreeMap<NodeId, String> {
+        let latest = self.iter().map(|(node, listing)| {
+            let address = self.moved.get(&node.value()).unwrap_or(&listing.address);
+            (node, address.clone())
+        });
+        latest.collect()
+    }
+
+    /// The list that a successor of `group` needs. It has no members if this is another's list.
+    pub(super) fn for_successor_of(&self, group: GroupId) -> Self {
         let members = self.iter().filter(|_| self.is_of(group));
-        members
-            .map(|(node, listing)| (node, listing.address.clone()))
-            .collect()
+        Self::for_backup(
+            group,
+            members.map(|(node, listing)| (node.value(), &listing.address)),
+        )
+    }
+
+    /// Appends the fields that follow a snapshot's header, where older releases ignore them. Each is
+    /// left out if it is empty and nothing follows it.
+    pub(super) fn write_trailer(&self, mut header: Vec<u8>) -> postcard::Result<Vec<u8>> {
+        let has_terms = !self.terms.is_empty() || !self.moved.is_empty();
+        let has_revision = self.revision > 0 || has_terms;
+        header.extend(Some(self.floor).filter(|floor| *floor > 0 || has_revision));
+        if has_revision {
+            header.extend(self.revision.to_le_bytes());
+        }
+        if has_terms {
+            header = postcard::to_extend(&self.terms, header)?;
+        }
+        if !self.moved.is_empty() {
+            header = postcard::to_extend(&self.moved, header)?;
+        }
+        Ok(header)
+    }
+
+    /// Reads the floor in byte 0, the revision in bytes 1 to 8, and then the terms and the moves.
+    pub(super) fn read_trailer(&mut self, trailer: &[u8]) {
+        self.floor = trailer.first().copied().unwrap_or(0);
+        let revision = trailer.get(1..).and_then(|rest| rest.first_chunk());
+        self.revision = revision.map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        let rest = trailer.get(9..).unwrap_or_default();
+        let (terms, moved) = postcard::take_from_bytes(rest).unwrap_or_default();
+        self.terms = terms;
+        self.moved = postcard::from_bytes(moved).unwrap_or_default();
     }
 
     pub(super) fn raise_floor(&mut self, version: u8) {
@@ -151,6 +210,7 @@ impl Roster {
         };
         self.group = Some(group.value());
         self.members = members.clone();
+        self.moved.clear();
         Some(Ok(()))
     }
 
@@ -228,6 +288,25 @@ impl Roster {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn moves_keep_their_bytes_and_hide_no_stored_address() {
+        let stored = ["a:1", "b:1", "c:1"].map(String::from);
+        let list = Roster::for_backup(GroupId::new(7), (1..).zip(&stored));
+        assert!(list.write_trailer(Vec::new()).unwrap().is_empty());
+
+        let history = "node 2 1 1 b:2\nnode 3 1 1 c:1\nnode 4 1 1 d:1\nsettled a:2";
+        let mut written = list.clone();
+        written.note_moves(NodeId::new(1), &History::parse(history).unwrap());
+        let trailer = written.write_trailer(Vec::new()).unwrap();
+        assert_eq!(trailer, b"\0\0\0\0\0\0\0\0\0\0\x02\x01\x03a:2\x02\x03b:2");
+
+        let mut read = list;
+        read.read_trailer(&trailer);
+        let known = read.predecessor(EntryId::ZERO).unwrap().addresses;
+        assert_eq!(known, ["a:2", "b:2", "a:1", "b:1", "c:1"]);
+        assert!(read.latest_addresses().values().eq(["a:2", "b:2", "c:1"]));
+    }
 
     #[test]
     fn a_leader_with_an_old_catalog_brings_no_member_back() {

@@ -7,9 +7,8 @@
 //! FORMAT (1) | the state's VERSION (1) | length of the header (4) | header | keys | state
 //! ```
 //!
-//! The header is a [`Header`] encoded by postcard, and then three fields of the [`Roster`]: one
-//! byte for the version floor, eight for the revision, and the [terms](super::terms). Those fields
-//! are left out if they are empty and nothing follows.
+//! The header is a [`Header`] encoded by postcard, and then the [trailer](Roster::write_trailer) of
+//! its list of members.
 
 use std::any::Any;
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -198,17 +197,8 @@ impl<S: StateMachine> App for Typed<S> {
                 BufWriter::with_capacity(256 << 10, ChecksumWriter(out, Default::default()));
             out.write_all(&[FORMAT, S::VERSION])?;
 
-            // The floor, the revision and the terms follow the postcard fields, where older
-            // releases ignore them.
-            let mut header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
-            let has_revision = roster.revision > 0 || !roster.terms.is_empty();
-            header.extend(Some(roster.floor).filter(|floor| *floor > 0 || has_revision));
-            if has_revision {
-                header.extend(roster.revision.to_le_bytes());
-            }
-            if !roster.terms.is_empty() {
-                header = postcard::to_extend(&roster.terms, header).map_err(io::Error::other)?;
-            }
+            let header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
+            let header = roster.write_trailer(header).map_err(io::Error::other)?;
             write_section(&mut out, &header)?;
 
             Keys::write(&keys, &mut out)?;
@@ -301,13 +291,7 @@ fn load<S: StateMachine>(
     let section = read_section(&mut reader)?;
     let (mut header, trailer) =
         postcard::take_from_bytes::<Header>(&section).map_err(invalid_data)?;
-
-    // The trailer has the floor in byte 0, the revision in bytes 1 to 8, and then the terms.
-    header.roster.floor = trailer.first().copied().unwrap_or(0);
-    let revision = trailer.get(1..).and_then(|rest| rest.first_chunk());
-    header.roster.revision = revision.map_or(0, |bytes| u64::from_le_bytes(*bytes));
-    let terms = trailer.get(9..).unwrap_or_default();
-    header.roster.terms = postcard::from_bytes(terms).unwrap_or_default();
+    header.roster.read_trailer(trailer);
     let keys = Keys::read(&mut reader)?;
 
     reader.version = version;

@@ -337,3 +337,30 @@ fn a_majority_of_emptied_hosts_beside_an_old_one_is_told_that_it_still_runs() {
     );
     assert_eq!(old.stop_reason(), None);
 }
+
+#[slow]
+#[test]
+fn a_backup_and_a_salvage_know_where_the_hosts_have_moved() {
+    let (root, all) = (tempfile::tempdir().unwrap(), addresses(5));
+    let root = root.path();
+    let start = |list: &[(u64, String)], group| {
+        let hosts = [1, 2].map(|id| builder(root, id).bootstrap(list).unwrap());
+        hosts[1]
+            .create::<Ledger>(group, Placement::on(&[2]))
+            .wait()
+            .unwrap();
+        hosts
+    };
+    drop(start(&all[..2], "a"));
+    let [_first, second] = start(&[(1, all[2].1.clone()), (2, all[3].1.clone())], "b");
+
+    let [backup, salvage] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    wait_for(|| second.backup(&backup).wait().ok()?.pop());
+    drop(second);
+    builder(root, 2).salvage(&salvage).unwrap();
+    for files in [backup, salvage] {
+        let successor = builder(root, 5).intent(server::Intent::Successor);
+        let refusal = successor.check_restore(&files, &all[4..]).unwrap_err();
+        assert_says(refusal, &format!("is still running at {}", all[2].1));
+    }
+}

@@ -226,6 +226,42 @@ fn a_dry_run_asks_the_old_members_and_leaves_the_node_a_member() {
 
 #[slow]
 #[test]
+fn a_successor_finds_members_that_have_moved_without_a_change_of_the_list() {
+    for (site, size) in [(Site::tcp(), 1), (Site::tcp(), 2), (Site::addressed(), 2)] {
+        let mut old: Cluster = Cluster::on(site, size as usize);
+        old.stop_all(1..=size);
+        let stored = old.site.address(1).to_owned();
+        for place in 0..2 {
+            old.site.all[place].1 = old.site.all[place + 2].1.clone();
+        }
+        old.start_all(1..=size);
+        push(&old[size], 1..=1);
+        let backup = old.backup(size, "backup");
+        let group = old[size].status().cluster.unwrap();
+        old.stop_all(2..=size);
+
+        let builder = |id, intent| old.site.builder(id).intent(intent);
+        let running = format!("is still running at {}", old.site.address(1));
+        let restored = builder(9, Intent::Successor).restore(&backup, Ledger::default());
+        assert_says(restored.unwrap_err(), &running);
+        if size == 2 {
+            let recovered = builder(2, Intent::Successor).check_recover::<Ledger>(group);
+            assert_says(recovered.unwrap_err(), &running);
+        }
+        for taken in [&stored, old.site.address(1)] {
+            let members = [(8, taken), (9, old.site.address(9))];
+            let copied = builder(9, Intent::Copy).check_restore::<Ledger>(&backup, &members);
+            assert_says(copied.unwrap_err(), "an address of the original");
+        }
+
+        let forced = builder(9, Intent::Successor).replacing(group);
+        let _new = forced.restore(&backup, Ledger::default()).unwrap();
+        assert_says(stop_of(&old[1]), "was replaced");
+    }
+}
+
+#[slow]
+#[test]
 fn a_joiner_of_a_copy_that_was_killed_before_it_stored_the_lineage_starts_again() {
     let (mut production, backup) = backed_up();
     let site = Site::tcp();

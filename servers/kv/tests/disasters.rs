@@ -1,6 +1,6 @@
 //! The start of a new group, and restores with a list of members. The mishap table has the rest.
 
-use crate::identity::{trio_with_key, wait_for_key};
+use crate::identity::{trio_with_key, wait_for_key, wait_until_met};
 use crate::support::{
     Node, ask_leader, assert_says, for_both, form_group, leader, refusal, set_at_leader, succeed,
     trio, wait_for, wait_until,
@@ -296,4 +296,27 @@ fn an_interrupted_join_needs_no_lost_member_and_does_not_outlive_an_init() {
 
     joiner.start();
     assert_eq!(joiner.call(&["PING"]), "+PONG");
+}
+
+#[slow]
+#[test]
+fn a_survivor_asks_a_member_whose_move_has_not_reached_its_log() {
+    let mut nodes = trio_with_key("raft");
+    wait_for_key(&nodes[0]);
+    nodes.iter_mut().for_each(Node::kill);
+    let survivor = Node::temporary(1);
+    loopback::copy_directory(&nodes[0].directory, &survivor.directory).unwrap();
+
+    nodes[1].peer = Node::temporary(2).peer;
+    nodes[1].options = vec![format!("--peer-listen={}", nodes[1].peer)];
+    nodes[..2].iter_mut().for_each(Node::start);
+    wait_until_met(&nodes[..2], &nodes[1]);
+    nodes[0].kill();
+
+    // The survivor has stored the handshake, and no later entry.
+    let [from, to] = [&nodes[0], &survivor].map(|node| node.directory.join("peers"));
+    std::fs::copy(from, to).unwrap();
+    let directory = format!("--dir={}", survivor.directory.display());
+    let report = succeed(&["recover", &directory]);
+    assert_says(report, &format!("running at {}", nodes[1].peer));
 }

@@ -20,7 +20,7 @@ for_both! {
 }
 
 /// Waits until each of the other nodes has stored that it has met `node`, and the reverse.
-fn wait_until_met(nodes: &[Node], node: &Node) {
+pub(crate) fn wait_until_met(nodes: &[Node], node: &Node) {
     let read = |node: &Node| fs::read_to_string(node.directory.join("peers")).unwrap_or_default();
     let others: Vec<&Node> = nodes.iter().filter(|it| it.id != node.id).collect();
     wait_until("the nodes to meet", || {

@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io, mem};
 
-use node_io::peer::Predecessor;
+use node_io::Folder;
+use node_io::peer::{History, Predecessor};
 
 use super::checks::HostCall;
 use super::setup::Kind;
@@ -231,6 +232,15 @@ impl Host {
         self.back_up_all(directory.as_ref(), Request::LocalRead)
     }
 
+    /// What this host remembers of its peers. Without a network, only its directory has that, and a
+    /// damaged file must not prevent a salvage.
+    fn history(&self) -> Option<History> {
+        self.board.lifecycle.findings.history().or_else(|| {
+            let mut folder = Folder::unlocked(self.setup.directory.as_ref()?);
+            History::load(&mut folder).ok()?
+        })
+    }
+
     /// Backs up every formed group that has a replica here. `read` chooses between a linearizable
     /// read, for a backup, and a local one, for a salvage.
     fn back_up_all(&self, directory: &Path, read: fn(StateAccess) -> Request) -> Call<Vec<String>> {
@@ -244,7 +254,8 @@ impl Host {
         // Each file names the cluster of hosts rather than its own Raft group, because a restore
         // replaces that cluster.
         let hosts = status.hosts.iter().map(|host| (host.id, &host.address));
-        let roster = Roster::for_backup(cluster, hosts);
+        let mut roster = Roster::for_backup(cluster, hosts);
+        roster.note_moves(self.setup.id, &self.history().unwrap_or_default());
         let (tally, call) = Tally::new();
 
         let groups = lock(&self.board.groups);

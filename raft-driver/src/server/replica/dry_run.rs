@@ -47,9 +47,7 @@ pub(crate) fn decide_recovery(
     let base = records.snapshot().last.index;
     let survivor = records.survivor().map_err(io::Error::other)?;
     let raft = replayed.recovered.recover(config, base, node_io::random()?);
-    let roster = final_roster(roster, &*raft.map_err(io::Error::other)?);
-    decide(
-        origin.propose_recovery(lost, &roster, survivor.last),
-        &roster.addresses_in(lost),
-    )
+    let raft = raft.map_err(io::Error::other)?;
+    let roster = final_roster(roster, &*raft);
+    origin.decide_recovery(raft.node(), lost, &roster, survivor.last, decide)
 }

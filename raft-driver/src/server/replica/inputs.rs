@@ -106,7 +106,7 @@ impl Replica {
                     match &mut output {
                         Output::Backup(_, backup, reply) => {
                             let current_list =
-                                || Some(self.membership.for_backup(raft.as_deref()?));
+                                || Some(self.membership.for_backup(env, raft.as_deref()?));
                             backup.roster = backup.roster.take().or_else(current_list);
                             // The state is frozen, and writing it may take longer than any timeout.
                             env.shared.open_calls().remove_deadline(reply);

@@ -157,10 +157,13 @@ impl Membership {
     }
 
     /// The list to store in a backup of this cluster.
-    pub(super) fn for_backup(&self, raft: &Machine) -> Roster {
-        let members = self.list(raft).into_iter().flat_map(Roster::iter);
-        let addresses = members.map(|(node, listing)| (node.value(), &listing.address));
-        Roster::for_backup(raft.group(), addresses)
+    pub(super) fn for_backup(&self, env: &Env, raft: &Machine) -> Roster {
+        let mut roster = self.roster.for_successor_of(raft.group());
+        roster.note_moves(
+            raft.node(),
+            &env.shared.findings.history().unwrap_or_default(),
+        );
+        roster
     }
 
     /// Whether some initial members are not voters yet. The first list is proposed only after they

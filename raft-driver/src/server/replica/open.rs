@@ -317,10 +317,8 @@ impl Replica {
                 let raft = recovered.recover(config, base, seed);
                 let raft = raft.map_err(io::Error::other)?;
                 let roster = final_roster(state.roster.clone(), &*raft);
-                let lineage = decide(
-                    origin.propose_recovery(*lost, &roster, survivor.last),
-                    &roster.addresses_in(*lost),
-                )?;
+                let lineage =
+                    origin.decide_recovery(parts.id, *lost, &roster, survivor.last, decide)?;
                 origin.note_recovery(&*raft, *lost, lineage)?;
                 Machine::Member(raft)
             }

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use node_io::peer::{History, Lineage, Predecessor};
+use node_io::peer::{History, Lineage};
 use node_io::{ClusterId, Directory as _, file};
 use quorum::NodeId;
 use raft_core::{EntryId, GroupId, Snapshot};
@@ -129,11 +129,10 @@ pub(crate) fn decide_restore(
 ) -> io::Result<Lineage> {
     let header = backup::inspect(path, format).map_err(|error| backup::within(path, &error))?;
     let predecessor = header.roster.predecessor(header.last);
-    let old = predecessor
-        .as_ref()
-        .map(|old| GroupId::new(old.cluster.value()));
-    let members = old.map(|old| header.roster.addresses_in(old));
-    decide(Lineage::propose(predecessor), &members.unwrap_or_default())
+    decide(
+        Lineage::propose(predecessor),
+        &header.roster.latest_addresses(),
+    )
 }
 
 /// Whether this start creates a cluster, from a backup or from the directory. `records` is `None`
@@ -375,30 +374,26 @@ impl Origin {
         self.replace(raft.group(), Began::Restoring(identify(name)))
     }
 
-    /// The lineage for a recovery from this directory, whose log ends at `last`.
-    pub(super) fn propose_recovery(
+    /// Decides the lineage of a recovery from the directory of the node `own`, whose log ends at
+    /// `last`.
+    pub(super) fn decide_recovery(
         &mut self,
+        own: NodeId,
         lost: GroupId,
         roster: &Roster,
         last: EntryId,
-    ) -> Lineage {
-        let members = roster.addresses_in(lost);
-        let mut addresses: Vec<_> = members.values().cloned().collect();
-        // Members may have moved since they were added.
+        decide: Decide<'_>,
+    ) -> io::Result<Lineage> {
+        let mut roster = roster.for_successor_of(lost);
         if let Some(Ok(Some(history))) = self.storage.as_mut().map(|storage| History::load(storage))
         {
-            let met = members.keys().filter_map(|node| history.address_of(*node));
-            addresses.extend(met.chain(history.own_address()).map(String::from));
+            roster.note_moves(own, &history);
         }
-        let mut proposal = Lineage::propose(Some(Predecessor {
-            cluster: ClusterId::new(lost.value()),
-            addresses,
-            last: (last.term.value().into(), last.index.value()),
-        }));
+        let mut proposal = Lineage::propose(roster.predecessor(last));
         if let Some(storage) = &mut self.storage {
             proposal.inherit(storage);
         }
-        proposal
+        decide(proposal, &roster.latest_addresses())
     }
 
     /// Records a recovery. Call it before the first record of the new cluster.

@@ -17,7 +17,7 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
 use clocks::Instant;
-use node_io::peer::{self, Intent, Lineage, Objection, Security};
+use node_io::peer::{self, History, Intent, Lineage, Objection, Security};
 use node_io::{ClusterId, file};
 use raft_core::{EntryId, EntryKind, GroupId, LogIndex, Raft, Snapshot, Term};
 
@@ -108,12 +108,18 @@ impl StoppedNode {
     /// The lineage of a recovery from this node, whose whole map is `store`.
     fn propose(&self, store: &Store) -> Lineage {
         let JournalSummary { group, last, .. } = self.survivor;
-        let mut proposal =
-            succession::propose(group.value(), store, last, Some(&self.node.settings));
+        let mut folder = self.node.directory.snapshots().folder();
+        // A damaged file must not prevent a recovery.
+        let history = History::load(&mut folder)
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        let survivor = Some((&self.node.settings, &history));
+        let mut proposal = succession::propose(group.value(), store, last, survivor);
         if let Some(shard) = store.shard() {
             proposal.stay_in_federation(ClusterId::new(shard.cluster()));
         }
-        proposal.inherit(&mut self.node.directory.snapshots().folder());
+        proposal.inherit(&mut folder);
         proposal
     }
 

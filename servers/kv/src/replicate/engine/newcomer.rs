@@ -52,7 +52,9 @@ impl Newcomer {
             // Followers send each other no frames, so a connection also counts as a sign of life.
             // A connection ends when its pings go unanswered.
             let advice = if links.is_connected(node) || answers(links, node) {
-                "and answers: run `kv join` with another id".to_owned()
+                "and has answered just now; if you have stopped it, try again in a few seconds; if \
+                 it still runs, run `kv join` with another id"
+                    .to_owned()
             } else {
                 format!(
                     "and does not answer; if it is lost, send RAFT.NODE REMOVE {node} first, \
@@ -123,6 +125,10 @@ mod tests {
         links.add(NodeId::new(2)).unwrap().note_received();
         let alive = ask(2, 9, "c:1", "c:2", &links).unwrap();
         assert!(!alive.contains("REMOVE"), "{alive}");
+        assert!(
+            alive.contains("if you have stopped it, try again"),
+            "{alive}"
+        );
         assert!(alive.ends_with("with another id"), "{alive}");
 
         // A follower is connected to the other followers, but receives no frames from them.

@@ -57,13 +57,20 @@ impl Choice {
 }
 
 /// Proposes the lineage of a group that begins with `store`, the map of `group` up to the term and
-/// the index `last`. A `survivor` adds its addresses, which a group that has not run lacks.
+/// the index `last`. A `survivor` adds its addresses, which a group that has not run lacks, and
+/// those at which it has last met the members, whose moves only a leader writes into the map.
 pub(crate) fn propose(
     group: u64,
     store: &Store,
     last: (u64, u64),
-    survivor: Option<&Settings>,
+    survivor: Option<(&Settings, &History)>,
 ) -> Lineage {
+    let (survivor, history) = survivor.unzip();
+    let met = store
+        .addresses()
+        .filter_map(|(node, _)| history?.address_of(NodeId::new(node)))
+        .filter(|address| !address.is_empty())
+        .map(str::to_owned);
     let peers = store
         .addresses()
         .map(|(_, address)| address.peer.to_string());
@@ -72,7 +79,10 @@ pub(crate) fn propose(
         .map(|(_, address)| address.client.to_string());
     let mut proposal = Lineage::propose(Some(Predecessor {
         cluster: ClusterId::new(group),
-        addresses: peers.chain(survivor.map(Settings::peer)).collect(),
+        addresses: peers
+            .chain(survivor.map(Settings::peer))
+            .chain(met)
+            .collect(),
         last,
     }));
     proposal.add_aliases(clients.chain(survivor.map(Settings::client)));
