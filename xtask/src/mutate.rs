@@ -198,10 +198,6 @@ fn test(build: &Build, package: &str, mutants: &[&Mutant], page: &str) -> Result
         tally.add(&mutant.name, &verdict, page);
     }
     for mutant in apart {
-        if !build.compiles_with(mutant)? {
-            println!("   {}: breaks a constant, and does not count", mutant.name);
-            continue;
-        }
         let judge = |targets| -> Result<Verdict> {
             let built = build.tests(package, &[targets])?;
             let tests = suite.select(|test| built.iter().any(|it| it.name == test.name));
@@ -211,8 +207,13 @@ fn test(build: &Build, package: &str, mutants: &[&Mutant], page: &str) -> Result
         let verdict = build.with_applied(mutant, || match judge("--lib")? {
             Verdict::Survives => judge("--tests"),
             caught => Ok(caught),
-        })?;
-        tally.add(&mutant.name, &verdict, page);
+        });
+        match verdict {
+            Err(error) if build::is_rejection(&error) => {
+                println!("   {}: breaks a constant, and does not count", mutant.name);
+            }
+            verdict => tally.add(&mutant.name, &verdict?, page),
+        }
     }
     Ok(tally)
 }
@@ -267,6 +268,13 @@ mod tests {
         for wrong in ["--shard", "--shard 4/4", "--seed x", "--sample"] {
             assert!(parse(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn only_the_compiler_can_take_a_mutant_out_of_the_sample() {
+        let is_rejection = |text: &str| build::is_rejection(&anyhow::anyhow!("{text}"));
+        assert!(is_rejection("error[E0080]: attempt to compute `1 - 2`"));
+        assert!(!is_rejection("error: No space left on device"));
     }
 
     /// cargo-mutants says nothing about a file that was renamed.

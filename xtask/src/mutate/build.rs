@@ -56,6 +56,12 @@ pub(super) fn first_that_compile(
     Ok(found)
 }
 
+/// Whether a build failed because the compiler rejects the code. A type check of the library does not
+/// rule that out: a generic constant is evaluated only for the types that a test gives it.
+pub(super) fn is_rejection(error: &anyhow::Error) -> bool {
+    format!("{error:#}").contains("error[E")
+}
+
 /// A copy of the workspace with mutants in it.
 pub(super) struct Build<'c> {
     context: &'c Context,
@@ -143,7 +149,7 @@ impl<'c> Build<'c> {
         })
     }
 
-    pub(super) fn compiles_with(&self, mutant: &Mutant) -> Result<bool> {
+    fn compiles_with(&self, mutant: &Mutant) -> Result<bool> {
         let mut check = self.check(package_of(mutant));
         self.with_applied(mutant, || Ok(tools::succeeds(&mut check)))
     }
