@@ -341,3 +341,22 @@ fn take_text(rest: &mut &[u8]) -> Option<String> {
     let text = str::from_utf8(rest.split_off(..usize::from(len))?).ok()?;
     is_plain(text).then(|| text.to_owned())
 }
+
+#[test]
+fn the_greeting_of_a_learner_keeps_its_bytes() {
+    let mut greeting = Greeting::new("kv", Some(ClusterId::new(7)), NodeId::new(3), 4);
+    greeting.process = Some(5);
+    greeting.takes_pieces = true;
+    let sender = b"\x02kv\x01\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\
+        \0\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0";
+    for (is_learner, features) in [(false, 0b01), (true, 0b11)] {
+        greeting.is_learner = is_learner;
+        // It has no address, receiver, sighting or part of the program.
+        let parts: [&[u8]; 3] = [sender, &[0; 1 + 9 + 17 + 2], &[features]];
+        let fixture = parts.concat();
+        let mut written = Vec::new();
+        put_greeting(&mut written, &greeting);
+        assert_eq!(written, fixture);
+        assert_eq!(take_greeting(&fixture).unwrap(), greeting);
+    }
+}

@@ -187,6 +187,9 @@ fn the_best_survivor_is_recovered_while_old_members_still_run() {
     );
     push(&cluster[2], 4..=4);
     cluster.stop(2);
+    let mut folder = node_io::Folder::unlocked(cluster.site.path(2));
+    let recovered = node_io::file::load(&mut folder, "recovered").unwrap();
+    assert_eq!(recovered.unwrap(), u64::to_le_bytes(best.group.value()));
     assert_eq!(
         recover(&mut cluster),
         new,

@@ -71,6 +71,21 @@ fn a_connection_has_no_name() {
     });
 }
 
+#[test]
+fn requests_about_missed_writes_and_their_replies_keep_their_bytes() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1]).await;
+        let requests = b"*1\r\n$10\r\nCACHE.VIEW\r\n\
+            *3\r\n$10\r\nCACHE.DROP\r\n$2\r\n10\r\n$2\r\n20\r\n\
+            *5\r\n$9\r\nCACHE.VIA\r\n$1\r\n2\r\n$10\r\nCACHE.DROP\r\n$2\r\n10\r\n$2\r\n20\r\n\
+            QUIT\r\n";
+        let mut stream = TcpStream::connect(cluster.addresses(None)[0]).unwrap();
+        stream.write_all(requests).unwrap();
+        let replies = std::io::read_to_string(stream).unwrap();
+        assert_eq!(replies, "*1\r\n:1\r\n+OK\r\n$-1\r\n+OK\r\n");
+    });
+}
+
 /// The README states these limits.
 #[cfg(target_os = "linux")]
 #[tokio::test]

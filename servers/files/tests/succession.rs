@@ -2,8 +2,10 @@
 
 use anyhow::{Context as _, Result};
 use files::local::Cluster;
+use files::{AdminRequest, Status};
 use loopback::process::Signal;
 use loopback::{copy_directory, free_address};
+use node_io::peer::Lineage;
 use node_io::{Folder, file};
 use serde_json::Value;
 
@@ -364,6 +366,23 @@ async fn await_write(cluster: &Cluster, id: u64, key: &str) -> Result<()> {
         .map(drop)
 }
 
+/// Repeats the join of the server `joined` at a server of a copy, and checks the answer's bytes.
+async fn check_answer_of_copy(cluster: &Cluster, at: u64, joined: u64) -> Result<()> {
+    let server = &cluster.servers[&at];
+    let status: Status = server.client.order(&AdminRequest::Status).await?;
+    let join = AdminRequest::Join(status.servers[&joined].profile.clone());
+    let request = serde_json::to_vec(&join)?;
+    let answer = server.client.call("POST /", &[], request).await?;
+    let answer = String::from_utf8_lossy(&answer);
+
+    let original = u64::from_str_radix(&status.cluster, 16)?;
+    let lineage = Lineage::load(&mut Folder::unlocked(&server.directory))?;
+    let copy = lineage.context("no lineage")?.cluster().value();
+    assert!(answer.starts_with(&format!("[{original},[{{")), "{answer}");
+    assert!(answer.ends_with(&format!("}}],{copy}]")), "{answer}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_copy_and_its_new_servers_stop_nothing_at_the_originals_port_for_chunks() -> Result<()> {
     for intent in ["", "--as copy"] {
@@ -411,6 +430,9 @@ async fn a_copy_and_its_new_servers_stop_nothing_at_the_originals_port_for_chunk
         cluster.register(15)?;
         cluster.serve(15)?;
         await_write(&cluster, 15, "joined").await?;
+        cluster
+            .until(async || check_answer_of_copy(&cluster, 11, 5).await)
+            .await?;
         refused(get(&cluster.servers[&15], "original").await, "NoSuchKey");
 
         cluster.kill(12).await?;
@@ -454,6 +476,9 @@ async fn flags_of(cluster: &Cluster, id: u64) -> Result<(String, String)> {
 
 async fn follow(cluster: &mut Cluster, id: u64, flags: &str) -> Result<()> {
     cluster.run(&format!("restore --dir {id} --follow")).await?;
+    let mut folder = Folder::unlocked(&cluster.servers[&id].directory);
+    let flag = file::load(&mut folder, "follow")?.context("no flag")?;
+    assert_eq!(flag, b"\n");
     cluster.serve_with(id, flags)?;
     await_write(cluster, id, "followed").await
 }
@@ -553,6 +578,10 @@ async fn a_cluster_that_keeps_only_its_address_for_chunks_is_a_successor() -> Re
     ] {
         stop_all(&mut cluster).await?;
         cluster.run(&format!("{line}{}", free_address()?)).await?;
+        if line.starts_with("restore") {
+            let plan = file::load(&mut names, "plan")?.context("no plan")?;
+            has(&String::from_utf8(plan)?, r#","intent":"successor","#);
+        }
         if let Some(lineage) = file::load(&mut names, "lineage")? {
             // Release 5 has stored no proposal.
             let text = String::from_utf8(lineage)?;
@@ -565,5 +594,20 @@ async fn a_cluster_that_keeps_only_its_address_for_chunks_is_a_successor() -> Re
             "is a successor",
         );
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_report_with_an_alarm_keeps_its_bytes() -> Result<()> {
+    let fixture = concat!(
+        r#"{"space":null,"scrub_age_seconds":3,"is_scrub_overdue":false,"#,
+        r#""last_shift":5,"release":6,"conflict":"two clusters"}"#
+    );
+    // The type of a report is public only as a part of a status.
+    let cluster = start(1, "").await?;
+    let mut reports = cluster.status().await?.reports;
+    reports.insert(1, serde_json::from_str(fixture)?);
+    assert_eq!(reports[&1].conflict.as_deref(), Some("two clusters"));
+    assert_eq!(serde_json::to_string(&reports[&1])?, fixture);
     Ok(())
 }

@@ -178,3 +178,19 @@ proptest! {
         with_parsed(&all, |command| drop(command));
     }
 }
+
+#[test]
+fn requests_about_missed_writes_keep_their_arguments() {
+    with_parsed(&["CACHE.DROP", "10", "20"], |command| match command {
+        Ok(Command::Peer(Peer::Drop { first, last })) => {
+            assert_eq!((first.time.bits(), last.time.bits()), (10, 20));
+        }
+        other => panic!("{other:?}"),
+    });
+    let words = ["CACHE.VIA", "12", "CACHE.DROP", "10", "20"];
+    let fixture = b"*3\r\n$10\r\nCACHE.DROP\r\n$2\r\n10\r\n$2\r\n20\r\n";
+    with_parsed(&words, |command| match command {
+        Ok(Command::Peer(Peer::Via { to: 12, request })) => assert_eq!(request, fixture),
+        other => panic!("{other:?}"),
+    });
+}

@@ -213,6 +213,21 @@ mod tests {
     }
 
     #[test]
+    fn the_file_copying_keeps_its_format() {
+        for (intent, text) in [
+            (None, ""),
+            (Some(Intent::Copy), "copy"),
+            (Some(Intent::Successor), "successor"),
+        ] {
+            let mut disk = SimulatedDirectory::new();
+            defer_copy(&mut disk, intent).unwrap();
+            let stored = file::load(&mut disk, "copying").unwrap();
+            assert_eq!(stored.unwrap(), text.as_bytes());
+            assert_eq!(deferred_intent(&mut disk).unwrap(), intent);
+        }
+    }
+
+    #[test]
     fn a_damaged_file_lives_is_named_and_kept() {
         let mut disk = with_lives("own a\nown");
         let before = disk.files();

@@ -13,6 +13,7 @@ use crate::base::protocol::Protocol;
 use crate::base::version::Version;
 use crate::io::settings::{Changes, Settings, Timing};
 use crate::io::storage::{Done, NewDirectory};
+use crate::replicate::founding::Founding;
 use crate::replicate::replica::{Replica, Taken};
 use crate::replicate::setup::{self, SMALL_WINDOW_BYTES};
 use crate::replicate::{health, paxos};
@@ -381,4 +382,52 @@ fn a_history_of_a_newer_release_is_refused() {
         refusal.contains("decided has format version 2"),
         "{refusal}"
     );
+}
+
+#[test]
+fn the_last_fields_of_a_health_report_keep_their_bytes() {
+    let mut group = Group::new(Protocol::Raft, LARGE_WINDOW_BYTES, HISTORY_VERSION);
+    let is_settled = |(engine, _): &Running| {
+        let verdicts = engine.common().health.group();
+        verdicts.voters() == [1, 2, 3].map(|id| (NodeId::new(id), true))
+    };
+    let pair = |group: &Group| {
+        (1..=3).find_map(|id| {
+            let leader = group.node(id).other_leader()?;
+            group.node(leader.value()).leads().then_some((leader, id))
+        })
+    };
+    group.run_until(|group| group.nodes.values().all(is_settled) && pair(group).is_some());
+    let (leader, follower) = pair(&group).unwrap();
+
+    let sound = b"\x03\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0";
+    let restoring = Founding::Restoring {
+        backup: 7,
+        members: vec![1, 2, 3],
+    };
+    for (founding, clients_max, phase, is_full) in [
+        (restoring, 0, 0, 1),
+        (Founding::New, 9, 1, 0),
+        (Founding::Over, 0, 2, 1),
+    ] {
+        let (sender, _) = group.nodes.get_mut(&leader.value()).unwrap();
+        sender.common_mut().founding = founding;
+        sender.common().health.limit_clients(clients_max);
+        let link = sender.common().links.find(NodeId::new(follower)).unwrap();
+        link.urgent.borrow_mut().clear();
+        link.queued.borrow_mut().clear();
+        health::tick(&**sender);
+        let sent = [link.urgent.take(), link.queued.take()].concat();
+        let is_report = |frame: &&[u8]| frame.starts_with(b"\xff\xff\xff\xff");
+        let report = node_io::peer::frames(&sent).find(is_report).unwrap();
+        // The fields of release 4 take 49 bytes with three members and no other shard.
+        let fixture: [&[u8]; 3] = [&[phase], sound, &[is_full]];
+        assert_eq!(report[49..], fixture.concat());
+
+        let (receiver, _) = group.nodes.get_mut(&follower).unwrap();
+        receiver.common_mut().health = health::Monitor::default();
+        assert!(health::receive_report(&**receiver, leader, report));
+        assert_eq!(receiver.common().health.furthest_phase(), phase);
+        assert_eq!(receiver.common().health.is_leader_full(), is_full == 1);
+    }
 }

@@ -166,3 +166,32 @@ fn damaged_or_older_image_is_not_swapped_in() {
         assert_eq!(images(&flash).boot(), Boot::Confirmed);
     }
 }
+
+#[test]
+fn header_and_checksum_keep_their_bytes() {
+    let update = image(2, 5);
+    assert_eq!(update[0x200..0x204], MAGIC.to_le_bytes());
+    assert_eq!(update[0x204..0x210], *b"\x02\0\0\0\x05\0\0\0\x58\x02\0\0");
+    assert_eq!(CRC.checksum(b"123456789"), 0xcbf4_3926);
+    let read = images(&staged(&update)).update().unwrap();
+    assert_eq!((read.release, read.state_version, read.bytes), (2, 5, 600));
+}
+
+/// A board keeps its bootloader, so every later image has to agree with it on these words.
+#[test]
+fn state_of_updates_keeps_its_bytes() {
+    let flash = staged(&image(2, 5));
+    let check = |words: [u8; 7], boot| {
+        let state = flash.borrow().bytes[SLOTS.state.start as usize..][..56].to_vec();
+        assert_eq!(state, words.map(|byte| [byte; 8]).concat());
+        assert_eq!(images(&flash).boot(), boot);
+    };
+    images(&flash).request_swap().unwrap();
+    check([0xf0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff], Boot::OnTrial);
+    reset(&flash).unwrap();
+    check([0xf0, 0xff, 0, 0, 0, 0, 0xff], Boot::OnTrial);
+    reset(&flash).unwrap();
+    check([0xc0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff], Boot::Reverted);
+    images(&flash).confirm().unwrap();
+    check([0xd0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff], Boot::Confirmed);
+}
