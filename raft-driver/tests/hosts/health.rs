@@ -5,7 +5,7 @@ use raft_driver::server::{Error, SmallGroups};
 
 use super::catalog::{refuse, succeed};
 use super::repairs::{has_metric, with_group};
-use super::world::{Command, Ledger, SECOND, World, names, push};
+use super::world::{Command, Ledger, SECOND, SETTINGS, World, names, push};
 
 fn may_stop(world: &mut World, at: u64, about: u64) -> bool {
     let call = world.host(at).ok_to_stop(about, SmallGroups::Protect);
@@ -50,6 +50,39 @@ fn beside_a_damaged_member_only_that_one_may_go() {
     succeed(&mut world, host.move_member("a", 2, 2));
     assert!(may_stop(&mut world, 4, 3));
     world.assert_holds(2, "a", 1..=4);
+}
+
+#[test]
+fn a_learner_that_is_about_to_vote_raises_the_majority_only_while_it_runs() {
+    let mut world = World::with_settings(4, SETTINGS.snapshot_log_bytes_min(1 << 20));
+    world.create(&["a"], &Placement::on(&[1, 2, 3]));
+    world.push(1, "a", 1..=10, 15_000);
+    let group = world.group(1, "a");
+    let is_running_learner = || {
+        let members = group.status().members;
+        let newcomer = members.iter().find(|it| it.id.value() == 4);
+        newcomer.is_some_and(|it| !it.is_voter && it.is_ready.is_some())
+    };
+
+    // The new member gets only the start of the log, and goes on sending its summaries.
+    let latency = (SECOND / 1000, SECOND / 1000);
+    world.set_links(latency, 0.0, Some(200_000));
+    let _move = world.host(1).move_member("a", 3, 4);
+    world.run_until(|_| is_running_learner());
+    world.cut(1, 4);
+
+    // Hosts 1 and 2 are a majority of the old voters and of the planned ones, but not of all four.
+    let ask = |about| group.ok_to_stop(about, SmallGroups::Protect);
+    let answer = world.block_on(ask(3));
+    assert!(is_running_learner());
+    assert!(matches!(answer, Err(Error::NotOkToStop(_))), "{answer:?}");
+    assert_eq!(world.block_on(ask(4)), Ok(()));
+
+    world.kill(4);
+    world.run_for(3 * SECOND);
+    assert_eq!(world.block_on(ask(3)), Ok(()));
+    // The planned voters still need their own majority.
+    assert!(matches!(world.block_on(ask(2)), Err(Error::NotOkToStop(_))));
 }
 
 #[test]

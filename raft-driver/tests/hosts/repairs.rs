@@ -210,6 +210,30 @@ fn the_limits_for_commands_and_states_do_not_stop_the_catalog() {
 }
 
 #[test]
+fn groups_that_settle_together_are_reported_in_commands_that_the_catalog_takes() {
+    let settings = SETTINGS.command_bytes_max(8).window_bytes(16 << 10);
+    let mut world = World::with_settings(1, settings);
+    let host = world.host(1);
+    // The replicas open together, once all groups are in the catalog.
+    world.hang(1, &(2..200).collect::<Vec<_>>());
+    let create = |name: &String| host.create::<Ledger>(name, Placement::any(1));
+    let _calls: Vec<_> = names(160).iter().map(create).collect();
+    world.wait(|_| host.groups().len() == 160);
+    world.hang(1, &[]);
+
+    let mut settled = 0;
+    let mut largest_report = 0;
+    world.run_until(|_| {
+        let count = host.groups().iter().filter(|it| it.is_settled).count();
+        largest_report = largest_report.max(count - settled);
+        settled = count;
+        settled == 160
+    });
+    // A command gets an eighth of the window, and a group takes up to 32 bytes of it.
+    assert_eq!(largest_report, 64);
+}
+
+#[test]
 fn a_member_that_has_moved_away_is_gone_and_not_told_to_empty_its_directory() {
     let mut world = with_group(4, &[1, 2, 3]);
     let (old, _call) = (world.group(3, "a"), world.host(1).move_member("a", 3, 4));

@@ -81,6 +81,22 @@ fn voters_include_a_dead_board_until_it_is_removed() {
 }
 
 #[test]
+fn erased_board_rejoins_through_the_leader_when_no_seed_is_left() {
+    let mut sim = Sim::new(1);
+    sim.seeds = &SEEDS[..1];
+    let nodes = [0, 1, 2, 3].map(|board| sim.start_large::<Old>(board));
+    sim.wait_until(&nodes, Handle::is_voter);
+    assert_eq!(remove(&mut sim, nodes[0], id(0)), Ok(()));
+    sim.cut_power(0);
+    sim.commit(nodes[1], 1);
+
+    sim.erase(3);
+    let erased = sim.start_large::<Old>(3);
+    assert!(sim.run_until(30_000, |_| erased.is_voter()));
+    sim.commit(erased, 1);
+}
+
+#[test]
 fn board_removes_itself_and_stays_out_until_it_is_erased() {
     for offset in 0..2 {
         let (mut sim, nodes) = Sim::trio(1);

@@ -87,6 +87,23 @@ fn erased_sole_seed_stops_when_it_hears_the_leader_of_its_first_group() {
 }
 
 #[test]
+fn erased_sole_seed_keeps_running_once_its_second_group_has_another_member() {
+    let mut sim = Sim::new(1);
+    sim.seeds = &SEEDS[..1];
+    let nodes = sim.start_all::<Old>();
+    sim.wait_until(&nodes, Handle::is_voter);
+    (0..3).for_each(|board| sim.cut_power(board));
+    sim.erase(0);
+    let second = [0, 3].map(|board| sim.start_large::<Old>(board));
+    sim.wait_until(&second, Handle::is_voter);
+
+    let first = [1, 2].map(|board| sim.start::<Old>(board));
+    sim.commit(first[0], 1);
+    sim.run(10_000);
+    assert_eq!(sim.stops[0].take(), None);
+}
+
+#[test]
 fn firmware_on_trial_retires_no_key_and_prints_none() {
     let mut sim = Sim::new(1);
     let settings = sim.settings(0).on_trial(0);
