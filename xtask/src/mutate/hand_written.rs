@@ -12,9 +12,7 @@ use super::build::{Build, package_of};
 use super::suite::{Suite, Verdict};
 use crate::mutation::{BY_TEST, Mutant, read_all};
 use crate::tools::Context;
-
-/// With the test programs that a plain `cargo test` leaves out.
-const TARGETS: [&str; 2] = ["--lib", "--test=*"];
+use crate::workspace;
 
 /// The packages that have such mutants.
 pub(crate) fn packages(context: &Context) -> Result<Vec<String>> {
@@ -53,7 +51,7 @@ pub(super) fn verify(context: &Context, arguments: &Arguments) -> Result<()> {
     let build = Build::new(context, &mutants)?;
     let mut survivors = Vec::new();
     for of_package in mutants.chunk_by(|a, b| package_of(a) == package_of(b)) {
-        survivors.extend(survivors_among(&build, of_package)?);
+        survivors.extend(survivors_among(context, &build, of_package)?);
     }
     ensure!(
         survivors.is_empty(),
@@ -63,12 +61,30 @@ pub(super) fn verify(context: &Context, arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
+/// Selects all tests of a package, also those that a plain `cargo test` leaves out.
+fn targets(context: &Context, package: &str) -> Result<&'static [&'static str]> {
+    // Cargo refuses a pattern that matches nothing.
+    let has_programs = workspace::packages(context)?
+        .iter()
+        .any(|it| it.name == package && !it.test_programs.is_empty());
+    Ok(if has_programs {
+        &["--lib", "--test=*"]
+    } else {
+        &["--lib"]
+    })
+}
+
 /// Tests the mutants of one package.
-fn survivors_among<'m>(build: &Build, mutants: &'m [Mutant]) -> Result<Vec<&'m str>> {
+fn survivors_among<'m>(
+    context: &Context,
+    build: &Build,
+    mutants: &'m [Mutant],
+) -> Result<Vec<&'m str>> {
     let package = mutants.first().map_or("", package_of);
     println!("== {package}");
     let expected = Vec::from_iter(mutants.iter().flat_map(|mutant| &mutant.expected));
-    let mut tests = build.tests(package, &TARGETS)?;
+    let targets = targets(context, package)?;
+    let mut tests = build.tests(package, targets)?;
     tests.retain(|test| expected.iter().any(|name| test.is_called(name)));
     for test in &mut tests {
         test.command.arg("--include-ignored");
@@ -79,7 +95,7 @@ fn survivors_among<'m>(build: &Build, mutants: &'m [Mutant]) -> Result<Vec<&'m s
     let mut survivors = judge(&suite, &shared)?;
     for mutant in apart {
         survivors.extend(build.with_applied(mutant, || {
-            build.tests(package, &TARGETS)?;
+            build.tests(package, targets)?;
             judge(&suite, &[mutant])
         })?);
     }
@@ -106,4 +122,16 @@ fn judge<'m>(suite: &Suite, mutants: &[&'m Mutant]) -> Result<Vec<&'m str>> {
         }
     }
     Ok(survivors)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn package_without_test_programs_has_only_its_unit_tests() {
+        let context = Context::for_tests();
+        assert_eq!(targets(&context, "raft-c").unwrap(), ["--lib"]);
+        assert_eq!(targets(&context, "links").unwrap(), ["--lib", "--test=*"]);
+    }
 }
