@@ -70,7 +70,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "features",
-        what: "the tests of clocks and raft-core without their optional parts, and of the small build",
+        what: "the tests of clocks, hashring and raft-core without their optional parts, and of the small build",
         run: unit::without_features,
     },
     Step {

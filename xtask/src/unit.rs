@@ -229,7 +229,7 @@ pub(crate) fn test_programs(
 /// because other members would turn features on.
 pub(crate) fn without_features(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test", "--no-default-features"]);
-    cargo.args(["-p", "clocks", "-p", "raft-core"]);
+    cargo.args(["-p", "clocks", "-p", "hashring", "-p", "raft-core"]);
     cargo.args(OPTIMISED).arg(Tiers::QuickAndSlow.flag());
     // The compile-fail tests do not depend on features.
     context.stream(cargo.args(["--", "--skip", COMPILER_TEST]))?;
