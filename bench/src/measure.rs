@@ -117,10 +117,11 @@ impl Cell {
     }
 }
 
-/// What `batches` take after a first cycle, which fills the log and the caches.
+/// What `batches` take after two cycles, which fill the log and the caches. A log can have room
+/// for more than one cycle, and the page faults of its first use must not count.
 fn run_warm(contender: &Registered, load: Load, batches: usize) -> (u64, Allocations) {
     let mut cluster = (contender.build)(load);
-    let warm_batches = load.cycle_batches();
+    let warm_batches = 2 * load.cycle_batches();
     cluster.run(warm_batches);
     let before = allocations();
     let start = thread_cpu_nanos();
