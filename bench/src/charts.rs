@@ -24,11 +24,14 @@ fn path(relative: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(relative)
 }
 
-fn charts() -> io::Result<[(&'static str, Chart); 5]> {
+fn charts() -> io::Result<[(&'static str, Chart); 6]> {
+    let short = "Three nodes together, without I/O, with entries of 16 bytes. Fewer is better.";
+    let long = "Three nodes together, without I/O, with entries of 4 KiB. Fewer is better.";
     Ok([
         ("charts/nodes.svg", nodes()?),
         ("charts/write.svg", durable_write()?),
-        ("charts/cores.svg", cores()?),
+        ("charts/cores.svg", cores("Figures", short)?),
+        ("charts/cores-4-kib.svg", cores("Commands of 4 KiB", long)?),
         ("charts/kv-etcd.svg", kv_and_etcd()?),
         ("charts/kv-redis.svg", kv_and_redis()?),
     ])
@@ -88,8 +91,8 @@ fn durable_write() -> io::Result<Chart> {
 }
 
 /// Each library's cheapest rows stand beside the core of the same protocol and commit style.
-fn cores() -> io::Result<Chart> {
-    let section = Section::read(&path(BENCHMARKS), "Figures")?;
+fn cores(heading: &str, note: &'static str) -> io::Result<Chart> {
+    let section = Section::read(&path(BENCHMARKS), heading)?;
     let columns = [
         ("1 entry in flight", "w = 1"),
         ("1,024 in flight", "w = 1024"),
@@ -105,7 +108,7 @@ fn cores() -> io::Result<Chart> {
     ];
     Ok(Chart {
         title: "Consensus cores: instructions per committed entry",
-        note: "Three nodes together, without I/O, with entries of 16 bytes. Fewer is better.",
+        note,
         panels: panels(&section, &columns, &rows)?,
     })
 }
