@@ -1,7 +1,6 @@
 //! Gives node-io what it needs to decide whether a restored or recovered cluster is a successor or
 //! a copy: the operator's choice, the node's addresses, and a way to ask the old members.
 
-use std::collections::BTreeMap;
 use std::io::Result;
 use std::string::String;
 
@@ -50,7 +49,7 @@ impl Setup {
         &mut self,
         data: &Data,
         proposal: Lineage,
-        old: &BTreeMap<NodeId, String>,
+        old: &[(NodeId, String)],
     ) -> Result<Lineage> {
         if self.succession.is_postponed {
             return Ok(proposal);
@@ -60,7 +59,7 @@ impl Setup {
         claim
             .listed
             .extend(others.flat_map(|(_, addresses)| addresses).cloned());
-        claim.is_in_place = self.announce.is_empty() && old.contains_key(&self.id);
+        claim.is_in_place = self.announce.is_empty() && old.iter().any(|(id, _)| *id == self.id);
         self.inquire(data, old, |inquiry| Ok(proposal.decide(&claim, inquiry)?))
     }
 
@@ -79,7 +78,7 @@ impl Setup {
         let mut claim = self.succession.claim(&self.announce);
         // Release 5 has taken a node for a successor's if its handshakes had no address.
         claim.is_in_place = self.announce.is_empty() || self.announce.contains(char::is_whitespace);
-        self.inquire(data, &BTreeMap::new(), |inquiry| {
+        self.inquire(data, &[], |inquiry| {
             Lineage::review(&mut folder, cluster, &claim, inquiry)
         })
     }
@@ -88,7 +87,7 @@ impl Setup {
     fn inquire<T>(
         &mut self,
         data: &Data,
-        old: &BTreeMap<NodeId, String>,
+        old: &[(NodeId, String)],
         work: impl FnOnce(&mut dyn Inquiry) -> Result<T>,
     ) -> Result<T> {
         match std::mem::replace(&mut self.protocol, Protocol::Unplugged) {

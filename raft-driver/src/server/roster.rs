@@ -116,22 +116,23 @@ impl Roster {
     /// Describes this list's cluster as the predecessor of a new one, which takes over its log up
     /// to `last`. Returns `None` if the list belongs to no cluster.
     pub(super) fn predecessor(&self, last: EntryId) -> Option<Predecessor> {
-        // The stored addresses count too, because the members still dial them.
-        let stored = self.members.values().map(|member| &member.address);
+        let known = self.known_addresses().into_iter();
         Some(Predecessor {
             cluster: ClusterId::new(self.group?),
-            addresses: self.moved.values().chain(stored).cloned().collect(),
+            addresses: known.map(|(_, address)| address).collect(),
             last: (last.term.value().into(), last.index.value()),
         })
     }
 
-    /// The members, each with the address at which it has last run.
-    pub(super) fn latest_addresses(&self) -> BTreeMap<NodeId, String> {
-        let latest = self.iter().map(|(node, listing)| {
-            let address = self.moved.get(&node.value()).unwrap_or(&listing.address);
-            (node, address.clone())
-        });
-        latest.collect()
+    /// The members with their announced addresses, and then with their stored ones. Either can be
+    /// the later one.
+    pub(super) fn known_addresses(&self) -> Vec<(NodeId, String)> {
+        let moved = self.moved.iter();
+        let moved = moved.map(|(id, address)| (NodeId::new(*id), address.clone()));
+        let stored = self
+            .iter()
+            .map(|(node, listing)| (node, listing.address.clone()));
+        moved.chain(stored).collect()
     }
 
     /// The list that a successor of `group` needs. It has no members if this is another's list.
@@ -305,7 +306,13 @@ mod tests {
         read.read_trailer(&trailer);
         let known = read.predecessor(EntryId::ZERO).unwrap().addresses;
         assert_eq!(known, ["a:2", "b:2", "a:1", "b:1", "c:1"]);
-        assert!(read.latest_addresses().values().eq(["a:2", "b:2", "c:1"]));
+        let asked = read.known_addresses();
+        assert!(
+            asked
+                .iter()
+                .map(|(node, _)| node.value())
+                .eq([1, 2, 1, 2, 3])
+        );
     }
 
     #[test]

@@ -351,11 +351,25 @@ fn a_backup_and_a_salvage_know_where_the_hosts_have_moved() {
             .unwrap();
         hosts
     };
-    drop(start(&all[..2], "a"));
+    let earlier = tempfile::tempdir().unwrap();
+    let hosts = start(&all[..2], "a");
+    wait_for(|| hosts[1].backup(&earlier).wait().ok()?.pop());
+    drop(hosts);
     let [_first, second] = start(&[(1, all[2].1.clone()), (2, all[3].1.clone())], "b");
 
     let [backup, salvage] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    wait_for(|| second.backup(&backup).wait().ok()?.pop());
+    wait_for(|| {
+        second
+            .backup(&backup)
+            .wait()
+            .ok()?
+            .contains(&"b".into())
+            .then_some(())
+    });
+    // The first file knows of no move, like one from a host that has not met the others since.
+    for file in std::fs::read_dir(&earlier).unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), backup.path().join(file.file_name())).unwrap();
+    }
     drop(second);
     builder(root, 2).salvage(&salvage).unwrap();
     for files in [backup, salvage] {

@@ -35,7 +35,7 @@ pub(in crate::network) struct CustomInquiry {
     /// This node's address, which is not asked.
     announce: String,
     /// The other old members. With their ids, they can be asked without [`Transport::probe`].
-    old: BTreeMap<NodeId, String>,
+    old: Vec<(NodeId, String)>,
     /// The number of the last session.
     session: u64,
 }
@@ -45,7 +45,7 @@ impl CustomInquiry {
         mut transport: Box<dyn Transport>,
         setup: &mut Setup,
         data: &Data,
-        old: &BTreeMap<NodeId, String>,
+        old: &[(NodeId, String)],
     ) -> io::Result<Self> {
         let program = &data.identity.program;
         let inbox = Inbox::open(&mut *transport, setup, program)?;
@@ -53,8 +53,10 @@ impl CustomInquiry {
         let identity = Identity::new(program, setup.id)?;
         let session = node_io::random()?;
         let announce = setup.announce.clone();
-        let mut old = old.clone();
-        old.retain(|id, address| *id != setup.id || !(announce.is_empty() || *address == announce));
+        let mut old = old.to_vec();
+        old.retain(|(id, address)| {
+            *id != setup.id || !(announce.is_empty() || *address == announce)
+        });
         Ok(CustomInquiry {
             wire: Wire::new(
                 transport,
@@ -109,7 +111,7 @@ impl Inquiry for CustomInquiry {
             )
         });
         let is_further = |address: &&String| {
-            **address != self.announce && !self.old.values().any(|old| old == *address)
+            **address != self.announce && !self.old.iter().any(|(_, old)| old == *address)
         };
         let further = addresses.iter().filter(is_further).cloned();
         let mut open = Questions::new();

@@ -181,12 +181,23 @@ pub(super) fn survey(
     }
 
     // The first readable backup that names its cluster says which cluster this one may replace.
-    let predecessor = found.iter().find_map(|(_, kind, backup)| {
+    let named = found.iter().filter_map(|(_, kind, backup)| {
         let kind = kinds.iter().find(|known| known.name == *kind)?;
         let header = inspect(&path_of(backup), kind.format).ok()?;
         header.roster.predecessor(header.last)
     });
+    let predecessor = named.reduce(with_addresses_of);
     Ok((found, predecessor))
+}
+
+/// Adds the addresses from another backup of the same cluster, whose host may have seen other moves.
+fn with_addresses_of(mut first: Predecessor, other: Predecessor) -> Predecessor {
+    for address in other.addresses {
+        if other.cluster == first.cluster && !first.addresses.contains(&address) {
+            first.addresses.push(address);
+        }
+    }
+    first
 }
 
 /// Reads each backup to its end, and fails for the first that a restore could not use.

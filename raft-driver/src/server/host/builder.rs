@@ -219,7 +219,7 @@ impl Builder {
             backup::survey(directory.as_ref(), &self.kinds).map_err(invalid_input)?;
         backup::verify(&found, &self.kinds).map_err(invalid_input)?;
         self.node.dry_run("hosts", &listed, |decide| {
-            decide(Lineage::propose(predecessor), &BTreeMap::new())
+            decide(Lineage::propose(predecessor), &[])
         })
     }
 

@@ -69,8 +69,7 @@ pub(crate) enum StartMode {
 
 /// Decides the proposed lineage of a new cluster, given the old members and their addresses. It is
 /// called before anything of that cluster is stored.
-pub(crate) type Decide<'a> =
-    &'a mut dyn FnMut(Lineage, &BTreeMap<NodeId, String>) -> io::Result<Lineage>;
+pub(crate) type Decide<'a> = &'a mut dyn FnMut(Lineage, &[(NodeId, String)]) -> io::Result<Lineage>;
 
 /// The inputs for building a replica.
 pub(crate) struct Parts {

@@ -131,7 +131,7 @@ pub(crate) fn decide_restore(
     let predecessor = header.roster.predecessor(header.last);
     decide(
         Lineage::propose(predecessor),
-        &header.roster.latest_addresses(),
+        &header.roster.known_addresses(),
     )
 }
 
@@ -393,7 +393,7 @@ impl Origin {
         if let Some(storage) = &mut self.storage {
             proposal.inherit(storage);
         }
-        decide(proposal, &roster.latest_addresses())
+        decide(proposal, &roster.known_addresses())
     }
 
     /// Records a recovery. Call it before the first record of the new cluster.
