@@ -47,7 +47,8 @@ fn assert_no_nonce_repeats(world: &World) {
 fn visit(world: &Rc<World>, mut runner: Node, entropy: u64, (key, number): (u8, u8)) -> Settings {
     let settings = runner.handle();
     let work = async {
-        settings.caught_up().await;
+        let caught_up = beside(board(world, 0).sleep(3_600), settings.caught_up()).await;
+        caught_up.expect("the device catches up");
         settings.set(key, &[number]).await.unwrap();
         board(world, 0).sleep(60).await;
     };
@@ -277,6 +278,9 @@ fn two_devices_with_one_id_do_not_raise_their_start_numbers_for_ever() {
         Error::Link(links::Error::StartReused { .. })
     ));
     assert!(error.to_string().ends_with("give each device its own id"));
+    // With four peers, each has its first start, one after a harmless objection, and five more.
+    let count = starts(&world, 2, 0).len();
+    assert!(count <= 2 * 7, "{count}");
 }
 
 #[test]
