@@ -2,9 +2,13 @@
 
 use std::fs;
 
+use node_io::peer::{Lineage, Predecessor};
+use node_io::{ClusterId, Folder};
 use raft_driver::server::{Intent, Reason, inspect};
 
-use super::cluster::{Cluster, PREFIX, SETTINGS, assert_says, damage, numbers, padding, wait_for};
+use super::cluster::{
+    Cluster, PREFIX, SETTINGS, assert_says, damage, numbers, padding, push, wait_for,
+};
 use super::ledger::Ledger;
 
 #[test]
@@ -22,6 +26,44 @@ fn a_recovery_clears_the_marks_of_the_lost_cluster() {
     assert!(!marks.iter().any(|mark| mark.exists()));
     cluster.restart(1);
     cluster.assert_holds(1..=3);
+}
+
+#[test]
+fn a_recovery_of_a_cluster_of_release_5_replaces_the_original_only_if_that_cluster_did() {
+    for intent in [Intent::Copy, Intent::Successor] {
+        let mut cluster: Cluster = Cluster::tcp(2);
+        push(&cluster[1], 1..=1);
+        cluster.stop_all(1..=2);
+        let path = cluster.site.path(1);
+        let addresses = [1, 2].map(|id| cluster.site.address(id).to_owned());
+        if intent == Intent::Copy {
+            cluster.site.all[0].1 = cluster.site.address(3).to_owned();
+        }
+        let recover = |intent| {
+            let lost = inspect(&path).unwrap().group;
+            let builder = cluster.site.builder(1).intent(intent);
+            let node = builder.recover(lost, Ledger::default()).unwrap();
+            assert_eq!(numbers(&node), [1]);
+            ClusterId::new(lost.value())
+        };
+        let folder = || wait_for(|| Folder::open(&path).ok());
+        let stored = || Lineage::load(&mut folder()).unwrap().unwrap();
+
+        let original = recover(intent);
+        let predecessor = Predecessor {
+            cluster: original,
+            addresses: addresses.into(),
+            last: (1, 1),
+        };
+        let without_intent = Lineage::new(stored().cluster(), None, Some(predecessor));
+        without_intent.store(&mut folder()).unwrap();
+
+        let lost = recover(Intent::Successor);
+        match intent {
+            Intent::Copy => assert_eq!(stored().ancestors(), [lost]),
+            Intent::Successor => assert_eq!(stored().ancestors(), [lost, original]),
+        }
+    }
 }
 
 #[test]

@@ -385,13 +385,19 @@ impl Origin {
         decide: Decide<'_>,
     ) -> io::Result<Lineage> {
         let mut roster = roster.for_successor_of(lost);
-        if let Some(Ok(Some(history))) = self.storage.as_mut().map(|storage| History::load(storage))
-        {
-            roster.note_moves(own, &history);
-        }
         let mut proposal = Lineage::propose(roster.predecessor(last));
         if let Some(storage) = &mut self.storage {
-            proposal.inherit(storage);
+            // A lost cluster of release 5 counts as a successor if it has an address of its
+            // predecessor. The history must not decide that, because a recovered copy's history
+            // can still have addresses of the original.
+            let inherits = would_inherit(&proposal, storage);
+            if let Ok(Some(history)) = History::load(storage) {
+                roster.note_moves(own, &history);
+                proposal = Lineage::propose(roster.predecessor(last));
+            }
+            if inherits {
+                proposal.inherit(storage);
+            }
         }
         decide(proposal, &roster.known_addresses())
     }
@@ -454,4 +460,11 @@ impl Origin {
         let founders = admission.founders().iter();
         Began::Founding(founders.map(|node| (node.value(), address(node))).collect())
     }
+}
+
+/// Whether the proposal would take over anything from the stored lineage.
+fn would_inherit(proposal: &Lineage, storage: &mut Storage) -> bool {
+    let mut heir = proposal.clone();
+    heir.inherit(storage);
+    heir != *proposal
 }
