@@ -5,12 +5,13 @@ use std::net::{SocketAddr, TcpListener};
 use std::time::Instant;
 
 use node_io::peer::{
-    Answer, Claim, Closed, Conflict, Connection, Inquiry, Intent, Lineage, Objection, Peers,
-    Predecessor, Security, TcpInquiry,
+    Answer, Claim, Closed, Conflict, Connection, Dialer, History, Inquiry, Intent, Lineage,
+    Objection, Peers, Predecessor, Security, TcpInquiry,
 };
 use node_io::testing::SimulatedDirectory;
 use node_io::{ClusterId, file};
 
+use super::super::restarted;
 use super::{Pair, id, member, node, pass, probe, remote, successor};
 
 /// The nodes that can be reached. Only `host-1:1` and `alias:1` have a socket address, the same.
@@ -174,6 +175,30 @@ fn a_proposal_a_successor_and_a_copy_keep_their_lines() {
         let decided = decide(&proposal, None, address);
         assert_eq!((parse(&stored), text_of(&decided)), (decided, stored));
     }
+}
+
+#[test]
+fn the_greeting_of_a_learner_of_a_copy_keeps_its_bytes() {
+    let text = "cluster 0000000000000002\nlast 0 0\ncreated 0000000000000064\nas copy\n";
+    let peers = restarted(2, 1, History::parse("node 2 7 9 new:2").unwrap());
+    peers.set_lineage(parse(text));
+    peers.set_learner(true);
+    let hello = Dialer::new(&peers, Some(id(2))).connect(Instant::now(), remote(), b"");
+
+    let sighting = [7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
+    let (no_address, no_application, features, no_backup) = ([0], [0; 2], [3], [0; 9]);
+    let end = [
+        &sighting[..],
+        &no_address,
+        &no_application,
+        &features,
+        &no_backup,
+        &[67, 0],
+        text.as_bytes(),
+        b"\x05new:2",
+    ];
+    let bytes = hello.poll_output();
+    assert!(bytes.ends_with(&end.concat()), "{bytes:?}");
 }
 
 #[test]

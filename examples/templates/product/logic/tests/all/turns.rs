@@ -2,6 +2,8 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
+use lamp_logic::turns::Turns;
+
 use crate::group::Group;
 
 const DAY_MILLIS: u64 = 86_400_000;
@@ -122,4 +124,27 @@ fn first_swap_waits_until_every_voter_has_the_image() {
     group.reset(2);
     group.finish();
     assert_eq!(group.releases(), [2, 2, 2]);
+}
+
+/// The runner encodes both with postcard, and images of two releases read each other's.
+#[test]
+fn the_turns_and_their_commands_keep_their_bytes() {
+    let mut turns = Turns::default();
+    let mut check = |commands: &[&[u8]], stored: &[u8]| {
+        for command in commands {
+            turns.apply(postcard::from_bytes(command).unwrap());
+        }
+        assert_eq!(postcard::to_slice(&turns, &mut [0; 64]).unwrap(), stored);
+        assert_eq!(postcard::from_bytes::<Turns>(stored).unwrap(), turns);
+    };
+
+    let (take, fail) = ([0, 0, 9, 7, 5], [1, 4]);
+    check(&[&take, &fail], &[1, 0, 0, 1, 9, 5]);
+
+    let (take, answer, begin) = ([1, 0, 8, 7, 6], [2, 1, 33], [2, 2]);
+    let begun = [2, 1, 8, 7, 6, 0, 2, 0, 0, 0, 0, 0, 0, 1, 6, 1, 9, 5];
+    check(&[&take, &answer, &begin], &begun);
+
+    let (end, clear) = ([2, 3], [2, 5, 9, 5]);
+    check(&[&end, &clear], &[2, 0, 6, 0]);
 }
