@@ -162,7 +162,6 @@ fn one_lost_append_does_not_send_everything_again_and_again() {
 }
 
 /// A leader that was removed, and added again before it had stepped down, stepped down anyway.
-/// Found by the reference model.
 #[test]
 fn leader_that_is_added_again_stays() {
     let mut solo = Past::new(1).voters(&[1, 2, 3]).establish();
@@ -194,7 +193,7 @@ fn leader_that_is_added_again_stays() {
 }
 
 /// An election timer from before a node's removal committed still fired, so a non-voter started a
-/// pre-vote. Found by the reference model.
+/// pre-vote.
 #[test]
 fn a_timer_from_before_the_removal_does_not_make_a_candidate() {
     let leaving = [

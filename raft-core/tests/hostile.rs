@@ -1,4 +1,4 @@
-//! Inputs that once harmed a node. Most were found by the fuzz target `raft_messages`.
+//! Hostile inputs that must not harm a node. The fuzz target `raft_messages` generates more.
 
 use clocks::Duration;
 use quorum::NodeId;

@@ -212,8 +212,8 @@ fn lease_does_not_count_on_voters_that_never_answered() {
     assert_eq!(lease(&solo), Some(after(begin, 100)));
 }
 
-/// Found by review: a node without a configuration does not know the stickiness period. It
-/// acknowledged the round that a lease was based on, and voted at once.
+/// A node without a configuration does not know the stickiness period. It could acknowledge the
+/// round that a lease is based on, and vote at once.
 #[test]
 fn newcomer_respects_the_stickiness_of_its_first_configuration() {
     let mut solo = Past::new(3).members(Vec::new()).stickiness(0).start();

@@ -359,7 +359,7 @@ fn request_from_an_earlier_term_is_not_answered() {
     }
 }
 
-/// Found by hostile input: a reply was still pending when the leader stepped down.
+/// A reply is still pending when the leader steps down.
 #[test]
 fn leader_that_stepped_down_answers_no_request() {
     let mut solo = Past::new(1).log(&[1]).establish();

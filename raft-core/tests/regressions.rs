@@ -229,7 +229,7 @@ fn later_snapshot_waits_for_the_chunk_being_stored() {
 }
 
 /// Like a message, a record must not start so high that no indexes are left. Its entries all
-/// saturated at the last index. Found by the fuzz target `raft_restore`.
+/// saturated at the last index.
 #[test]
 fn record_that_begins_at_the_end_of_all_indexes_is_damaged() {
     for (index, is_sound) in [

@@ -156,8 +156,7 @@ fn witness_is_told_of_nothing_that_its_leader_could_forget() {
     assert_eq!(solo.sends(), [(3, term, expected)]);
 }
 
-/// A read that began before the node became a witness would be served from an empty state. Found by
-/// simulation.
+/// A read that began before the node became a witness would be served from an empty state.
 #[test]
 fn read_of_a_node_that_becomes_a_witness_fails() {
     for is_confirmed in [false, true] {

@@ -21,7 +21,7 @@ fn every_script_survives_every_crash_and_every_decay() {
 }
 
 /// The scripts changed the membership and called elections without telling the oracles, and the
-/// model, which looks at one seed in 32, missed the step. Found by a campaign.
+/// model, which looks at one seed in 32, missed the step.
 #[slow]
 #[test]
 fn the_model_is_told_of_what_a_script_does() {
