@@ -336,6 +336,27 @@ fn a_seed_gives_the_same_run_twice() {
     }
 }
 
+/// A run asserts all invariants. This seed reaches the case with Paxos.
+#[slow]
+#[test]
+fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
+    run::run(100_001_434, &Options::default());
+}
+
+raft_only! {
+    #[slow]
+    #[test]
+    fn a_joiner_that_knows_no_voters_is_not_taken_for_cut_off() {
+        run::run(100_000_611, &Options::default());
+    }
+
+    #[slow]
+    #[test]
+    fn a_stop_right_after_a_healed_cut_is_a_new_fault() {
+        run::run(100_001_800, &Options::default());
+    }
+}
+
 /// Asserts that the first run that fails with this bug breaks this invariant.
 fn assert_catches(invariant: Invariant, flaw: Flaw, operation: Operation) {
     let options = Options {

@@ -67,6 +67,8 @@ pub(super) struct History {
     pub(super) disks: BTreeMap<u64, Disk>,
     /// What each node's latest instance holds.
     pub(super) states: BTreeMap<u64, State>,
+    /// During the start of a recovery: how many commands the survivor had applied.
+    pub(super) survived: Option<u64>,
     /// Violations are recorded here, because a panic in `apply` would only stop that node.
     violation: Option<(Invariant, String)>,
 }
@@ -111,8 +113,22 @@ impl History {
         self.keys = self.applied.iter().filter_map(until).collect();
     }
 
+    /// Forks for a recovery whose state has `loaded` commands. These can be more than the survivor
+    /// had applied, because a node stores a received snapshot while its `apply` hangs.
+    pub(super) fn fork_for_recovery(&mut self, loaded: u64) {
+        if let Some(survived) = self.survived.take() {
+            self.fork(survived.max(loaded));
+        }
+    }
+
     fn record(&mut self, new: Applied) -> Result<(), (Invariant, String)> {
         let position = new.after.count;
+        self.fork_for_recovery(position - 1);
+        let known = self.applied.len() as u64;
+        if position > known + 1 {
+            let how = format!("{new:?} follows a history of {known} commands");
+            return Err((Invariant::Agreement, how));
+        }
         if let Some(old) = self.applied.get(position as usize - 1) {
             let invariant = match old.context.index == new.context.index && old.id != new.id {
                 true => Invariant::Durable,

@@ -159,6 +159,8 @@ impl Operator {
                 world
                     .cluster
                     .partition(&[id, other][..self.random.index(2) + 1]);
+                // The cuts of the previous partition have ended.
+                world.observe();
             }
             Action::CutLink => {
                 world.cluster.cut(id, other);

@@ -25,21 +25,23 @@ pub(super) struct Obstacles {
 }
 
 impl World {
-    /// Whether a node exchanges frames with a voter that does so with a majority.
+    /// Whether a node exchanges frames with a voter that does so with a majority. A node that joins
+    /// or lags does not know the voters, so each voter's own list counts too.
     fn can_have_leader(&self, id: u64, status: &Status) -> bool {
         let running = self.cluster.running();
         let connects = |from, to| running.contains(&to) && self.cluster.connects(from, to);
         let are_linked =
             |one, other| one == other || (connects(one, other) && connects(other, one));
-        let voters = status.members.iter().filter(|member| member.is_voter);
-        let voters: Vec<u64> = voters.map(|member| member.id.value()).collect();
-        let has_majority = |leader| {
+        let can_lead = |leader, status: &Status| {
+            let voters = status.members.iter().filter(|member| member.is_voter);
+            let voters: Vec<u64> = voters.map(|member| member.id.value()).collect();
             let linked = voters.iter().filter(|voter| are_linked(leader, **voter));
-            2 * linked.count() > voters.len()
+            voters.contains(&leader) && 2 * linked.count() > voters.len()
         };
-        voters
-            .iter()
-            .any(|voter| are_linked(id, *voter) && has_majority(*voter))
+        let mut linked = running.iter().copied().filter(|node| are_linked(id, *node));
+        linked.any(|node| {
+            can_lead(node, status) || can_lead(node, &self.cluster.handle(node).status())
+        })
     }
 
     fn reported_readiness(&self, status: &Status) -> bool {

@@ -131,6 +131,8 @@ impl World {
 
     pub(super) fn heal(&mut self) {
         self.cluster.heal();
+        // Otherwise a fault that begins within the next step would seem to continue the cut.
+        self.observe();
         self.watch.is_connected = true;
     }
 

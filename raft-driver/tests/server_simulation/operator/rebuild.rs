@@ -104,13 +104,12 @@ impl Operator {
         // Forget the data, so that this start is not given a random origin.
         world.watch.forget_data(id);
         if !is_restored {
-            world.oracle.history().fork(survived);
+            world.oracle.history().survived = Some(survived);
         }
         self.start(world, id);
-        let count = match is_restored {
-            true => world.oracle.history().states[&id].tally.count,
-            false => survived,
-        };
+        let loaded = world.oracle.history().states[&id].tally.count;
+        world.oracle.history().fork_for_recovery(loaded);
+        let count = if is_restored { loaded } else { survived };
         clients.fork(world, count);
         if is_restored {
             world.oracle.history().fork(count);
