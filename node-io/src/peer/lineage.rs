@@ -206,6 +206,7 @@ impl Lineage {
         }
 
         let has_taken_over = earlier.intent == Some(Intent::Successor)
+            || (earlier.intent.is_none() && earlier.is_explicit)
             || self
                 .addresses
                 .iter()

@@ -202,6 +202,26 @@ fn the_greeting_of_a_learner_of_a_copy_keeps_its_bytes() {
 }
 
 #[test]
+fn a_recovery_that_knows_no_address_inherits_from_an_explicit_successor_of_release_5() {
+    for is_explicit in [false, true] {
+        let (mut earlier, mut directory) = (super::lineage(2, 1), SimulatedDirectory::new());
+        if is_explicit {
+            earlier.replace_explicitly();
+        }
+        earlier.store(&mut directory).unwrap();
+
+        let mut recovery = Lineage::propose(Some(Predecessor {
+            cluster: ClusterId::new(2),
+            addresses: Vec::new(),
+            last: (2, 2),
+        }));
+        recovery.inherit(&mut directory);
+        let replaces_original = recovery.ancestors().contains(&ClusterId::new(1));
+        assert_eq!(replaces_original, is_explicit);
+    }
+}
+
+#[test]
 fn a_recovery_that_is_repeated_before_its_first_start_is_decided_like_the_first() {
     let mut directory = SimulatedDirectory::new();
     proposal(2, "old:1").store(&mut directory).unwrap();
