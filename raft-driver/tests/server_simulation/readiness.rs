@@ -26,7 +26,7 @@ pub(super) struct Obstacles {
 
 impl World {
     /// Whether a node exchanges frames with a voter that does so with a majority. A node that joins
-    /// or lags does not know the voters, so each voter's own list counts too.
+    /// or lags does not know the voters, so the list of a voter that is ahead of it counts too.
     fn can_have_leader(&self, id: u64, status: &Status) -> bool {
         let running = self.cluster.running();
         let connects = |from, to| running.contains(&to) && self.cluster.connects(from, to);
@@ -38,10 +38,12 @@ impl World {
             let linked = voters.iter().filter(|voter| are_linked(leader, **voter));
             voters.contains(&leader) && 2 * linked.count() > voters.len()
         };
+        let can_lead_by_newer_list = |leader| {
+            let theirs = self.cluster.handle(leader).status();
+            theirs.applied_index > status.applied_index && can_lead(leader, &theirs)
+        };
         let mut linked = running.iter().copied().filter(|node| are_linked(id, *node));
-        linked.any(|node| {
-            can_lead(node, status) || can_lead(node, &self.cluster.handle(node).status())
-        })
+        linked.any(|node| can_lead(node, status) || can_lead_by_newer_list(node))
     }
 
     fn reported_readiness(&self, status: &Status) -> bool {
