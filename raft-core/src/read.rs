@@ -401,7 +401,7 @@ mod tests {
         assert_eq!((reads.pop(7, LogIndex::new(3)), reads.count()), (None, 0));
     }
 
-    /// Found by hostile input: the configuration changed to shorter timeouts between two reads.
+    /// The configuration changes to shorter timeouts between two reads.
     #[test]
     fn batch_takes_the_earliest_deadline_of_its_reads() {
         let mut reads = Reads::new();
@@ -421,8 +421,8 @@ mod tests {
         }
     }
 
-    /// Found by simulation: a later batch completed first, so a read that joined the earlier batch
-    /// got a number that was not consecutive with it.
+    /// If a later batch completes first, a read that joins the earlier batch could get a number
+    /// that is not consecutive with it.
     #[test]
     fn read_joins_a_batch_only_with_a_consecutive_number() {
         let mut reads = Reads::new();
@@ -458,8 +458,8 @@ mod tests {
         assert!(!reads.reserve(), "no adjacent batches can be merged");
     }
 
-    /// Found by review: each new read raised the first batch's index beyond the delivered one,
-    /// until the whole batch timed out.
+    /// If each new read raised the first batch's index beyond the delivered one, the whole batch
+    /// would time out.
     #[test]
     fn new_reads_do_not_delay_the_first_batch() {
         let mut reads = Reads::new();

@@ -173,8 +173,8 @@ impl Chain {
 mod tests {
     use super::*;
 
-    /// Found by simulation: a damaged frame passed its checksum, because a flipped bit in the first
-    /// byte cancelled the change of length from truncated zeros.
+    /// A damaged frame could pass its checksum if a flipped bit in the first byte cancelled the
+    /// change of length from truncated zeros.
     #[test]
     fn zeros_cut_off_and_one_bit_flipped_is_another_text() {
         let mut frame = [0; 36];
