@@ -184,6 +184,16 @@ impl Lineage {
     /// In the directory of a survivor: takes over the clusters that the predecessor had replaced.
     /// A recovery that is repeated also keeps what its first attempt had taken over.
     pub fn inherit(&mut self, directory: &mut dyn Directory) {
+        self.inherit_with_members(directory, &self.addresses.clone());
+    }
+
+    /// As [`inherit`](Self::inherit), for a proposal with addresses from a [`History`](super::History)
+    /// that outlives recoveries. `members` has only those that the predecessor itself has stored.
+    ///
+    /// A predecessor of release 5 has no intent, and counts as a successor if one of `members` is an
+    /// old address. The history must not decide that, because the history of a recovered copy can
+    /// still have addresses of the original.
+    pub fn inherit_with_members(&mut self, directory: &mut dyn Directory, members: &[String]) {
         // A damaged file must not prevent a recovery.
         let Ok(Some(earlier)) = Self::load(directory) else {
             return;
@@ -207,10 +217,9 @@ impl Lineage {
 
         let has_taken_over = earlier.intent == Some(Intent::Successor)
             || (earlier.intent.is_none() && earlier.is_explicit)
-            || self
-                .addresses
+            || members
                 .iter()
-                .any(|address| earlier.is_successor_at(address));
+                .any(|address| !address.is_empty() && earlier.is_successor_at(address));
         if has_taken_over && (is_of_predecessor || is_first_attempt) {
             self.extend(&earlier.replaced, &earlier.addresses);
             self.federation.origin = earlier.federation.origin;

@@ -385,19 +385,18 @@ impl Origin {
         decide: Decide<'_>,
     ) -> io::Result<Lineage> {
         let mut roster = roster.for_successor_of(lost);
+        let listed = roster.iter().map(|(_, listing)| listing.address.clone());
+        let members: Vec<String> = listed.collect();
+        // A damaged file must not prevent a recovery.
+        if let Some(storage) = &mut self.storage
+            && let Ok(Some(history)) = History::load(storage)
+        {
+            roster.note_moves(own, &history);
+        }
+
         let mut proposal = Lineage::propose(roster.predecessor(last));
         if let Some(storage) = &mut self.storage {
-            // A lost cluster of release 5 counts as a successor if it has an address of its
-            // predecessor. The history must not decide that, because a recovered copy's history
-            // can still have addresses of the original.
-            let inherits = would_inherit(&proposal, storage);
-            if let Ok(Some(history)) = History::load(storage) {
-                roster.note_moves(own, &history);
-                proposal = Lineage::propose(roster.predecessor(last));
-            }
-            if inherits {
-                proposal.inherit(storage);
-            }
+            proposal.inherit_with_members(storage, &members);
         }
         decide(proposal, &roster.known_addresses())
     }
@@ -460,11 +459,4 @@ impl Origin {
         let founders = admission.founders().iter();
         Began::Founding(founders.map(|node| (node.value(), address(node))).collect())
     }
-}
-
-/// Whether the proposal would take over anything from the stored lineage.
-fn would_inherit(proposal: &Lineage, storage: &mut Storage) -> bool {
-    let mut heir = proposal.clone();
-    heir.inherit(storage);
-    heir != *proposal
 }
