@@ -336,24 +336,31 @@ fn a_seed_gives_the_same_run_twice() {
     }
 }
 
-/// A run asserts all invariants. This seed reaches the case with Paxos.
+/// Asserts that the run of this seed keeps all invariants, and reaches this case.
+fn assert_passes_through(seed: u64, case: &str) {
+    let coverage = run::run(seed, &Options::default());
+    assert!(coverage.0.get(case) > Some(&0), "find a seed for: {case}");
+}
+
+/// This seed reaches the case only with Paxos.
 #[slow]
 #[test]
 fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
-    run::run(100_001_434, &Options::default());
+    let case = by_protocol!("acknowledged", "recovered an unloaded snapshot");
+    assert_passes_through(100_001_434, case);
 }
 
 raft_only! {
     #[slow]
     #[test]
     fn a_joiner_that_knows_no_voters_is_not_taken_for_cut_off() {
-        run::run(100_000_611, &Options::default());
+        assert_passes_through(100_000_611, "linked without knowing a voter");
     }
 
     #[slow]
     #[test]
     fn a_stop_right_after_a_healed_cut_is_a_new_fault() {
-        run::run(100_001_800, &Options::default());
+        assert_passes_through(100_001_800, "fault right after a healed cut");
     }
 }
 

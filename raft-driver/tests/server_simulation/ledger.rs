@@ -69,6 +69,8 @@ pub(super) struct History {
     pub(super) states: BTreeMap<u64, State>,
     /// During the start of a recovery: how many commands the survivor had applied.
     pub(super) survived: Option<u64>,
+    /// How often a recovery began with a snapshot that the survivor had not loaded.
+    pub(super) unloaded_snapshots: u64,
     /// Violations are recorded here, because a panic in `apply` would only stop that node.
     violation: Option<(Invariant, String)>,
 }
@@ -117,6 +119,7 @@ impl History {
     /// had applied, because a node stores a received snapshot while its `apply` hangs.
     pub(super) fn fork_for_recovery(&mut self, loaded: u64) {
         if let Some(survived) = self.survived.take() {
+            self.unloaded_snapshots += u64::from(loaded > survived);
             self.fork(survived.max(loaded));
         }
     }
@@ -331,4 +334,24 @@ impl Frozen for Padded {
             false => Err(io::Error::other("the padding is wrong")),
         }
     }
+}
+
+#[test]
+fn a_state_that_skips_a_command_breaks_agreement() {
+    let at = |count| Applied {
+        id: count,
+        key: None,
+        context: Context::new(count, Duration::ZERO),
+        after: Tally {
+            count,
+            ..Tally::default()
+        },
+    };
+    let mut history = History::default();
+    assert!(history.record(at(1)).is_ok());
+    assert!(matches!(
+        history.record(at(3)),
+        Err((Invariant::Agreement, _))
+    ));
+    assert!(history.record(at(2)).is_ok());
 }

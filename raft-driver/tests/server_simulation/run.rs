@@ -133,6 +133,9 @@ impl World {
         self.cluster.heal();
         // Otherwise a fault that begins within the next step would seem to continue the cut.
         self.observe();
+        if !self.watch.is_connected {
+            self.watch.healed_at = Some(self.cluster.elapsed());
+        }
         self.watch.is_connected = true;
     }
 
