@@ -82,13 +82,15 @@ impl<'a> Known<'a> {
         let (mut packages, mut program) = (Vec::from_iter(&self.packages), None);
         for &[option, value] in halves.next().unwrap_or_default().array_windows() {
             let exists = match option {
+                "-p" if self.is_in_another_workspace(value) => return Ok(()),
                 "-p" => {
                     program = program.or(Some(value));
                     packages = self.packages.iter().filter(|it| it.name == value).collect();
-                    if packages.is_empty() && self.is_in_another_workspace(value) {
-                        return Ok(());
-                    }
                     !packages.is_empty()
+                }
+                // A template's page builds the template's own program.
+                "--bin" if program.is_none() && self.is_in_another_workspace(value) => {
+                    return Ok(());
                 }
                 "--bin" | "--example" | "--test" => {
                     program = Some(value);
@@ -115,9 +117,11 @@ impl<'a> Known<'a> {
 
     fn is_in_another_workspace(&self, package: &str) -> bool {
         let line = format!("[package]\nname = \"{package}\"");
-        self.files
+        let exists = self
+            .files
             .iter()
-            .any(|(path, text)| path.ends_with("Cargo.toml") && text.contains(&line))
+            .any(|(path, text)| path.ends_with("Cargo.toml") && text.contains(&line));
+        exists && self.packages.iter().all(|it| it.name != package)
     }
 
     /// Looks for the flags of one of our programs in its `--help`, or in its sources if CI has not
@@ -167,6 +171,16 @@ impl<'a> Known<'a> {
 mod tests {
     use super::*;
     use crate::tools::Scratch;
+
+    #[test]
+    fn the_program_of_a_template_is_known() {
+        let context = Context::for_tests();
+        let known = Known::new(&context).unwrap();
+        known.check("cargo build --bin lamp").unwrap();
+        for wrong in ["cargo build --bin gone", "cargo build -p kv --bin lamp"] {
+            assert!(known.check(wrong).is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn wrong_names_are_found_and_nothing_is_executed() {
