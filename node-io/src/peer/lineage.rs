@@ -175,7 +175,7 @@ impl Lineage {
     ///
     /// The disk is full or failed.
     pub fn store(mut self, directory: &mut dyn Directory) -> Result<(), Error> {
-        if self.intent.is_none() && !self.is_proposal() {
+        if self.is_of_release_5() {
             self.inherit(directory);
         }
         self.overwrite(directory)
@@ -195,7 +195,7 @@ impl Lineage {
     /// still have addresses of the original.
     pub fn inherit_with_members(&mut self, directory: &mut dyn Directory, members: &[String]) {
         // A damaged file must not prevent a recovery.
-        let Ok(Some(earlier)) = Self::load(directory) else {
+        let Ok(Some(mut earlier)) = Self::load(directory) else {
             return;
         };
         let is_of_predecessor = Some(earlier.cluster) == self.predecessor();
@@ -221,9 +221,23 @@ impl Lineage {
                 .iter()
                 .any(|address| !address.is_empty() && earlier.is_successor_at(address));
         if has_taken_over && (is_of_predecessor || is_first_attempt) {
+            if earlier.is_ambiguous() && self.is_proposal() {
+                // The older ancestors may still be in production.
+                earlier.replaced.truncate(1);
+            }
             self.extend(&earlier.replaced, &earlier.addresses);
             self.federation.origin = earlier.federation.origin;
         }
+    }
+
+    /// Whether release 5 has stored this lineage in a second recovery. It then names the original
+    /// even if the cluster in between was only a copy, and nothing tells the two cases apart.
+    fn is_ambiguous(&self) -> bool {
+        self.is_of_release_5() && !self.is_explicit && self.replaced.len() > 1
+    }
+
+    fn is_of_release_5(&self) -> bool {
+        self.intent.is_none() && !self.is_proposal()
     }
 
     /// Stores the lineage as it is, without merging it with the one in the directory.

@@ -9,6 +9,7 @@ mod federations;
 mod lineages;
 mod model;
 mod probes;
+mod upgrades;
 
 use std::collections::BTreeSet;
 use std::time::Instant;

@@ -102,13 +102,17 @@ impl Lineage {
     /// asks at all addresses of the old members. It stores nothing, so a dry run can call it.
     ///
     /// A decided lineage stays as it is, and nobody is asked. Only an inferred copy can still be
-    /// confirmed, or promoted to a successor.
+    /// confirmed, or promoted to a successor. A lineage that release 5 has stored in a second
+    /// recovery stays undecided, under that release's rule, until a claim states its intent.
     ///
     /// # Errors
     ///
     /// The cluster must not be created or promoted.
     pub fn decide(&self, claim: &Claim, inquiry: &mut dyn Inquiry) -> Result<Self, Objection> {
         let stated = self.stated_intent(claim)?;
+        if stated.is_none() && self.is_ambiguous() {
+            return Ok(self.clone());
+        }
         if let Some(stored) = self.succession() {
             let is_open = stored.intent == Intent::Copy && stored.is_inferred;
             match stated {
@@ -150,7 +154,7 @@ impl Lineage {
         };
 
         if intent == Intent::Successor {
-            let is_of_release_5 = self.intent.is_none() && !self.is_proposal();
+            let is_of_release_5 = self.is_of_release_5();
             match self.ask_old_members(claim, &new, inquiry) {
                 Ok(()) => {}
                 // Such a cluster exists already. The handshake settles it with its rival, and an
@@ -258,7 +262,8 @@ impl Lineage {
     }
 
     /// [Decides](Self::decide) and stores the lineage in the directory of a member of `cluster`.
-    /// Call it at each start, before the node listens. Returns `None` for an ordinary cluster.
+    /// Call it at each start, before the node listens. Returns `None` for an ordinary cluster, and
+    /// for one that stays undecided.
     ///
     /// # Errors
     ///
@@ -279,6 +284,13 @@ impl Lineage {
         let decided = stored.decide(claim, inquiry)?;
         if decided != stored {
             decided.overwrite(directory)?;
+        }
+        if decided.is_ambiguous() {
+            crate::log!(
+                warn,
+                "release 5 has not recorded whether this cluster is a copy; restart one node with \
+                 `--as copy` if it comes from a drill, or `--as successor` if it has replaced the original"
+            );
         }
         Ok(decided.succession())
     }

@@ -202,45 +202,6 @@ fn the_greeting_of_a_learner_of_a_copy_keeps_its_bytes() {
 }
 
 #[test]
-fn a_recovery_that_knows_no_address_inherits_from_an_explicit_successor_of_release_5() {
-    for is_explicit in [false, true] {
-        let (mut earlier, mut directory) = (super::lineage(2, 1), SimulatedDirectory::new());
-        if is_explicit {
-            earlier.replace_explicitly();
-        }
-        earlier.store(&mut directory).unwrap();
-
-        let mut recovery = Lineage::propose(Some(Predecessor {
-            cluster: ClusterId::new(2),
-            addresses: Vec::new(),
-            last: (2, 2),
-        }));
-        recovery.inherit(&mut directory);
-        let replaces_original = recovery.ancestors().contains(&ClusterId::new(1));
-        assert_eq!(replaces_original, is_explicit);
-    }
-}
-
-#[test]
-fn only_a_member_at_an_old_address_makes_a_cluster_of_release_5_a_successor() {
-    let at_old_address = |cluster| Predecessor {
-        cluster: ClusterId::new(cluster),
-        addresses: vec!["old:1".into()],
-        last: (2, 2),
-    };
-    let mut directory = SimulatedDirectory::new();
-    let earlier = Lineage::new(ClusterId::new(2), None, Some(at_old_address(1)));
-    earlier.store(&mut directory).unwrap();
-
-    for (member, is_successor) in [("old:1", true), ("new:1", false), ("", false)] {
-        let mut recovery = Lineage::propose(Some(at_old_address(2)));
-        recovery.inherit_with_members(&mut directory, &[member.into()]);
-        let replaces_original = recovery.ancestors().contains(&ClusterId::new(1));
-        assert_eq!(replaces_original, is_successor, "{member:?}");
-    }
-}
-
-#[test]
 fn a_recovery_that_is_repeated_before_its_first_start_is_decided_like_the_first() {
     let mut directory = SimulatedDirectory::new();
     proposal(2, "old:1").store(&mut directory).unwrap();

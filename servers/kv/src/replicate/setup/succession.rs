@@ -195,7 +195,8 @@ pub(crate) fn review(
                 Some(old @ (Objection::Running { .. } | Objection::Unidentified { .. })) => {
                     anyhow!(
                         "{}, so this node does not start as a successor. To replace that group, stop all \
-                     members first. If it is to go on, move {shown} aside and run `kv join`",
+                     members first. If it is to go on, move {shown} aside and run `kv join`. A copy that \
+                     release 5 has made needs only `--as copy`",
                         old.cause()
                     )
                 }
