@@ -39,17 +39,19 @@ fn a_recovery_of_a_cluster_of_release_5_replaces_the_original_only_if_that_clust
         if intent == Intent::Copy {
             cluster.site.all[0].1 = cluster.site.address(3).to_owned();
         }
-        let recover = |intent| {
+        let recover = |intent, next| {
             let lost = inspect(&path).unwrap().group;
             let builder = cluster.site.builder(1).intent(intent);
             let node = builder.recover(lost, Ledger::default()).unwrap();
-            assert_eq!(numbers(&node), [1]);
+            assert_eq!(numbers(&node), Vec::from_iter(1..next));
+            // A read can end before the new cluster has stored its list of members.
+            push(&node, next..=next);
             ClusterId::new(lost.value())
         };
         let folder = || wait_for(|| Folder::open(&path).ok());
         let stored = || Lineage::load(&mut folder()).unwrap().unwrap();
 
-        let original = recover(intent);
+        let original = recover(intent, 2);
         let predecessor = Predecessor {
             cluster: original,
             addresses: addresses.into(),
@@ -58,7 +60,7 @@ fn a_recovery_of_a_cluster_of_release_5_replaces_the_original_only_if_that_clust
         let without_intent = Lineage::new(stored().cluster(), None, Some(predecessor));
         without_intent.store(&mut folder()).unwrap();
 
-        let lost = recover(Intent::Successor);
+        let lost = recover(Intent::Successor, 3);
         match intent {
             Intent::Copy => assert_eq!(stored().ancestors(), [lost]),
             Intent::Successor => assert_eq!(stored().ancestors(), [lost, original]),
