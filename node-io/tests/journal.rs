@@ -96,6 +96,24 @@ fn damage_is_reported_with_its_file_and_offset() {
 }
 
 #[test]
+fn a_lost_first_batch_of_a_segment_is_reported_where_the_batch_before_it_ends() {
+    let (directory, mut journal) = with(&[]);
+    let second = "segment-0000000002";
+    let has_batch = |bytes: &Vec<u8>| bytes[BLOCK..].starts_with(b"btch");
+    let mut end = 0;
+    while !directory.files().get(second).is_some_and(has_batch) {
+        append(&mut journal, b"a");
+        end += BLOCK;
+    }
+    append(&mut journal, b"later");
+
+    Damage::Zero(1).inflict(&directory, second);
+    let text = open(&directory).unwrap_err().to_string();
+    let expected = format!("{FIRST} is damaged at byte {end}:");
+    assert!(text.starts_with(&expected), "{text}");
+}
+
+#[test]
 fn a_torn_batch_is_reported_only_once() {
     let (directory, _) = with(&[b"a", &[7; 5000]]);
     Damage::Zero(3).inflict(&directory, FIRST);

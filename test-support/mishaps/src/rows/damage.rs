@@ -16,6 +16,8 @@ use crate::observe::{CarryOn, Watch};
 /// How the first line of a file of `node-io` begins. It ends with the version of the format.
 const HEADER: &str = "node-io ";
 const SNAPSHOT_HEADER: &str = "node-io snapshot";
+/// The block of a segment that has the header of its first batch.
+const FIRST_BATCH: Range<usize> = BLOCK..2 * BLOCK;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Harm {
@@ -120,7 +122,8 @@ impl<'a> Stage<'a> {
         *cluster.history() = self.history.clone();
         cluster.program.rewind(self.history.last);
         let path = node.directory.join(name);
-        ensure!(std::fs::read(&path)? != bytes, "the file would not change");
+        let original = std::fs::read(&path)?;
+        ensure!(original != bytes, "the file would not change");
         std::fs::write(&path, bytes)?;
         cluster.start_all(&cluster.nodes[1..])?;
         let watch = Watch {
@@ -143,7 +146,7 @@ impl<'a> Stage<'a> {
                 name.file_name().unwrap_or_default().to_string_lossy(),
             );
             ensure!(
-                log.contains(&*name),
+                names_damage(&log, &name, &original, bytes),
                 "the message does not name the file:\n{log}"
             );
             ensure!(
@@ -153,6 +156,18 @@ impl<'a> Stage<'a> {
         }
         Ok(outcome)
     }
+}
+
+/// Whether the log names the damaged file. A journal reports a batch without a valid header at the
+/// end of the batch before it. For a segment's first batch, that is in the previous segment.
+fn names_damage(log: &str, name: &str, original: &[u8], damaged: &[u8]) -> bool {
+    let is_in_first_batch = original.get(FIRST_BATCH) != damaged.get(FIRST_BATCH);
+    let previous = name
+        .strip_prefix("segment-")
+        .and_then(|generation| generation.parse::<u64>().ok()?.checked_sub(1))
+        .filter(|_| is_in_first_batch)
+        .map(|generation| format!("segment-{generation:010} is damaged"));
+    log.contains(name) || previous.is_some_and(|previous| log.contains(&previous))
 }
 
 /// Writes until the last node has a snapshot file, so that one is among the damaged files.
@@ -299,4 +314,26 @@ fn a_file_that_is_zeroed_ahead_is_harmed_in_its_written_part() {
         [4 * BLOCK + 9, 100 * BLOCK - 1]
     );
     assert!(targets(&[], Harm::FlippedBit, Part::End).is_empty());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BLOCK, names_damage};
+
+    #[test]
+    fn only_the_first_batch_may_be_reported_in_the_previous_segment() {
+        let original = vec![0; 3 * BLOCK];
+        for (offset, expected) in [
+            (BLOCK, [false, true, true]),
+            (2 * BLOCK, [false, false, true]),
+        ] {
+            let mut damaged = original.clone();
+            damaged[offset] = 1;
+            let accepted = [1, 2, 3].map(|generation| {
+                let log = format!("segment-{generation:010} is damaged at byte 8192");
+                names_damage(&log, "segment-0000000003", &original, &damaged)
+            });
+            assert_eq!(accepted, expected);
+        }
+    }
 }
