@@ -16,8 +16,8 @@ use crate::observe::{CarryOn, Watch};
 /// How the first line of a file of `node-io` begins. It ends with the version of the format.
 const HEADER: &str = "node-io ";
 const SNAPSHOT_HEADER: &str = "node-io snapshot";
-/// The block of a segment that has the header of its first batch.
-const FIRST_BATCH: Range<usize> = BLOCK..2 * BLOCK;
+/// Where a segment has the header of its first batch.
+const FIRST_HEADER: Range<usize> = BLOCK..BLOCK + 36;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Harm {
@@ -161,11 +161,11 @@ impl<'a> Stage<'a> {
 /// Whether the log names the damaged file. A journal reports a batch without a valid header at the
 /// end of the batch before it. For a segment's first batch, that is in the previous segment.
 fn names_damage(log: &str, name: &str, original: &[u8], damaged: &[u8]) -> bool {
-    let is_in_first_batch = original.get(FIRST_BATCH) != damaged.get(FIRST_BATCH);
+    let is_in_first_header = original.get(FIRST_HEADER) != damaged.get(FIRST_HEADER);
     let previous = name
         .strip_prefix("segment-")
         .and_then(|generation| generation.parse::<u64>().ok()?.checked_sub(1))
-        .filter(|_| is_in_first_batch)
+        .filter(|_| is_in_first_header)
         .map(|generation| format!("segment-{generation:010} is damaged"));
     log.contains(name) || previous.is_some_and(|previous| log.contains(&previous))
 }
@@ -316,24 +316,20 @@ fn a_file_that_is_zeroed_ahead_is_harmed_in_its_written_part() {
     assert!(targets(&[], Harm::FlippedBit, Part::End).is_empty());
 }
 
-#[cfg(test)]
-mod tests {
-    use super::{BLOCK, names_damage};
-
-    #[test]
-    fn only_the_first_batch_may_be_reported_in_the_previous_segment() {
-        let original = vec![0; 3 * BLOCK];
-        for (offset, expected) in [
-            (BLOCK, [false, true, true]),
-            (2 * BLOCK, [false, false, true]),
-        ] {
-            let mut damaged = original.clone();
-            damaged[offset] = 1;
-            let accepted = [1, 2, 3].map(|generation| {
-                let log = format!("segment-{generation:010} is damaged at byte 8192");
-                names_damage(&log, "segment-0000000003", &original, &damaged)
-            });
-            assert_eq!(accepted, expected);
-        }
+#[test]
+fn only_the_first_batch_may_be_reported_in_the_previous_segment() {
+    let original = vec![0; 3 * BLOCK];
+    for (offset, expected) in [
+        (BLOCK, [false, true, true]),
+        (FIRST_HEADER.end, [false, false, true]),
+        (2 * BLOCK, [false, false, true]),
+    ] {
+        let mut damaged = original.clone();
+        damaged[offset] = 1;
+        let accepted = [1, 2, 3].map(|generation| {
+            let log = format!("segment-{generation:010} is damaged at byte 8192");
+            names_damage(&log, "segment-0000000003", &original, &damaged)
+        });
+        assert_eq!(accepted, expected);
     }
 }
