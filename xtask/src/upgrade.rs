@@ -16,12 +16,13 @@ use crate::tools::{self, Context, skip};
 use crate::unit::{self, Tiers};
 
 /// The released commits, oldest first. What they stored and sent stays readable.
-pub(crate) const RELEASES: [&str; 5] = [
+pub(crate) const RELEASES: [&str; 6] = [
     "8e32618ed5f25337aef5d506e95139556def59f9",
     "a278bbd834889ee61be642079a4a2274688bf5b7",
     "14c6d6c0dc4a0050b42ebaa0145f41033435c5b4",
     "639d299dc7902e990405b8394c8acc8ee2385bea",
     "c936ef8229889b6a5f64659f9149a477f43bdbbf",
+    "e981e4a6f37f234f9e214030c13ca27da2419dc9",
 ];
 /// The index of the first release on `node-io`. The directories of earlier ones are migrated, and
 /// they speak another handshake, so some tests are only for them.
@@ -30,8 +31,8 @@ const NODE_IO: usize = 2;
 const HOSTS: usize = 3;
 /// The index of the first release whose members stop beside a successor.
 const LINEAGES: usize = 4;
-/// The index of the first release that CI builds and runs. The soak test takes all.
-const CI_SINCE: usize = 2;
+/// CI builds and runs the last three releases. The soak test takes all.
+const CI_SINCE: usize = RELEASES.len() - 3;
 
 /// Tests in which the nodes of a program are replaced.
 struct Program {
