@@ -144,7 +144,8 @@ pub mod testing {
     #[doc(hidden)]
     pub use raft_driver::testing::Chaos;
     pub use raft_driver::testing::{
-        Difference, DifferenceKind, Fault, SimulatedDirectory, check_state, check_state_by,
+        Difference, DifferenceKind, Fault, SimulatedDirectory, check_state, check_state_by, record,
+        replay, replay_by,
     };
 
     /// A cluster in one thread. See [`raft_driver::protocol::Cluster`] for its methods.

@@ -54,6 +54,7 @@ pub(crate) mod error;
 mod event;
 mod handle;
 pub mod host;
+pub(crate) mod ignored;
 pub(crate) mod job;
 mod keys;
 mod machine;

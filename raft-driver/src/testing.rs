@@ -1,9 +1,12 @@
-//! Tests for your state machine: a cluster in one thread, and a check of determinism and snapshots.
+//! Tests for your state machine: a cluster in one thread, and checks of determinism and upgrades.
 //! Feature `testing`.
 //!
 //! A [`Cluster`] runs the same protocol, journal and snapshot code as a real node, on virtual time,
 //! a simulated network and simulated disks. An election takes microseconds, and a run is repeated
 //! exactly by its seed. [`check_state`] needs no cluster, and is quick enough for a fuzz target.
+//!
+//! Before a new release of your program ships, [`replay`] checks it against what earlier releases
+//! have [recorded](record), and a `Cluster` can roll it out with `restart_as`.
 //!
 //! ```
 //! use raft_driver::server::{Context, InMemory};
@@ -48,6 +51,7 @@ pub(crate) mod cluster;
 mod host;
 mod hosts;
 mod network;
+mod recording;
 
 pub use check::{Difference, DifferenceKind, check_state, check_state_by};
 pub(crate) use cluster::refuse_to_block;
@@ -55,6 +59,7 @@ pub use hosts::Hosts;
 #[doc(hidden)]
 pub use network::Chaos;
 pub use node_io::testing::{Fault, SimulatedDirectory};
+pub use recording::{record, replay, replay_by};
 
 /// A cluster in one thread. See [`protocol::Cluster`](crate::protocol::Cluster) for its methods.
 pub type Cluster<S> = cluster::Cluster<S, crate::Machine>;

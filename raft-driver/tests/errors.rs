@@ -69,7 +69,7 @@ fn the_error_of_a_call_says_whether_it_may_be_repeated() {
         (Error::Refused(Refusal::LastVoter), "no other voter"),
         (Error::Refused(Refusal::NoQuorum), "does not answer"),
         (Error::Backup("why".into()), "not written: why"),
-        (Error::Snapshot("why".into()), "not saved: why"),
+        (Error::Snapshot("why".into()), "not saved or hashed: why"),
         (Error::NotOkToStop("why".into()), "leave it running: why"),
         (
             Error::Stopped(Stop::Gone),

@@ -15,4 +15,5 @@ mod simulation;
 mod storage;
 mod threads;
 mod truth;
+mod upgrades;
 mod world;

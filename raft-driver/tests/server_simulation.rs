@@ -75,6 +75,8 @@ enum Invariant {
     OneCluster,
     /// `Context::elapsed` never goes backwards, and never advances faster than real time.
     Clock,
+    /// `Context::version` never falls, not even at a restore or a recovery.
+    Version,
     /// Every call and every shutdown ends in time.
     Deadline,
     /// No node stops, fails to start or reports damage without a cause.
@@ -103,7 +105,7 @@ enum Operation {
     Origins,
     /// Each start has settings of its own.
     Settings,
-    /// Each start runs the old or the new program.
+    /// Each start runs the old or the new program, which has a new feature and another rule.
     Versions,
     /// A new cluster replaces the old one, from a backup or from a survivor.
     Rebuild,
@@ -176,6 +178,8 @@ impl Operation {
 enum Flaw {
     /// Clients use the new program's feature without waiting for `common_version`.
     EarlyFeature,
+    /// The new program changes a rule without asking for the committed version.
+    EarlyRule,
     /// The status of each node says that it is ready.
     AlwaysReady,
     /// The first node believes that it is the only initial member.
@@ -273,6 +277,8 @@ const REQUIRED: &[&str] = &[
     "restarted survivor",
     "second restore stopped",
     "states compared",
+    "old rule in the new program",
+    "new rule",
     "outdated program stopped",
     "outdated program refused",
     "origin refused",
@@ -382,6 +388,11 @@ fn assert_catches(invariant: Invariant, flaw: Flaw, operation: Operation) {
 #[test]
 fn replicas_that_differ_at_one_index_are_caught() {
     assert_catches(Invariant::Equal, Flaw::EarlyFeature, Operation::Versions);
+}
+
+#[test]
+fn a_rule_that_changes_before_its_version_is_committed_is_caught() {
+    assert_catches(Invariant::Equal, Flaw::EarlyRule, Operation::Versions);
 }
 
 #[slow]

@@ -1,8 +1,13 @@
 //! Tests of the public API of `testing::Cluster`.
 
+pub(crate) mod account;
 mod batches;
 mod check;
+pub(crate) mod fields;
 mod local_reads;
+mod read_back;
+mod recording;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

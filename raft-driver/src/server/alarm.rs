@@ -24,15 +24,33 @@ pub enum Alarm {
     /// that holds its newest entries in memory. If the entry is committed, the member gets a
     /// snapshot instead.
     WindowTooSmall(NodeId),
+    /// The program has ignored a field of a command, a snapshot or a backup, whose value was not
+    /// nil, false, zero or empty. The log names the field. The node goes on, and the alarm ends at
+    /// the next start that ignores nothing.
+    ///
+    /// Types with serde's `tag`, `untagged` or `flatten` ignore fields without this alarm.
+    FieldIgnored,
+    /// The last snapshot could not be written, so the log grows. It ends with the next snapshot.
+    SnapshotNotSaved,
+    /// The program cannot read the last snapshot that it has written, so that snapshot was
+    /// discarded, and the log grows. It ends with the next snapshot that can be read.
+    SnapshotUnreadable,
+    /// The state has a `Some` that is encoded as nil, such as `Some(Value::Null)`. A member that
+    /// loads the snapshot has `None` there. It ends with the next snapshot without such a value.
+    SnapshotLossy,
 }
 
 impl Alarm {
     /// The labels of the metric `raft_alarm`.
-    pub(super) const NAMES: [&str; 4] = [
+    pub(super) const NAMES: [&str; 8] = [
         "apply_stalled",
         "state_too_large",
         "states_differ",
         "window_too_small",
+        "field_ignored",
+        "snapshot_not_saved",
+        "snapshot_unreadable",
+        "snapshot_lossy",
     ];
 
     /// This alarm's label in the metric.
@@ -42,6 +60,25 @@ impl Alarm {
             Alarm::StateTooLarge => Self::NAMES[1],
             Alarm::StatesDiffer => Self::NAMES[2],
             Alarm::WindowTooSmall(_) => Self::NAMES[3],
+            Alarm::FieldIgnored => Self::NAMES[4],
+            Alarm::SnapshotNotSaved => Self::NAMES[5],
+            Alarm::SnapshotUnreadable => Self::NAMES[6],
+            Alarm::SnapshotLossy => Self::NAMES[7],
+        }
+    }
+
+    /// Whether the alarm may end without a new snapshot or a restart. A replica on a host stays
+    /// awake to notice that.
+    pub(super) const fn may_pass(&self) -> bool {
+        match self {
+            Alarm::ApplyStalled
+            | Alarm::StateTooLarge
+            | Alarm::StatesDiffer
+            | Alarm::WindowTooSmall(_) => true,
+            Alarm::FieldIgnored
+            | Alarm::SnapshotNotSaved
+            | Alarm::SnapshotUnreadable
+            | Alarm::SnapshotLossy => false,
         }
     }
 }
@@ -66,6 +103,23 @@ impl fmt::Display for Alarm {
                 f,
                 "the log has an entry that is too long for node {node}; restart that node with \
                  the `window_bytes` and `command_bytes_max` that it had"
+            ),
+            Alarm::FieldIgnored => f.write_str(
+                "this program ignores a field of a command, a snapshot or a backup; the node's log \
+                 names the field, and says what to do",
+            ),
+            Alarm::SnapshotNotSaved => f.write_str(
+                "the last snapshot could not be written, so the log grows; remove the cause that \
+                 the node's log names, such as a full disk, and call `snapshot`",
+            ),
+            Alarm::SnapshotUnreadable => f.write_str(
+                "the program cannot read back a value that it writes into its snapshots, so the \
+                 log grows; the node's log has the error, so remove that value or change its \
+                 type, and call `snapshot`",
+            ),
+            Alarm::SnapshotLossy => f.write_str(
+                "the state has a `Some` that is encoded as nil, which is `None` at a member that \
+                 loads the snapshot; the node's log names the field, so give it another type",
             ),
         }
     }

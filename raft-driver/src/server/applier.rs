@@ -20,6 +20,7 @@ use raft_core::adapter::{command_header, split_command};
 use raft_core::{Entry, EntryId, EntryKind, GroupId, LogIndex};
 
 use super::call::Reply;
+use super::ignored::Ignored;
 use super::prelude::*;
 use super::roster::Roster;
 use super::storage::Storage;
@@ -57,6 +58,11 @@ pub(crate) trait App: Send {
     /// The size of the state, if it reports one.
     fn size_bytes(&self) -> Option<u64> {
         None
+    }
+
+    /// The fields of commands and snapshots that the program has ignored. The list only grows.
+    fn ignored(&self) -> &[Ignored] {
+        &[]
     }
 
     /// Freezes the state in order to compute its digest. Returns `None` if digests are not

@@ -1,8 +1,20 @@
 //! Encodes the application's commands, answers and snapshots as MessagePack with field names.
 //!
-//! The format is self-describing. So `serde_json::Value`, untagged enums and fields with a default
-//! work, and data of a type that has since changed gives an error instead of wrong values.
+//! The format is self-describing, so `serde_json::Value` and fields with a default work. But serde
+//! loses data in two ways without an error, and this module reports both:
+//!
+//! - A struct ignores the fields that it does not have. [`decoder`] names them.
+//! - A `Some` whose content is encoded as nil is read back as `None`. [`encoder`] names it.
+//!
+//! A snapshot is written and read by the application's own code, through `Frozen`, which has no way
+//! to return such a finding. So [`write`] and [`read`] leave it with their thread, for [`watch`].
 
+mod decoder;
+mod encoder;
+mod skipped;
+
+use std::cell::RefCell;
+use std::fmt;
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
 
 use serde::Serialize;
@@ -10,10 +22,69 @@ use serde::de::DeserializeOwned;
 
 use super::error::invalid_data;
 use super::prelude::*;
+use decoder::Findings;
 
-/// The deepest nesting that `decode` accepts. Decoding is recursive, and a command is also decoded
-/// on the stack of the thread that submits it.
-const DEPTH_MAX: usize = 256;
+/// The deepest nesting of sequences, maps and structs in a command or an answer. Decoding is
+/// recursive, and a command is also decoded on the stack of the thread that submits it.
+const COMMAND_DEPTH_MAX: usize = 256;
+/// The same limit for a snapshot, which is decoded on a thread of the node.
+const SNAPSHOT_DEPTH_MAX: usize = 1024;
+/// The deepest nesting that is searched for losses, and that a new command may have. It also counts
+/// the enums around those containers, which rmp-serde's limit does not. Deeper values are passed to
+/// rmp-serde directly, so that the search cannot overflow a stack that decoding alone would not.
+const WATCHED_DEPTH_MAX: usize = 2 * COMMAND_DEPTH_MAX;
+/// The number of different fields that are reported of one value.
+const FIELDS_MAX: usize = 16;
+
+/// A field of one of the application's types.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Field {
+    /// The name of the struct or the enum.
+    owner: &'static str,
+    name: String,
+}
+
+impl Field {
+    /// The name may come from a file, so it is escaped and truncated.
+    #[cold]
+    fn new(owner: &'static str, name: &str) -> Self {
+        let name = name.escape_debug().take(100).collect();
+        Field { owner, name }
+    }
+}
+
+impl fmt::Display for Field {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the field `{}` of `{}`", self.name, self.owner)
+    }
+}
+
+/// Adds a field to a list, unless the list has it or is full.
+fn add_field(fields: &mut Vec<Field>, field: Field) {
+    if fields.len() < FIELDS_MAX && !fields.contains(&field) {
+        fields.push(field);
+    }
+}
+
+/// The data that serde has lost while it wrote or read snapshots.
+#[derive(Default)]
+pub(crate) struct Losses {
+    /// The fields that had a value, and that the type which read them does not have.
+    pub(crate) ignored: Vec<Field>,
+    /// Where the first `Some` was written as nil, such as "the field `latest` of `State`".
+    pub(crate) nil_some: Option<String>,
+}
+
+std::thread_local! {
+    static LOSSES: RefCell<Losses> = RefCell::default();
+}
+
+/// Calls `run`, and also returns what [`write`] and [`read`] have lost on this thread meanwhile.
+pub(crate) fn watch<T>(run: impl FnOnce() -> T) -> (T, Losses) {
+    let outer = LOSSES.take();
+    let result = run();
+    (result, LOSSES.replace(outer))
+}
 
 /// An `InvalidData` error. The message may quote a user's data, so it is escaped and truncated.
 #[cold]
@@ -29,17 +100,47 @@ pub(crate) fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> io::Result<()
 }
 
 #[inline]
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
-    decoder.set_max_depth(DEPTH_MAX);
-    T::deserialize(&mut decoder).map_err(invalid)
+fn decode_into<T: DeserializeOwned>(bytes: &[u8], findings: &Findings) -> io::Result<T> {
+    let mut from = rmp_serde::Deserializer::from_read_ref(bytes);
+    from.set_max_depth(COMMAND_DEPTH_MAX);
+    decoder::deserialize(&mut from, findings).map_err(invalid)
+}
+
+/// Decodes a stored command or answer, and also returns the fields that its type has ignored.
+#[inline]
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<(T, Vec<Field>)> {
+    let findings = Findings::default();
+    let value = decode_into(bytes, &findings)?;
+    Ok((value, findings.ignored.into_inner()))
+}
+
+/// Decodes a command that is not in the log yet. Unlike [`decode`], it refuses one that is nested
+/// too deeply in enums.
+#[inline]
+pub(crate) fn decode_new<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+    let findings = Findings::default();
+    let value = decode_into(bytes, &findings)?;
+    if findings.is_too_deep.get() {
+        let why = format!("it is nested more than {WATCHED_DEPTH_MAX} levels deep");
+        return Err(invalid_data(why));
+    }
+    Ok(value)
+}
+
+/// Decodes a snapshot without its type. Each enum then counts as a level of nesting too.
+pub(super) fn decode_untyped<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+    let mut from = rmp_serde::Deserializer::from_read_ref(bytes);
+    from.set_max_depth(2 * SNAPSHOT_DEPTH_MAX);
+    T::deserialize(&mut from).map_err(invalid)
 }
 
 /// Encodes a value into a stream, such as a snapshot file.
 pub(super) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
     // The encoder writes each number separately. The buffer saves a dynamic call for each of them.
     let mut out = BufWriter::new(out);
-    rmp_serde::encode::write_named(&mut out, value).map_err(invalid)?;
+    let mut into = rmp_serde::Serializer::new(&mut out).with_struct_map();
+    let nil_some = encoder::serialize(value, &mut into).map_err(invalid)?;
+    LOSSES.with_borrow_mut(|losses| losses.nil_some = losses.nil_some.take().or(nil_some));
     out.flush()
 }
 
@@ -47,8 +148,19 @@ pub(super) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<(
 /// type is `Unsupported`.
 pub(super) fn read<T: DeserializeOwned>(from: impl Read) -> io::Result<T> {
     use rmp_serde::decode::Error;
-    rmp_serde::from_read(from).map_err(|error| match error {
+    let mut from = rmp_serde::Deserializer::new(from);
+    from.set_max_depth(SNAPSHOT_DEPTH_MAX);
+    let findings = Findings::default();
+    let value = decoder::deserialize(&mut from, &findings).map_err(|error| match error {
         Error::InvalidMarkerRead(error) | Error::InvalidDataRead(error) => error,
         error => io::Error::new(ErrorKind::Unsupported, invalid(error).to_string()),
-    })
+    })?;
+
+    for field in findings.ignored.into_inner() {
+        LOSSES.with_borrow_mut(|losses| add_field(&mut losses.ignored, field));
+    }
+    Ok(value)
 }
+
+#[cfg(test)]
+mod tests;

@@ -57,7 +57,7 @@ pub(super) fn of<T: Frozen>(
     if digest.is_none() && T::IS_SERDE {
         let mut bytes = Vec::new();
         state.write(&mut bytes)?;
-        return codec::decode(&bytes).map(|Value(hash)| hash);
+        return codec::decode_untyped(&bytes).map(|Value(hash)| hash);
     }
 
     let mut out = BufWriter::new(HashWriter {

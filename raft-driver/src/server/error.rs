@@ -39,7 +39,7 @@ pub enum Error {
     Refused(Refusal),
     /// The backup was not written.
     Backup(String),
-    /// The snapshot was not saved, and the log is kept.
+    /// The snapshot was not saved, and the log is kept. For `verify`: the state cannot be hashed.
     Snapshot(String),
     /// The node has stopped.
     Stopped(Stop),
@@ -108,7 +108,7 @@ impl fmt::Display for Error {
             Error::Refused(refusal) => refusal.fmt(f),
             Error::NotOkToStop(why) => write!(f, "leave it running: {why}"),
             Error::Backup(why) => write!(f, "the backup was not written: {why}"),
-            Error::Snapshot(why) => write!(f, "the snapshot was not saved: {why}"),
+            Error::Snapshot(why) => write!(f, "the state was not saved or hashed: {why}"),
             Error::Stopped(stop) => write!(f, "the node has stopped: {stop}"),
             Error::Unknown => f.write_str(
                 "the command may or may not take effect; retry it only with an idempotency key",

@@ -45,10 +45,23 @@ pub struct Handle<S> {
     state: PhantomData<fn() -> S>,
 }
 
+impl<S> Handle<S> {
+    /// A handle to the same node, which must run the state machine `T`.
+    pub(crate) fn retyped<T>(&self) -> Handle<T> {
+        Handle {
+            node: Arc::clone(&self.node),
+            timeout: self.timeout,
+            key_retention: self.key_retention,
+            command_bytes_max: self.command_bytes_max,
+            has_details: self.has_details,
+            state: PhantomData,
+        }
+    }
+}
+
 impl<S> Clone for Handle<S> {
     fn clone(&self) -> Self {
-        let node = Arc::clone(&self.node);
-        Handle { node, ..*self }
+        self.retyped()
     }
 }
 
@@ -281,6 +294,9 @@ impl<S: StateMachine> Handle<S> {
     /// voters stops if the state defines [`DIGEST`](StateMachine::DIGEST); otherwise the difference
     /// is only reported. The call waits for the members that are ready, and its deadline holds only
     /// until this node's state is frozen. See also [`Settings::verify_interval`].
+    ///
+    /// It compares encoded states, so it cannot see what the encoding loses, such as the difference
+    /// between `Some(Value::Null)` and `None`. Nor does it notice a mistake that all members make.
     #[doc(alias("hashkv", "corruption", "consistency_check"))]
     pub fn verify(&self) -> Call<Verification> {
         self.call(|_| Request::Verify)
@@ -377,7 +393,7 @@ impl<S: StateMachine> Handle<S> {
 
         let shared = &self.node.shared;
         // An unreadable command in the log would stop every member, at every start.
-        if let Err(error) = encoded.and_then(|()| codec::decode::<S::Command>(bytes)) {
+        if let Err(error) = encoded.and_then(|()| codec::decode_new::<S::Command>(bytes)) {
             let name = any::type_name::<S::Command>();
             let why = format!("serde cannot write this {name} and read it back: {error}");
             return failed(Error::Invalid(why));

@@ -78,7 +78,7 @@ use origin::Origin;
 use outgoing::Outgoing;
 use pacing::Pacing;
 use preference::Preference;
-use proposals::Proposals;
+use proposals::{Intake, Proposals};
 use reads::Reads;
 use report::Report;
 use soundness::Probe;
@@ -332,8 +332,14 @@ impl Replica {
             .compact(env, raft, &self.membership.roster, &mut self.applying.batch)?;
         // No commands are accepted during the bootstrap, because the loss of one node would lose
         // them.
-        let accepts_commands = !self.membership.is_bootstrapping(raft, &self.admission);
-        self.store.is_window_full |= self.proposals.dispatch(env, raft, link, accepts_commands);
+        let intake = if self.membership.is_bootstrapping(raft, &self.admission) {
+            Intake::Closed
+        } else if floor::holds_commands(env, raft, &self.membership.roster) {
+            Intake::Internal
+        } else {
+            Intake::Open
+        };
+        self.store.is_window_full |= self.proposals.dispatch(env, raft, link, intake);
         self.store.start(env, raft);
         self.reads.begin(env, raft);
 

@@ -75,8 +75,8 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
-    /// Builds the list for a backup from the members' ids and addresses. It has no floor, no
-    /// revision and no terms, which a restored cluster must not inherit.
+    /// Builds the list for a backup from the members' ids and addresses. It has no revision and
+    /// no terms, which a restored cluster must not inherit. The floor is added with the state.
     pub(super) fn for_backup<'a>(
         cluster: GroupId,
         addresses: impl Iterator<Item = (u64, &'a String)>,

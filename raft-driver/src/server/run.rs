@@ -9,15 +9,19 @@
 //! skips internal entries and duplicates, and yields the commands to the state machine.
 
 use std::any::Any;
+use std::io;
 use std::time::{Duration, Instant, SystemTime};
 
 use raft_core::adapter::split_command;
 use raft_core::{GroupId, LogIndex};
+use serde::de::DeserializeOwned;
 
 use super::applier::Entries;
 use super::call::{Reply, Slot, answer};
 use super::commands::Source;
 use super::envelope::{self, Body, Envelope, Note};
+use super::error::catch_panic;
+use super::ignored::{self, Ignored};
 use super::keys::{Keys, Seen};
 use super::prelude::*;
 use super::typed::Clock;
@@ -46,6 +50,9 @@ pub(super) struct Run<'a, 'b> {
     pub(super) entries: &'b mut Entries<'a>,
     pub(super) clock: &'b mut Clock,
     pub(super) keys: &'b mut Keys,
+    /// The version of the state machine that the group has committed.
+    pub(super) version: &'b mut u8,
+    pub(super) ignored: &'b mut Vec<Ignored>,
     /// A state on disk already contains the commands up to this index, so they are not applied
     /// again.
     pub(super) contained: u64,
@@ -72,7 +79,8 @@ impl<'a> Run<'a, '_> {
 
         // A state without its own `apply_batch` returns no answers here, because `apply_each` has
         // already answered each caller.
-        let answers = Commands::pass(state, &mut open, index).map_err(Stop::State)?;
+        let answers = catch_panic(|| Commands::pass(state, &mut open, index).map_err(Stop::State));
+        let answers = answers.map_err(|stop| open.locate_panic(stop))?;
         for (caller, output) in open.callers.iter().zip(answers.into_iter().flatten()) {
             open.run.answer(caller, output);
         }
@@ -91,17 +99,8 @@ impl<'a> Run<'a, '_> {
                     "the entry at index {index} has a newer format; upgrade this node"
                 ))
             })?;
-            // This internal entry raises the lowest version of the state machine that may apply the
-            // log.
-            if let Body::Note(Note::Floor(floor)) = envelope.body
-                && floor > S::VERSION
-            {
-                return Err(Stop::State(format!(
-                    "the cluster has used version {floor} of the state machine since index {index}, \
-                     and this program has version {}; upgrade this node, because it cannot be \
-                     rolled back",
-                    S::VERSION
-                )));
+            if let Body::Note(Note::Floor(floor)) = envelope.body {
+                self.raise_version::<S>(floor, index)?;
             }
 
             // If the run ends before this entry, the next run repeats these two calls without
@@ -135,7 +134,7 @@ impl<'a> Run<'a, '_> {
                 continue;
             }
 
-            let command = codec::decode(bytes).map_err(|error| {
+            let command = self.decode(bytes, index).map_err(|error| {
                 Stop::State(format!(
                     "the command at index {index}, written by version {} of the state machine, \
                      cannot be read by this version {} ({error}); restart the node with a program \
@@ -150,6 +149,7 @@ impl<'a> Run<'a, '_> {
                 term: entry.id.term.value().into(),
                 time: time.unwrap_or(SystemTime::UNIX_EPOCH),
                 elapsed: Duration::from_micros(self.clock.elapsed),
+                version: *self.version,
             };
             let caller = Caller {
                 reply,
@@ -160,6 +160,30 @@ impl<'a> Run<'a, '_> {
             return Ok(Some((command, context, caller)));
         }
         Ok(None)
+    }
+
+    /// Handles the internal entry at `index` by which the group commits a version.
+    fn raise_version<S: StateMachine>(&mut self, version: u8, index: u64) -> Result<(), Stop> {
+        if version > S::VERSION {
+            return Err(Stop::State(format!(
+                "the cluster has used version {version} of the state machine since index {index}, \
+                 and this program has version {}; upgrade this node, because it cannot be rolled \
+                 back",
+                S::VERSION
+            )));
+        }
+        *self.version = version.max(*self.version);
+        Ok(())
+    }
+
+    /// Decodes the command at `index`, and notes the fields that its type ignores.
+    #[inline]
+    fn decode<T: DeserializeOwned>(&mut self, bytes: &[u8], index: u64) -> io::Result<T> {
+        let (command, fields) = codec::decode(bytes)?;
+        if !fields.is_empty() {
+            ignored::note(self.ignored, fields, ignored::Source::Command(index));
+        }
+        Ok(command)
     }
 
     /// The fast path for commands that were proposed together. Applies the next commands while they
@@ -177,10 +201,11 @@ impl<'a> Run<'a, '_> {
         while let Some((term, payload, rest)) = split_command(encoded)
             && u64::from(term.value()) == context.term
             && let Some(bytes) = envelope::command_at(payload, clocks)
-            && let Ok(command) = codec::decode(bytes)
+            && let Ok(command) = self.decode(bytes, context.index + 1)
         {
             encoded = rest;
             context.index += 1;
+            self.clock.index = context.index;
             let output = state.apply(command, &context);
             if let [(index, reply), rest @ ..] = replies
                 && *index == context.index
@@ -193,7 +218,6 @@ impl<'a> Run<'a, '_> {
         self.entries.encoded = encoded;
         self.entries.replies = replies;
         self.entries.index = LogIndex::new(context.index).next();
-        self.clock.index = context.index;
     }
 
     /// Stores an answer under its idempotency key, if it has one, and passes it to a local caller.
@@ -234,7 +258,7 @@ pub(super) fn answer_retry<S: StateMachine>(
     match seen {
         Seen::New | Seen::NoRoom => reply.fail(Error::Busy),
         Seen::Applied(bytes) => match bytes.map(codec::decode::<S::Answer>) {
-            Some(Ok(earlier)) => finish(reply, cluster, index, earlier),
+            Some(Ok((earlier, _))) => finish(reply, cluster, index, earlier),
             Some(Err(_)) | None => reply.fail(Error::AnswerLost),
         },
     }
@@ -268,6 +292,20 @@ impl<'a, S: StateMachine> OpenRun<'a, '_, S> {
             None if is_over => Ok(None),
             None => self.run.step::<S>(&self.callers),
         }
+    }
+
+    /// Adds the index of the command to the message of a panic. Any other reason stays as it is.
+    #[cold]
+    fn locate_panic(&self, stop: Stop) -> Stop {
+        let Stop::Panicked(text) = stop else {
+            return stop;
+        };
+        let commands = match self.callers.as_slice() {
+            [] => format!("the command at index {}", self.run.clock.index),
+            [only] => format!("the command at index {}", only.index),
+            [first, .., last] => format!("the batch from index {} to {}", first.index, last.index),
+        };
+        Stop::Panicked(format!("{text} (while applying {commands})"))
     }
 }
 

@@ -45,6 +45,7 @@ pub struct Settings {
     /// `None` stands for the default, which depends on `command_bytes_max`.
     pub(crate) window_bytes: Option<usize>,
     pub(crate) snapshot_log_bytes_min: u64,
+    pub(crate) read_back_bytes_max: u64,
     pub(crate) state_bytes_max: Option<u64>,
     pub(crate) verify_interval: Option<Duration>,
     /// The argument of `hold_version`, or `u8::MAX` for no limit.
@@ -76,6 +77,7 @@ impl Settings {
             queue_bytes_max: 64 << 20,
             window_bytes: None,
             snapshot_log_bytes_min: 16 << 20,
+            read_back_bytes_max: u64::MAX,
             state_bytes_max: None,
             verify_interval: None,
             version_held: u8::MAX,
@@ -147,6 +149,17 @@ impl Settings {
         self
     }
 
+    /// A snapshot of up to this size is read back before the log is dropped for it. There is no
+    /// limit by default. Reading takes as long as it does at a start, on a background thread, and
+    /// needs the memory for a second state.
+    ///
+    /// Set a limit only where that memory is lacking. **If serde writes a value into a larger
+    /// snapshot that it cannot read, no member can start again.**
+    pub const fn read_back_bytes_max(mut self, bytes: u64) -> Self {
+        self.read_back_bytes_max = bytes;
+        self
+    }
+
     /// While the state is larger than this, the node answers commands with
     /// [`Error::Busy`](super::Error::Busy), except those that
     /// [free space](super::StateMachine::frees_space). There is no limit by default.
@@ -168,10 +181,11 @@ impl Settings {
         self
     }
 
-    /// Keeps [`common_version`](super::Status::common_version) from rising above this version, so
-    /// that a program of that version can still apply the log. Use it to try an upgrade, and
-    /// restart without it to make the upgrade final. Once the newer program has saved a snapshot,
-    /// that directory can no longer be rolled back, even with this setting.
+    /// Keeps [`common_version`](super::Status::common_version) and
+    /// [`Context::version`](super::Context::version) from rising above this version, so that a
+    /// program of that version can still apply the log. Use it to try an upgrade, and restart
+    /// without it to make the upgrade final. Once the newer program has saved a snapshot, that
+    /// directory can no longer be rolled back, even with this setting.
     pub const fn hold_version(mut self, version: u8) -> Self {
         self.version_held = version;
         self

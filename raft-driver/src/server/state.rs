@@ -59,9 +59,16 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// the same answers. So `apply` reads no clock, draws no random number, and does not depend on the
 /// order of a `HashMap`. [`Context`] has a time on which all members agree.
 ///
+/// A later release of the program applies the old log again, so a changed rule must ask
+/// [`Context::version`]. A member ignores the fields that its program does not have, and raises
+/// [`Alarm::FieldIgnored`](super::Alarm::FieldIgnored), so use a new field only once
+/// [`Status::common_version`](super::Status::common_version) allows it. The manual's page "Changing
+/// your program" has the steps for each kind of change.
+///
 /// Commands, answers and serde snapshots are stored as MessagePack with field names. As in JSON,
-/// fields with `#[serde(default)]` can be added later, and `Some(None)` is read back as `None`.
-/// Mark large byte strings with `serde_bytes`.
+/// `Some(None)` is read back as `None`, and so is an `Option<serde_json::Value>` with a null. Unlike
+/// in JSON, `IpAddr` and `SocketAddr` cannot be read back under serde's `tag`, `untagged` or
+/// `flatten`. Mark large byte strings with `serde_bytes`.
 #[doc(alias("RaftStateMachine", "FSM", "App"))]
 pub trait StateMachine: Send + 'static {
     /// A change of the state. Later versions of the program must still be able to read the commands
@@ -71,9 +78,10 @@ pub trait StateMachine: Send + 'static {
     type Answer: Serialize + DeserializeOwned + Send + 'static;
     /// The state at one moment: any type that serde reads and writes, or [`Streamed`].
     type Snapshot: Frozen;
-    /// The version of the commands and snapshots. A node refuses a snapshot of a later version.
-    /// [`Status::common_version`](super::Status::common_version) shows when all members support
-    /// this version. From then on, a program of an earlier version stops.
+    /// The version of the rules, commands and snapshots. A node refuses a snapshot of a later
+    /// version. Once all members support this version, the group commits it, and a program of an
+    /// earlier version stops. [`Context::version`] and
+    /// [`Status::common_version`](super::Status::common_version) then show it.
     const VERSION: u8 = 0;
     /// Writes a state for [`verify`](super::Handle::verify), so that equal states give equal bytes.
     /// If it is set, a member whose state differs from that of a majority stops. Use
@@ -231,6 +239,15 @@ pub struct Context {
     /// time to time.
     #[doc(alias("lease", "stamp", "now"))]
     pub elapsed: Duration,
+    /// The [`VERSION`](StateMachine::VERSION) that the group had committed before this command. To
+    /// change a rule, raise `VERSION` to some `N`, and keep the old rule while this is below `N`.
+    /// Old commands then have their old effect whenever they are applied again.
+    ///
+    /// The group commits a version once all members have announced it, and a restore keeps that of
+    /// the backup. A new cluster commits its version before its first command, unless a member is
+    /// absent; until then this is zero.
+    #[doc(alias("upgrade", "feature_gate", "common_version"))]
+    pub version: u8,
 }
 
 impl Context {
@@ -242,7 +259,8 @@ impl Context {
         std::panic::resume_unwind(Box::new(Stop::State(why)))
     }
 
-    /// A context for a unit test of `apply`, in term 1, with a wall clock that began at the epoch.
+    /// A context for a unit test of `apply`, in term 1 and version 0, with a wall clock that began
+    /// at the epoch. Assign to its fields for other values.
     #[must_use]
     pub fn new(index: u64, elapsed: Duration) -> Self {
         let time = SystemTime::UNIX_EPOCH.checked_add(elapsed);
@@ -251,6 +269,7 @@ impl Context {
             term: 1,
             time: time.unwrap_or(SystemTime::UNIX_EPOCH),
             elapsed,
+            version: 0,
         }
     }
 }
@@ -352,13 +371,19 @@ impl fmt::Debug for Streamed {
 /// A reader of a snapshot's bytes. It returns only bytes whose checksum it has verified.
 pub struct SnapshotReader {
     pub(super) version: u8,
+    /// Whether this process has just written the snapshot, so that no type can have changed.
+    pub(crate) is_own: bool,
     bytes: BufReader<Box<dyn Read + Send>>,
 }
 
 impl SnapshotReader {
     pub(super) fn new(bytes: impl Read + Send + 'static) -> Self {
         let bytes = BufReader::with_capacity(256 << 10, Box::new(bytes) as Box<dyn Read + Send>);
-        SnapshotReader { version: 0, bytes }
+        SnapshotReader {
+            version: 0,
+            is_own: false,
+            bytes,
+        }
     }
 
     /// A snapshot in memory, for a unit test of [`StateMachine::upgrade`].
@@ -374,7 +399,8 @@ impl SnapshotReader {
         self.version
     }
 
-    /// Reads the next value, as serde has written it.
+    /// Reads the next value, as serde has written it. A field that `T` does not have raises
+    /// [`Alarm::FieldIgnored`](super::Alarm::FieldIgnored), unless its value is empty.
     ///
     /// # Errors
     ///
@@ -384,11 +410,13 @@ impl SnapshotReader {
             if error.kind() != io::ErrorKind::Unsupported {
                 return error;
             }
-            let why = format!(
-                "it is no {}: {error}; if that type has changed, raise `VERSION` and read the old \
-                 one in `upgrade`",
-                any::type_name::<T>()
-            );
+            let advice = if self.is_own {
+                "serde cannot read some values that it writes, such as an `IpAddr` or a `u128` \
+                 under `tag`, `untagged` or `flatten`, so remove that value or change its type"
+            } else {
+                "if that type has changed, raise `VERSION` and read the old one in `upgrade`"
+            };
+            let why = format!("it is no {}: {error}; {advice}", any::type_name::<T>());
             io::Error::new(error.kind(), why)
         })
     }

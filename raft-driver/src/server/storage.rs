@@ -3,11 +3,12 @@
 //!
 //! `log` writes the journal, which is the write-ahead log. `saver` writes snapshots and backups,
 //! and `receiver` stores a leader's snapshot. `fetcher` reads old entries and snapshots for lagging
-//! members, with the help of `index` and `stream`.
+//! members, with the help of `index` and `stream`. `kept` exempts one snapshot from pruning.
 
 pub(crate) mod backup;
 pub(super) mod fetcher;
 pub(super) mod index;
+pub(super) mod kept;
 pub(super) mod log;
 pub(super) mod receiver;
 pub(super) mod saver;

@@ -1,5 +1,6 @@
-//! Wraps a user's [`StateMachine`] as a type-erased [`App`]. The wrapper adds the cluster's clock
-//! and the idempotency keys. The replica sees only the `App`, so it is not generic over the state.
+//! Wraps a user's [`StateMachine`] as a type-erased [`App`]. The wrapper adds the cluster's clock,
+//! its committed version and the idempotency keys. The replica sees only the `App`, so it is not
+//! generic over the state.
 //!
 //! This module also defines the format of snapshots, with sizes in bytes:
 //!
@@ -18,7 +19,9 @@ use serde::{Deserialize, Serialize};
 
 use super::applier::{App, Content, Entries, Export, Extent, Format, Hasher, Loaded};
 use super::call::Reply;
+use super::codec::{self, Field};
 use super::error::invalid_data;
+use super::ignored::{self, Ignored, Source};
 use super::keys::{Keys, Seen, read_array, read_section, write_section};
 use super::prelude::*;
 use super::roster::Roster;
@@ -76,8 +79,12 @@ struct Value<T> {
     clock: Clock,
     applied: Option<u64>,
     keys: Keys,
+    /// The version that the group had committed.
+    version: u8,
     /// `None` if the state was not read: the file has none, or it is not needed.
     state: Option<T>,
+    /// The fields that were ignored when the state was read.
+    ignored: Vec<Field>,
 }
 
 /// A user's state machine, with the replicated data that the node keeps beside it.
@@ -85,6 +92,10 @@ pub(crate) struct Typed<S> {
     state: S,
     clock: Clock,
     keys: Keys,
+    /// The version floor after the entries that are applied. The replica's list of members has the
+    /// floor too, but of all delivered entries, which may be more.
+    version: u8,
+    ignored: Vec<Ignored>,
     /// A state on disk already contains the commands up to this index, so they are not applied
     /// again.
     contained: u64,
@@ -109,6 +120,8 @@ impl<S: StateMachine> Typed<S> {
             state,
             clock: Clock::default(),
             keys: Keys::default(),
+            version: 0,
+            ignored: Vec::new(),
         }
     }
 }
@@ -151,6 +164,8 @@ impl<S: StateMachine> App for Typed<S> {
             entries,
             clock: &mut self.clock,
             keys: &mut self.keys,
+            version: &mut self.version,
+            ignored: &mut self.ignored,
             contained: self.contained,
             cluster: self.cluster,
         };
@@ -168,6 +183,10 @@ impl<S: StateMachine> App for Typed<S> {
         self.state.size_bytes()
     }
 
+    fn ignored(&self) -> &[Ignored] {
+        &self.ignored
+    }
+
     fn digest(&self) -> Option<Hasher> {
         let state = self.state.freeze();
         Some(Box::new(move |storage| {
@@ -181,25 +200,29 @@ impl<S: StateMachine> App for Typed<S> {
         self.state.sync().map_err(failed)?;
 
         let clock = self.clock;
+        let version = self.version;
         let applied = self.state.applied_index();
         let keys = self.keys.freeze();
         let state = (content == Content::Full).then(|| self.state.freeze());
 
         // The closure runs later, in the save job.
         Ok(Box::new(move |_, roster, out| {
+            // The list of a backup is not from the moment at which the state was frozen.
+            let mut roster = roster.clone();
+            roster.floor = version;
             let header = Header {
                 clock,
                 applied,
                 has_state: state.is_some(),
-                roster: roster.clone(),
+                roster,
             };
             let mut out =
                 BufWriter::with_capacity(256 << 10, ChecksumWriter(out, Default::default()));
             out.write_all(&[FORMAT, S::VERSION])?;
 
-            let header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
-            let header = roster.write_trailer(header).map_err(io::Error::other)?;
-            write_section(&mut out, &header)?;
+            let fields = postcard::to_stdvec(&header).map_err(io::Error::other)?;
+            let section = header.roster.write_trailer(fields);
+            write_section(&mut out, &section.map_err(io::Error::other)?)?;
 
             Keys::write(&keys, &mut out)?;
             state.map_or(Ok(()), |state| state.write(&mut out))?;
@@ -212,12 +235,23 @@ impl<S: StateMachine> App for Typed<S> {
         let value = *value.map_err(|_| Stop::Internal("a snapshot has another type".into()))?;
         self.clock = value.clock;
         self.keys = value.keys;
+        self.version = value.version;
         let Some(state) = value.state else {
             return Ok(());
         };
 
         let failed = |error| Stop::State(format!("the state machine's `restore` failed: {error}"));
-        self.state.restore(state).map_err(failed)?;
+        // A streamed state is read only now.
+        let (restored, losses) = codec::watch(|| self.state.restore(state));
+        restored.map_err(failed)?;
+        for fields in [value.ignored, losses.ignored] {
+            ignored::note(
+                &mut self.ignored,
+                fields,
+                Source::Snapshot(self.clock.index),
+            );
+        }
+
         // `restore` may have dropped the owner.
         self.cluster.map_or(Ok(()), |cluster| self.bind(cluster))?;
 
@@ -295,13 +329,13 @@ fn load<S: StateMachine>(
     let keys = Keys::read(&mut reader)?;
 
     reader.version = version;
-    let state = match (extent, header.applied) {
-        (Extent::Header, _) => None,
+    let needs_state = match (extent, header.applied) {
+        (Extent::Header, _) => false,
         // The state on disk is at least as new as the snapshot.
-        (Extent::State { applied: Some(has) }, Some(needs)) if has >= needs => None,
+        (Extent::State { applied: Some(has) }, Some(needs)) if has >= needs => false,
         // A checkpoint has no state to read, and one of the two applied indexes is missing, so they
         // cannot be compared.
-        (Extent::State { applied: None }, _) | (_, None) if !header.has_state => None,
+        (Extent::State { applied: None }, _) | (_, None) if !header.has_state => false,
         // A checkpoint that is ahead of the state on disk. The commands between them are gone.
         (Extent::State { applied }, _) if !header.has_state => {
             let cause = format!(
@@ -312,11 +346,19 @@ fn load<S: StateMachine>(
             );
             return Err(Reason::Mismatched(cause).into_error(ErrorKind::Unsupported));
         }
-        _ if version < S::VERSION => Some(S::upgrade(reader)?),
-        _ => Some(Frozen::read(reader)?),
+        _ => true,
     };
+    let (state, losses) = codec::watch(|| needs_state.then(|| read_state::<S>(reader)));
 
     let clock = header.clock;
+    let value = Value {
+        clock,
+        applied: header.applied,
+        keys,
+        version: header.roster.floor,
+        state: state.transpose()?,
+        ignored: losses.ignored,
+    };
     Ok(Loaded {
         last: EntryId::new(LogIndex::new(clock.index), Term::new(clock.term)),
         roster: header.roster,
@@ -326,11 +368,15 @@ fn load<S: StateMachine>(
         } else {
             Content::Checkpoint
         },
-        value: Box::new(Value::<S::Snapshot> {
-            clock,
-            applied: header.applied,
-            keys,
-            state,
-        }),
+        value: Box::new(value),
     })
+}
+
+/// Reads the state of a snapshot, which this version of the program or an earlier one has written.
+pub(crate) fn read_state<S: StateMachine>(reader: SnapshotReader) -> io::Result<S::Snapshot> {
+    if reader.version < S::VERSION {
+        S::upgrade(reader)
+    } else {
+        Frozen::read(reader)
+    }
 }

@@ -18,8 +18,8 @@ use crate::server::{Context, Frozen, SnapshotReader, StateMachine, codec};
 /// the commands outnumber this limit. Then about this many points are spread evenly.
 const POINTS_MAX: usize = 64;
 
-/// A mistake that [`check_state`] has found. Its text says where it showed, what differs, and the
-/// usual cause.
+/// A mistake that [`check_state`] or [`replay`](super::replay) has found. Its text says where it
+/// showed, what differs, and the usual cause.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Difference {
@@ -46,6 +46,24 @@ pub enum DifferenceKind {
     AppliedIndex,
     /// [`StateMachine::apply_batch`] differs from `apply`, or does not answer each command.
     Batch,
+    /// A recorded command gives another answer or another state than it did in its release.
+    ChangedRule,
+    /// The program ignores a recorded field that has a value.
+    LostField,
+    /// The program cannot decode a recorded command, answer or snapshot.
+    Unreadable,
+    /// A recording cannot be written or used.
+    Recording,
+}
+
+impl Difference {
+    pub(super) const fn new(kind: DifferenceKind, applied: usize, text: String) -> Self {
+        Difference {
+            kind,
+            applied,
+            text,
+        }
+    }
 }
 
 impl DifferenceKind {
@@ -76,6 +94,21 @@ impl DifferenceKind {
             Self::Batch => {
                 "members split the log differently, so each command of a batch must see the effects \
                  of those before it and use its own `Context`; store the index of the last one"
+            }
+            Self::ChangedRule => {
+                "raise `VERSION`, and keep the old rule while `Context::version` is below it; an old \
+                 snapshot must be read as the state that its commands give"
+            }
+            Self::LostField => {
+                "keep the stored name with `#[serde(rename)]`, or move the value in `upgrade`; to \
+                 drop a field on purpose, declare it as `serde::de::IgnoredAny`"
+            }
+            Self::Unreadable => {
+                "keep the old variants, give new fields `#[serde(default)]`, and convert a state of \
+                 another shape in `upgrade`"
+            }
+            Self::Recording => {
+                "`record` writes one file for each release; commit it unchanged, as a binary file"
             }
         }
     }
@@ -112,7 +145,8 @@ impl std::error::Error for Difference {}
 ///
 /// `make` returns a new, empty state at each call; one on disk needs a new file each time. States
 /// are compared with `==`, so the order of a `HashMap` in a snapshot does not matter. Indexes and
-/// times in the [`Context`] advance by uneven steps, which are the same in every run.
+/// times in the [`Context`] advance by uneven steps, which are the same in every run. Its version
+/// is the state's own, except that the batches begin with the version before.
 ///
 /// # Errors
 ///
@@ -145,7 +179,7 @@ where
 }
 
 /// Describes the difference between two values, if there is one.
-fn differ<T: PartialEq + Debug>(left: &T, right: &T) -> Option<String> {
+pub(super) fn differ<T: PartialEq + Debug>(left: &T, right: &T) -> Option<String> {
     (left != right).then(|| contrast(left, right))
 }
 
@@ -170,7 +204,7 @@ pub(super) fn contrast(left: &dyn Debug, right: &dyn Debug) -> String {
 }
 
 /// Up to 400 characters from `start` on, with dots where text is left out.
-fn excerpt(text: &str, start: usize) -> String {
+pub(super) fn excerpt(text: &str, start: usize) -> String {
     let mut rest = text.chars().skip(start);
     let part: String = rest.by_ref().take(400).collect();
     let dots = |is_cut| if is_cut { "..." } else { "" };
@@ -252,7 +286,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         }
         self.agree(&reference, &instances[0])?;
 
-        for (command, context) in self.commands.iter().zip(contexts()) {
+        for (command, context) in self.commands.iter().zip(contexts(S::VERSION)) {
             self.apply(&mut reference, &mut instances, command, &context)?;
             if self.is_point() {
                 self.agree(&reference, &instances[0])?;
@@ -266,7 +300,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         let mut reference = (self.make)();
         let mut instances = Vec::new();
         let mut held = None;
-        let mut steps = self.commands.iter().zip(contexts());
+        let mut steps = self.commands.iter().zip(contexts(S::VERSION));
         self.applied = 0;
         loop {
             if self.is_point() {
@@ -399,7 +433,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         T: serde::Serialize + serde::de::DeserializeOwned,
     {
         let mut bytes = Vec::new();
-        let decoded = codec::encode(value, &mut bytes).and_then(|()| codec::decode(&bytes));
+        let decoded = codec::encode(value, &mut bytes).and_then(|()| codec::decode_new(&bytes));
         decoded.map_err(|error| {
             let what = format!("serde cannot write the {name} and read it back: {error}");
             self.found(DifferenceKind::Encoding, &what)
@@ -440,18 +474,14 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
                 format!("after commands[{last}], which is {command}, {what}")
             }
         };
-        Difference {
-            kind,
-            applied: self.applied,
-            text,
-        }
+        Difference::new(kind, self.applied, text)
     }
 }
 
 /// The contexts for the commands, the same in every run. Indexes have gaps, as a log has other
 /// entries too. Time stands still or takes steps of up to a minute, and the wall clock sometimes
 /// runs backwards.
-fn contexts() -> impl Iterator<Item = Context> {
+pub(super) fn contexts(version: u8) -> impl Iterator<Item = Context> {
     let mut random = Random::new(0);
     let mut index = 0;
     let mut term = 1;
@@ -465,6 +495,7 @@ fn contexts() -> impl Iterator<Item = Context> {
         }
         let mut context = Context::new(index, elapsed);
         context.term = term;
+        context.version = version;
         // In every other term the leader's wall clock is one second behind.
         context.time += WALL_CLOCK_START - Duration::from_secs(term % 2);
         context

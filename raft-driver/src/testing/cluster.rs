@@ -5,6 +5,7 @@
 
 mod inspect;
 mod probes;
+mod rollout;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -26,11 +27,12 @@ use super::host::{Host, Node, handle_of};
 use super::network::{Network, micros};
 use crate::protocol::Server;
 use crate::server::Machine;
+use crate::server::applier::{App, Format};
 use crate::server::prelude::*;
 use crate::server::replica::open::{Parts, StartMode};
 use crate::server::shared::Shared;
-use crate::server::typed::Typed;
 use crate::server::{Handle, Settings, StateMachine, Stop, check_size};
+use rollout::Program;
 
 std::thread_local! {
     /// The number of clusters on this thread. A cluster cannot move to another thread.
@@ -72,8 +74,10 @@ impl Wake for Woken {
 pub struct Cluster<S, P> {
     /// The nodes, the network and the virtual clock.
     host: Host,
-    /// Creates a node's state machine, at each start.
-    make: Box<dyn Fn(u64) -> S>,
+    /// The program with the state machine `S`.
+    first_program: Program,
+    /// The nodes that were given another program.
+    programs: BTreeMap<u64, Program>,
     settings: Settings,
     /// The cluster was bootstrapped with the nodes `1..=initial`.
     initial: u64,
@@ -142,7 +146,8 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         CLUSTERS.set(CLUSTERS.get() + 1);
         Cluster {
             host,
-            make: Box::new(make),
+            first_program: Program::new(make),
+            programs: BTreeMap::new(),
             settings,
             initial: nodes,
             handles: BTreeMap::new(),
@@ -157,11 +162,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     #[must_use]
     #[track_caller]
     pub fn handle(&self, id: u64) -> Handle<S> {
-        let node = self.node(id);
-        match self.handles.get(&id).filter(|_| node.is_running()) {
-            Some(handle) => handle.clone(),
-            None => panic!("node {id} is not running; call `restart({id})` first\n{self:?}"),
-        }
+        self.handle_as(id)
     }
 
     /// The ids of the running nodes.
@@ -284,19 +285,20 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         let listed = seeds.map(|seed| (seed, format!("node-{seed}"))).collect();
 
         let settings = self.settings.clone();
-        let state = (self.make)(id);
+        let program = self.program(id);
+        let state = ((program.make)(id), program.format);
         self.launch(id, &settings, listed, StartMode::Seeds, state)
             .map(drop)
     }
 
     /// Starts a node that is down, and records its new handle.
-    fn launch<T: StateMachine>(
+    fn launch(
         &mut self,
         id: u64,
         settings: &Settings,
         listed: BTreeMap<NodeId, String>,
         mode: StartMode,
-        state: T,
+        (app, format): (Box<dyn App>, Format),
     ) -> io::Result<Arc<Shared>> {
         let parts = Parts {
             id: NodeId::new(id),
@@ -304,8 +306,8 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
             listed,
             frame_bytes: settings.frame_bytes(),
             mode,
-            app: Box::new(Typed::new(state)),
-            format: Typed::<T>::FORMAT,
+            app,
+            format,
         };
         let position = self.position(id);
         let shared = self.host.nodes[position].start(P::engine(), parts, &mut self.host.network)?;

@@ -207,8 +207,12 @@ pub(super) struct Node {
 }
 
 impl Node {
+    pub(super) fn replica(&self) -> Option<&Replica> {
+        Some(&self.process.as_ref()?.replica)
+    }
+
     pub(super) fn raft(&self) -> Option<&Machine> {
-        self.process.as_ref()?.replica.raft()
+        self.replica()?.raft()
     }
 
     pub(super) const fn is_running(&self) -> bool {

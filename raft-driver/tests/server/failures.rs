@@ -84,12 +84,15 @@ fn a_panic_in_apply_stops_the_node_and_ends_every_call() {
     let mut cluster = Cluster::holding(1..=1);
     cluster.probe(1).set(Hook::Apply, Fault::Block);
     let (node, mut events) = (cluster[1].clone(), cluster[1].events());
+    let index =
+        status_when(&node, |status| status.applied_index == status.last_index).last_index + 1;
     let fatal = node.execute(&Command::Push(2));
     cluster.probe(1).blocked_thread();
     let read = node.read(|_| ());
     cluster.probe(1).set(Hook::Apply, Fault::Panic);
 
-    let stop = Stop::Panicked("planted in Apply".into());
+    let text = format!("planted in Apply (while applying the command at index {index})");
+    let stop = Stop::Panicked(text);
     let stopped = Error::Stopped(stop.clone());
     assert_eq!(fatal.wait(), Err(Error::Unknown));
     assert_eq!(read.wait(), Err(stopped.clone()));

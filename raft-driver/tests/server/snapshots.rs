@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use raft_driver::NodeId;
-use raft_driver::server::{Error, Event, Status, Waiting};
+use raft_driver::server::{Alarm, Error, Event, Status, Waiting};
 
 use super::cluster::{
     Cluster, SETTINGS, Site, assert_says, damage, ended, event, files, pad_until, padding, push,
@@ -94,9 +94,14 @@ fn a_snapshot_is_due_when_the_log_is_as_large_as_the_last_one() {
 
 #[test]
 fn a_snapshot_that_fails_or_cannot_be_read_back_keeps_the_log() {
-    for (fault, part) in [
-        (Fault::Garble, "cannot be read back"),
-        (Fault::Fail(ErrorKind::StorageFull), "planted in Write"),
+    let full = Fault::Fail(ErrorKind::StorageFull);
+    for (fault, part, alarm) in [
+        (
+            Fault::Garble,
+            "cannot be read back",
+            Alarm::SnapshotUnreadable,
+        ),
+        (full, "planted in Write", Alarm::SnapshotNotSaved),
     ] {
         let mut cluster = Cluster::holding(1..=3);
         cluster.probe(1).set(Hook::Write, fault);
@@ -106,6 +111,7 @@ fn a_snapshot_that_fails_or_cannot_be_read_back_keeps_the_log() {
         });
         assert_says(failed, part);
         assert!(status.snapshot_index == 0 && status.stop.is_none());
+        assert_eq!(status.alarms, [alarm]);
         cluster.stop(1);
         for prefix in ["snapshot-", "saved", "checked"] {
             assert!(files(&cluster.site.path(1), prefix).is_empty(), "{prefix}");

@@ -33,6 +33,7 @@ pub(super) struct Tally {
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
 pub(super) struct State {
     pub(super) tally: Tally,
+    /// The commands with a [`BONUS`], and one more for each under the rule of version 1.
     bonuses: u64,
 }
 
@@ -62,6 +63,8 @@ pub(super) struct History {
     /// Until when each key is remembered.
     pub(super) keys: HashMap<u64, Duration>,
     pub(super) expired_keys: u64,
+    /// How many commands the new program has applied under the old rule, and under the new one.
+    pub(super) rules: [u64; 2],
     /// How often several commands were applied together.
     pub(super) batches: u64,
     pub(super) disks: BTreeMap<u64, Disk>,
@@ -80,6 +83,8 @@ pub(super) struct History {
 pub(super) struct Oracle {
     pub(super) is_on_disk: bool,
     pub(super) snapshot_bytes: usize,
+    /// The new program follows its new rule, whatever version is committed.
+    pub(super) ignores_version: bool,
     pub(super) history: Arc<Mutex<History>>,
 }
 
@@ -154,6 +159,9 @@ impl History {
             }
         }
         if let Some(old) = self.applied.last().map(|it| it.context) {
+            if new.context.version < old.version {
+                return Err((Invariant::Version, format!("{new:?} after {old:?}")));
+            }
             // All wall clocks of the simulation are exact.
             let passed = new.context.time.duration_since(old.time).ok();
             let is_right = match (elapsed.checked_sub(old.elapsed), passed) {
@@ -204,9 +212,11 @@ impl<const VERSION: u8> StateMachine for Ledger<VERSION> {
             hash: (tally.hash.rotate_left(5) ^ id).wrapping_mul(0x0100_0000_01b3),
             index: context.index,
         };
+        let has_bonus = VERSION > 0 && padding.starts_with(BONUS);
+        let is_new_rule = VERSION > 0 && (context.version > 0 || self.oracle.ignores_version);
         self.set(State {
             tally: after,
-            bonuses: bonuses + u64::from(VERSION > 0 && padding.starts_with(BONUS)),
+            bonuses: bonuses + u64::from(has_bonus) + u64::from(is_new_rule),
         });
         let applied = Applied {
             id,
@@ -215,6 +225,7 @@ impl<const VERSION: u8> StateMachine for Ledger<VERSION> {
             after,
         };
         let mut history = self.oracle.history();
+        history.rules[usize::from(is_new_rule)] += u64::from(VERSION > 0);
         if let Err((invariant, how)) = history.record(applied) {
             let how = format!("at node {}, {how}", self.node);
             history.violation.get_or_insert((invariant, how));
@@ -336,9 +347,9 @@ impl Frozen for Padded {
     }
 }
 
-#[test]
-fn a_state_that_skips_a_command_breaks_agreement() {
-    let at = |count| Applied {
+/// The command at this position of a history.
+fn at(count: u64) -> Applied {
+    Applied {
         id: count,
         key: None,
         context: Context::new(count, Duration::ZERO),
@@ -346,7 +357,21 @@ fn a_state_that_skips_a_command_breaks_agreement() {
             count,
             ..Tally::default()
         },
-    };
+    }
+}
+
+#[test]
+fn a_version_that_falls_or_differs_at_a_replay_is_caught() {
+    let mut first = at(1);
+    first.context.version = 1;
+    let mut history = History::default();
+    assert!(history.record(first).is_ok());
+    let broken = [1, 2].map(|count| history.record(at(count)).unwrap_err().0);
+    assert!(matches!(broken, [Invariant::Agreement, Invariant::Version]));
+}
+
+#[test]
+fn a_state_that_skips_a_command_breaks_agreement() {
     let mut history = History::default();
     assert!(history.record(at(1)).is_ok());
     assert!(matches!(

@@ -104,6 +104,7 @@ impl World {
         let oracle = Oracle {
             is_on_disk: plan.is_on_disk,
             snapshot_bytes: plan.snapshot_bytes,
+            ignores_version: options.flaw == Some(Flaw::EarlyRule),
             ..Oracle::default()
         };
         let shared = oracle.clone();
@@ -232,7 +233,11 @@ pub(super) fn run(seed: u64, options: &Options) -> Coverage {
     let tally = run.converge(&members);
     run.clients.finish(&mut run.world, tally);
     run.operator.finish(&mut run.world);
-    run.world.coverage
+    let [old_rule, new_rule] = run.world.oracle.history().rules;
+    let mut coverage = run.world.coverage;
+    coverage.add("old rule in the new program", old_rule);
+    coverage.add("new rule", new_rule);
+    coverage
 }
 
 impl Run {

@@ -203,7 +203,10 @@ fn a_batch_ends_at_its_bound_in_bytes() {
 fn a_batch_that_fails_or_breaks_a_rule_stops_the_node_and_gives_no_answer() {
     for (habit, text) in [
         (Habit::FailsAtCommit, "has failed at index"),
-        (Habit::PanicsAtCommit, "panicked with \"no commit\""),
+        (
+            Habit::PanicsAtCommit,
+            "no commit (while applying the batch from index",
+        ),
         (Habit::TakesNone, "took 0 commands"),
         (Habit::SkipsAnAnswer, "gave 2 answers"),
         (Habit::AnswersTwice, "gave 6 answers"),
@@ -228,6 +231,23 @@ fn a_state_without_batches_answers_each_command_at_once() {
     let calls = [1, u64::MAX].map(|it| node.queue(node.0.handle(1).execute(&it)));
     assert_eq!(node.finish(calls), [Ok(1), Err(Error::Unknown)]);
     assert!(matches!(node.0.stop_reason(1), Some(Stop::Panicked(_))));
+}
+
+#[test]
+fn a_panic_names_the_index_of_its_command() {
+    // The commands are proposed together, and only the first takes the general path.
+    for amounts in [[u64::MAX, 0, 0], [0, u64::MAX, 0], [0, 0, u64::MAX]] {
+        let mut cluster = Cluster::new(1, |_| Sum::default());
+        let node = cluster.handle(1);
+        cluster.run_for(SECOND);
+        let (_, first) = cluster.block_on(node.execute_indexed(&1)).unwrap();
+        let _calls = amounts.map(|amount| node.execute(&amount));
+        cluster.run_for(SECOND);
+
+        let index = first.index + 1 + amounts.iter().take_while(|it| **it == 0).count() as u64;
+        let text = format!("the sum is too large (while applying the command at index {index})");
+        assert_eq!(cluster.stop_reason(1), Some(Stop::Panicked(text)));
+    }
 }
 
 #[test]

@@ -71,10 +71,7 @@ impl Replica {
                     self.applying.batch.push_command(&entry, reply);
                 }
                 Some(Committed::Snapshot(snapshot)) => {
-                    let mut loaded = self.incoming.take_installed(env, &snapshot)?;
-                    // Keep the known version floor: a leader that runs release 3 writes none into
-                    // its snapshots.
-                    loaded.roster.raise_floor(self.membership.roster.floor);
+                    let loaded = self.incoming.take_installed(env, &snapshot)?;
                     self.proposals.skip_to(snapshot.last);
                     self.membership.replace(loaded.roster);
                     self.applying.restore(loaded.value);

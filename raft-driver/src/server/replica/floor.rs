@@ -2,10 +2,12 @@
 //! program must not apply the log.
 //!
 //! In a rolling upgrade, the application sends new kinds of commands once `common_version` in the
-//! node's status allows it. An older program might decode such a command and silently ignore a
-//! field. So the status reports only a floor that is committed, and an older program stops at the
-//! entry that raises it. Snapshots need no extra protection, because each records the version of
-//! its writer.
+//! node's status allows it, and `apply` follows new rules once `Context::version` does. Both report
+//! the floor that is committed, and an older program stops at the entry that raises it. Snapshots
+//! need no extra protection, because each records the version of its writer.
+//!
+//! A new cluster should not begin under the rules of version zero, so its leader [holds
+//! back](holds_commands) the first commands until the floor is committed.
 //!
 //! Release 3 of this library knows no floor. While a member may run that release, or
 //! `Settings::hold_version` is in use, the entry has a form that the release ignores. Otherwise it
@@ -40,7 +42,7 @@ impl Floor {
         list: &Roster,
         proposals: &mut Proposals,
     ) {
-        let common = raft.common_version();
+        let common = announced_by_all(env, raft, list);
         self.proposal.take_if(|reply| reply.is_done());
         if common <= list.floor || self.proposal.is_some() {
             self.exceeded_since = None;
@@ -50,8 +52,11 @@ impl Floor {
         // A member that sends status summaries runs a release that knows the floor. If some member
         // sends none, wait for as long as a summary could take to arrive.
         let sends_summaries = |node| env.summary(node).is_some();
-        let has_waited =
+        let mut has_waited =
             env.since(*self.exceeded_since.get_or_insert(env.now)) > env.summary_age_max();
+        // Commands do not wait for the summary of a member that is absent.
+        let is_awaited = |node| !sends_summaries(node) && env.is_heard(raft, node);
+        has_waited |= holds_commands(env, raft, list) && !raft.others().any(is_awaited);
         let all_know_floor = raft.is_leader() && raft.others().all(sends_summaries);
 
         // `u8::MAX` means that no version is held.
@@ -68,6 +73,34 @@ impl Floor {
         let reply = self.proposal.insert(Slot::<()>::new(None)).clone();
         proposals.push(envelope::note(Note::Floor(common), readers), reply);
     }
+}
+
+/// The lowest version that the members announce. It is zero while one has announced none.
+fn announced_by_all(env: &Env, raft: &Machine, list: &Roster) -> u8 {
+    // On a host, one replica bootstraps the group alone. The other members are known only from the
+    // first placement on, and announce their versions once they have joined.
+    let has_all_members =
+        || list.revision > 0 && list.iter().all(|(node, _)| raft.member(node).is_some());
+    if env.is_hosted() && !has_all_members() {
+        return 0;
+    }
+    raft.common_version()
+}
+
+/// Whether this node is a leader that has seen no command yet, and is about to raise the floor.
+/// `roster` is the list of members, which may still be empty or that of a predecessor.
+pub(super) fn holds_commands(env: &Env, raft: &Machine, roster: &Roster) -> bool {
+    let own = env.format.version.min(env.settings.version_held);
+    if env.counters.commands_committed > 0 || own <= roster.floor || !raft.is_leader() {
+        return false;
+    }
+
+    // A member announces its version together with its limit on members.
+    let is_announcing = |node| env.is_heard(raft, node) && raft.members_max(node).is_none();
+    // The entry that raises the floor has to follow the cluster's first list.
+    !roster.is_of(raft.group())
+        || raft.others().any(is_announcing)
+        || announced_by_all(env, raft, roster) > roster.floor
 }
 
 /// Whether a member's version is known to reach the floor. A member below it is about to stop, and

@@ -33,7 +33,7 @@ use crate::server::shared::{Mail, Request, Shared};
 use crate::server::storage::Storage;
 use crate::server::storage::index::{Index, Summary};
 use crate::server::storage::stream::{OVERHEAD_BYTES, RecordAddress, Records, Stream};
-use crate::server::{Machine, Stop};
+use crate::server::{Alarm, Machine, Stop};
 use clock::Clock;
 pub(crate) use condition::Condition;
 use exports::Export;
@@ -455,7 +455,7 @@ impl Hosted {
             && !replica.env.has_expiring_summary()
             && replica.env.jobs.is_empty()
             && replica.env.shared.open_calls().is_empty()
-            && replica.vitals.alarms.is_empty()
+            && !replica.vitals.alarms.iter().any(Alarm::may_pass)
             && replica.closing.is_none()
             && !self.steering.is_busy
             && matches!(self.export, Export::None)

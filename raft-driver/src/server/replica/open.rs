@@ -353,6 +353,8 @@ impl Replica {
         }
 
         let files = &state.storage;
+        let mut saver = Saver::new(files.clone(), format);
+        saver.read_back_bytes_max = settings.read_back_bytes_max;
         let quota = Quota::new(&settings, &*state.app)?;
         divergence.applied_at_start = applied_at_start;
         let mut verifier = Verifier::new(divergence);
@@ -389,7 +391,7 @@ impl Replica {
             outgoing: Outgoing::new(Fetcher::new(replayed.journal.clone(), replayed.engine)),
             store: Store::new(
                 (Log::new(replayed.journal.into_own()), replayed.index),
-                (files.clone(), Saver::new(files.clone(), format)),
+                (files.clone(), saver),
                 state.snapshot,
                 applied_at_start,
                 quota,

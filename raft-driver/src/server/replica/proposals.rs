@@ -62,6 +62,28 @@ enum Queued {
     Forwarded(NodeId, Number, Vec<u8>),
 }
 
+impl Queued {
+    /// Whether this is a change or a note, and not a command of the application.
+    fn is_internal(&self) -> bool {
+        match self {
+            Queued::Local(Proposal { bytes, .. }) | Queued::Forwarded(_, _, bytes) => {
+                envelope::is_internal(bytes)
+            }
+            Queued::Bundle(_) => false,
+        }
+    }
+}
+
+/// Which entries may leave the queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Intake {
+    /// None may, because the cluster is bootstrapping.
+    Closed,
+    /// Only changes and notes may, because this leader has to commit a version first.
+    Internal,
+    Open,
+}
+
 /// The commands in flight on this node, from their arrival until their entries are delivered.
 #[derive(Default)]
 pub(super) struct Proposals {
@@ -95,6 +117,8 @@ pub(super) struct Proposals {
     forwarded: Forwarded,
     /// On the leader: the source of the timestamps in commands.
     clock: LeaderClock,
+    /// On the leader: whether the application's commands were held back at the last attempt.
+    is_holding: bool,
     /// The index of the last forwarded command that this node has proposed.
     pub(super) last_forwarded: LogIndex,
 }
@@ -139,14 +163,12 @@ impl Proposals {
 
     /// Proposes or forwards the queued commands. Returns whether the log window, the part of the
     /// log in memory, is too full for the next one.
-    ///
-    /// `is_open` is false while the cluster is bootstrapping, and commands then stay queued.
     pub(super) fn dispatch(
         &mut self,
         env: &mut Env,
         raft: &mut Machine,
         link: &mut dyn Link,
-        is_open: bool,
+        intake: Intake,
     ) -> bool {
         self.clock.observe(env.real(), raft);
         while let Some(proposal) = self.retries.pop() {
@@ -162,6 +184,7 @@ impl Proposals {
 
         // A forwarded command is valid for one term only. If this node cannot propose it in that
         // term, a refusal lets its sender try the next leader.
+        let is_open = intake != Intake::Closed;
         let may_propose = is_open && raft.is_leader() && raft.transferring_to().is_none();
         if self.queued_bytes > 0 && !(may_propose && raft.term() == self.forwarded.term) {
             for queued in mem::take(&mut self.queue) {
@@ -175,6 +198,14 @@ impl Proposals {
             self.queued_bytes = 0;
         }
 
+        self.is_holding = intake == Intake::Internal;
+        if may_propose && self.is_holding {
+            let (internal, mut held) = self.queue.drain(..).partition(Queued::is_internal);
+            self.queue = internal;
+            let is_full = self.propose(env, raft, link);
+            self.queue.append(&mut held);
+            return is_full;
+        }
         if may_propose {
             return self.propose(env, raft, link);
         }

@@ -27,6 +27,7 @@ use crate::server::storage::Storage;
 use crate::server::storage::backup::Unapplied;
 use crate::server::storage::fetcher::Fetcher;
 use crate::server::storage::index::Index;
+use crate::server::storage::kept;
 use crate::server::storage::saver::Saver;
 use crate::server::{Machine, Reason};
 
@@ -147,6 +148,9 @@ impl StateRebuilder {
             let file = self.storage.real_name(&file_of(&name));
             self.restore(name.last, name.checksum, self.app.applied_index())
                 .map_err(|error| unusable_snapshot(&file, error))?;
+            if !self.app.ignored().is_empty() {
+                kept::keep(&mut self.storage, &file_of(&name));
+            }
         }
         Ok(last)
     }
@@ -256,7 +260,14 @@ impl StateRebuilder {
             // If this fails, the file is removed with the next snapshot.
             let _ = self.storage.remove(&file_of(&copy));
         }
-        Ok((copy, first?))
+        let first = first?;
+        if !self.app.ignored().is_empty() {
+            node_io::log!(
+                warn,
+                "keep the backup {path:?}, because this restore has dropped some of its data"
+            );
+        }
+        Ok((copy, first))
     }
 
     /// Applies the unapplied commands of a salvaged backup, and saves the result as a new snapshot.
@@ -266,9 +277,11 @@ impl StateRebuilder {
             return Ok(copy);
         };
 
-        // Membership changes in the tail belong to the old group, so they are undone.
-        let roster = self.roster.clone();
+        // Membership changes in the tail belong to the old group, so they are undone. A version
+        // that the tail has committed stays.
+        let mut roster = self.roster.clone();
         self.apply(tail.iter().map(Unapplied::entry))?;
+        roster.raise_floor(self.roster.floor);
         self.roster = roster;
 
         let export = self.app.freeze(Content::Full)?;

@@ -10,6 +10,7 @@
 //! A state that has its own storage, a *state on disk*, usually gets a *checkpoint*: a snapshot
 //! without the state. It is *exported* into a full snapshot only for a member that needs one.
 
+mod alarms;
 mod compaction;
 
 use std::collections::VecDeque;
@@ -33,6 +34,7 @@ use crate::server::storage::index::Index;
 use crate::server::storage::log::{Log, Maintenance};
 use crate::server::storage::saver::{Saver, Task};
 use crate::server::{Error, Event, Stop};
+use alarms::SnapshotAlarms;
 
 /// The log before a snapshot is kept for members that lag, up to four times the size of the state
 /// or this many bytes, whichever is more.
@@ -80,6 +82,7 @@ pub(super) struct Store {
     /// The current snapshot, from which a restart would begin.
     pub(super) snapshot: Option<StoredSnapshot>,
     saving: Saving,
+    pub(super) alarms: SnapshotAlarms,
     /// Delays the next snapshot after a failure, or after an export.
     backoff: Backoff,
     /// The index of the next cut, and when that cut stops waiting for followers.
@@ -132,6 +135,7 @@ impl Store {
             tasks: VecDeque::new(),
             snapshot,
             saving: Saving::Idle,
+            alarms: SnapshotAlarms::default(),
             backoff: Backoff::default(),
             planned: None,
             pruned: Vec::new(),
@@ -323,6 +327,7 @@ impl Store {
     /// Handles a finished save job. Of its tasks, only a snapshot has a result here.
     pub(super) fn handle_saved(&mut self, env: &mut Env, mut saver: Box<Saver>) {
         let saved = saver.saved.take();
+        self.alarms.note(env, saved.as_ref(), saver.nil_some.take());
         self.saver = Some(saver);
         match (saved, &self.saving) {
             (Some(Ok(name)), &Saving::Writing(content)) => {

@@ -5,27 +5,39 @@
 //! A new file is read back before it gets its final name, so that a state that cannot read its own
 //! snapshots is noticed while the log still exists.
 
-use std::io;
 use std::path::Path;
+use std::{error, fmt, io};
 
 use node_io::snapshot::Writer;
 use node_io::{Directory as _, Folder, Identity, file};
 use raft_core::{EntryId, LogIndex, Snapshot};
 
-use super::Storage;
 use super::backup::Backup;
+use super::{Storage, kept};
 use crate::files::JOURNAL;
 use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
-use crate::server::Error;
 use crate::server::applier::{Export, Extent, Format, Hasher};
 use crate::server::call::{Reply, answer};
 use crate::server::error::invalid_input;
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
+use crate::server::{Error, codec};
 
-/// Every snapshot of up to this size is read back. Among larger snapshots, only the first after
-/// each start of the node is read back.
-const CHECKED_BYTES_MAX: u64 = 64 << 20;
+/// The cause of a snapshot's failure if the file is intact, and the state machine cannot load it.
+#[derive(Debug)]
+pub(crate) struct Unreadable(io::Error);
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "what the state has written cannot be read back: {}",
+            self.0
+        )
+    }
+}
+
+impl error::Error for Unreadable {}
 
 pub(crate) enum Task {
     /// Saves a snapshot, with the list of members and the last entry that it covers.
@@ -42,13 +54,15 @@ pub(crate) enum Task {
 pub(crate) struct Saver {
     storage: Storage,
     format: Format,
-    /// Whether a snapshot larger than [`CHECKED_BYTES_MAX`] has been read back.
-    has_checked: bool,
+    /// Of a larger snapshot, only the checksums are verified.
+    pub(crate) read_back_bytes_max: u64,
     pub(crate) task: Option<Task>,
     /// The result of [`Task::Snapshot`].
     pub(crate) saved: Option<io::Result<Snapshot>>,
     /// The result of [`Task::Digest`].
     pub(crate) digested: Option<(LogIndex, io::Result<u64>)>,
+    /// Where the last task has written a `Some` as nil, if it has.
+    pub(crate) nil_some: Option<String>,
 }
 
 impl Saver {
@@ -56,14 +70,20 @@ impl Saver {
         Saver {
             storage,
             format,
-            has_checked: false,
+            read_back_bytes_max: u64::MAX,
             task: None,
             saved: None,
             digested: None,
+            nil_some: None,
         }
     }
 
     pub(crate) fn run(&mut self) {
+        let ((), losses) = codec::watch(|| self.run_task());
+        self.nil_some = losses.nil_some;
+    }
+
+    fn run_task(&mut self) {
         match self.task.take() {
             Some(Task::Snapshot(export, roster, last)) => {
                 self.saved = Some(self.save(export, &roster, last));
@@ -76,18 +96,22 @@ impl Saver {
                 Err(error) => reply.fail(Error::Backup(format!("{:?}: {error}", backup.path))),
             },
             Some(Task::Digest(hash, index)) => self.digested = Some((index, hash(&self.storage))),
-            Some(Task::Prune(last, kept)) => {
-                let kept: Vec<String> = kept.iter().map(file_of).collect();
-                for file in self.storage.names().unwrap_or_default() {
-                    if name_of(&file).is_some_and(|(id, _)| id.index <= last)
-                        && !kept.contains(&file)
-                    {
-                        // A file that cannot be removed now is removed next time.
-                        let _ = self.storage.remove_gradually(&file);
-                    }
-                }
-            }
+            Some(Task::Prune(last, needed)) => self.prune(last, &needed),
             None => {}
+        }
+    }
+
+    fn prune(&mut self, last: LogIndex, needed: &[Snapshot]) {
+        let needed: Vec<String> = needed.iter().map(file_of).collect();
+        let files = self.storage.names().unwrap_or_default();
+        for file in &files {
+            if name_of(file).is_some_and(|(id, _)| id.index <= last)
+                && !needed.contains(file)
+                && !kept::is_kept(file, &files)
+            {
+                // A file that cannot be removed now is removed next time.
+                let _ = self.storage.remove_gradually(file);
+            }
         }
     }
 
@@ -105,9 +129,9 @@ impl Saver {
         let size = writer.size();
         writer.finish(&mut self.storage, CHECKED)?;
 
-        if !self.has_checked || size <= CHECKED_BYTES_MAX {
+        check_blocks(&self.storage, CHECKED)?;
+        if size <= self.read_back_bytes_max {
             self.read_back(&self.storage, CHECKED, checksum)?;
-            self.has_checked |= size > CHECKED_BYTES_MAX;
         }
 
         let name = Snapshot {
@@ -119,19 +143,17 @@ impl Saver {
         Ok(name)
     }
 
-    /// Checks that a file is intact, and that the state machine can load it.
+    /// Checks that the state machine can load a file.
     fn read_back(&self, storage: &Storage, file: &str, checksum: u32) -> io::Result<()> {
-        let check = || {
-            // Read every byte first, because loading a streamed state reads nothing.
-            io::copy(&mut storage.open_snapshot(file)?.0, &mut io::sink())?;
-            let extent = Extent::State { applied: None };
-            (self.format.load)(storage.open_snapshot(file)?.0, Some(checksum), extent).map(drop)
+        let (mut reader, _) = storage.open_snapshot(file)?;
+        reader.is_own = true;
+        let loaded = (self.format.load)(reader, Some(checksum), Extent::State { applied: None });
+        let Err(error) = loaded else {
+            return Ok(());
         };
-        check().map_err(|error| {
-            io::Error::other(format!(
-                "what the state has written cannot be read back: {error}"
-            ))
-        })
+        // The state is to blame only if the disk is not.
+        check_blocks(storage, file)?;
+        Err(io::Error::other(Unreadable(error)))
     }
 
     /// Writes a backup under temporary names, checks it, and only then renames it to its path.
@@ -153,6 +175,7 @@ impl Saver {
             let roster = backup.roster.clone().unwrap_or_default();
             let checksum = export(EntryId::ZERO, &roster, &mut writer.stream(&mut storage))?;
             writer.finish(&mut storage, &unchecked)?;
+            check_blocks(&storage, &unchecked)?;
             self.read_back(&storage, &unchecked, checksum)?;
             Ok(file::publish(&mut storage, &unchecked, file)?)
         };
@@ -162,6 +185,14 @@ impl Saver {
         let _ = storage.remove(&unchecked);
         written
     }
+}
+
+/// Verifies the checksums of a whole file. Loading does not do that, since it reads nothing of a
+/// streamed state.
+fn check_blocks(storage: &Storage, file: &str) -> io::Result<()> {
+    let read = || io::copy(&mut storage.open_snapshot(file)?.0, &mut io::sink());
+    let failed = |error| io::Error::other(format!("the new file cannot be read back: {error}"));
+    read().map(drop).map_err(failed)
 }
 
 /// Splits the path of a backup into its directory and its file name.

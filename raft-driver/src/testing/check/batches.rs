@@ -29,7 +29,13 @@ impl<S: StateMachine<Command: Clone>> Source<S> for slice::Iter<'_, (S::Command,
 impl<S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Check<'_, S> {
     /// Offers the commands as one batch, singly, and in random splits.
     pub(super) fn batches(&mut self) -> Result<(), Difference> {
-        let steps: Vec<_> = self.commands.iter().cloned().zip(contexts()).collect();
+        let commands = self.commands.iter().cloned();
+        let mut steps: Vec<_> = commands.zip(contexts(S::VERSION)).collect();
+        // The group may commit a new version in the middle of a batch.
+        for (_, context) in steps.iter_mut().take(self.commands.len() / 2) {
+            context.version = S::VERSION.saturating_sub(1);
+        }
+
         if !self.split(&steps, || usize::MAX)? {
             // The state has no `apply_batch` of its own.
             return Ok(());

@@ -15,6 +15,7 @@ use crate::server::Machine;
 use crate::server::job::Job;
 use crate::server::prelude::*;
 use crate::server::replica::open::StartMode;
+use crate::server::typed::Typed;
 use crate::server::{Handle, Settings, StateMachine};
 use crate::testing::host::handle_of;
 use crate::testing::network::{Chaos, micros};
@@ -55,6 +56,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         let listed = members
             .iter()
             .map(|(id, address)| (NodeId::new(*id), address.clone()));
+        let state = (Box::new(Typed::new(state)) as _, Typed::<T>::FORMAT);
         let shared = self.launch(id, settings, listed.collect(), mode, state)?;
         Ok(handle_of(&shared, settings))
     }

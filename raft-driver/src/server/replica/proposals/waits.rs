@@ -37,6 +37,8 @@ impl Proposals {
             "the leader has not answered the forwarded commands"
         } else if raft.transferring_to().is_some() {
             "the leadership is being transferred"
+        } else if raft.is_leader() && self.is_holding {
+            "the cluster first commits the version of its state machine"
         } else if raft.is_leader() {
             "the log window of this node or of a voter has no room"
         } else if !raft.is_seated() {

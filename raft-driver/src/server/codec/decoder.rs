@@ -1,0 +1,335 @@
+//! Finds the fields that a type ignores while it is decoded.
+//!
+//! [`Watched`] wraps each object that passes between the format and the type, and changes no value.
+//! A struct tells the format which fields it has, and skips any other with
+//! `deserialize_ignored_any`. Such a field is reported unless its value is empty. Tagged, untagged
+//! and flattened types decode from a buffer of serde's own, so their fields cannot be seen.
+//!
+//! The crate `serde_ignored` does not fit here: it does not show the ignored value, allocates for
+//! each key, and puts the keys of maps, which are the application's data, into its reports.
+
+use std::cell::{Cell, RefCell};
+use std::fmt;
+
+use serde::de::{
+    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess,
+    VariantAccess, Visitor,
+};
+
+use super::skipped::Skipped;
+use super::{Field, WATCHED_DEPTH_MAX, add_field};
+use crate::server::prelude::*;
+
+type Names = &'static [&'static str];
+
+/// What was found while one value was decoded.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) ignored: RefCell<Vec<Field>>,
+    /// Whether a part was nested too deeply to be searched.
+    pub(super) is_too_deep: Cell<bool>,
+    /// The key that was read last, if its struct has no such field.
+    unknown: Cell<Option<Box<Field>>>,
+}
+
+#[inline]
+pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    from: D,
+    findings: &Findings,
+) -> Result<T, D::Error> {
+    let scope = Scope {
+        findings,
+        depth: 0,
+        owner: "",
+        fields: None,
+    };
+    T::deserialize(scope.wrap(from))
+}
+
+/// The position in the value that is being decoded.
+#[derive(Clone, Copy)]
+struct Scope<'a> {
+    findings: &'a Findings,
+    depth: usize,
+    /// The name of the innermost struct or enum.
+    owner: &'static str,
+    /// At a struct and at its keys: the fields that it has, with their aliases.
+    fields: Option<Names>,
+}
+
+impl<'a> Scope<'a> {
+    #[inline]
+    const fn wrap<T>(self, inner: T) -> Watched<'a, T> {
+        Watched { inner, scope: self }
+    }
+
+    /// The scope of an element, or of the value of a field or a variant.
+    #[inline]
+    const fn inside(mut self) -> Self {
+        self.depth += 1;
+        self.fields = None;
+        self
+    }
+
+    /// Notes a text. At a struct it is a key.
+    #[inline]
+    fn note_text(&self, text: &str) {
+        if let Some(fields) = self.fields {
+            let unknown = (!fields.contains(&text)).then(|| Box::new(Field::new(self.owner, text)));
+            self.findings.unknown.set(unknown);
+        }
+    }
+}
+
+/// A deserializer, a visitor, a seed, or the access to a sequence, a map or an enum.
+struct Watched<'a, T> {
+    inner: T,
+    scope: Scope<'a>,
+}
+
+/// Implements the methods of `Deserializer` for values that contain no struct.
+macro_rules! deserialize_leaves {
+    ($($method:ident)*) => {$(
+        #[inline]
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+            self.inner.$method(visitor)
+        }
+    )*};
+}
+
+/// Implements the methods of `Deserializer` that only have to wrap the visitor.
+macro_rules! deserialize_watched {
+    ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
+        #[inline]
+        fn $method<V: Visitor<'de>>(
+            self,
+            $($argument: $type,)*
+            visitor: V,
+        ) -> Result<V::Value, D::Error> {
+            self.inner.$method($($argument,)* self.scope.wrap(visitor))
+        }
+    )*};
+}
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
+    type Error = D::Error;
+
+    deserialize_leaves! {
+        deserialize_bool deserialize_char deserialize_f32 deserialize_f64 deserialize_unit
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
+        deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf
+    }
+
+    deserialize_watched! {
+        deserialize_any()
+        deserialize_identifier()
+        deserialize_option()
+        deserialize_seq()
+        deserialize_map()
+        deserialize_tuple(len: usize)
+        deserialize_unit_struct(name: &'static str)
+        deserialize_newtype_struct(name: &'static str)
+        deserialize_tuple_struct(name: &'static str, len: usize)
+    }
+
+    #[inline]
+    fn deserialize_struct<V: Visitor<'de>>(
+        mut self,
+        name: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        self.scope.owner = name;
+        self.scope.fields = Some(fields);
+        let visitor = self.scope.wrap(visitor);
+        self.inner.deserialize_struct(name, fields, visitor)
+    }
+
+    #[inline]
+    fn deserialize_enum<V: Visitor<'de>>(
+        mut self,
+        name: &'static str,
+        variants: Names,
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        self.scope.owner = name;
+        let visitor = self.scope.wrap(visitor);
+        self.inner.deserialize_enum(name, variants, visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        let findings = self.scope.findings;
+        // A field that is declared as `IgnoredAny` is dropped on purpose.
+        let Some(field) = findings.unknown.take() else {
+            return self.inner.deserialize_ignored_any(visitor);
+        };
+        if Skipped::deserialize(self.inner)? != Skipped::Empty {
+            add_field(&mut findings.ignored.borrow_mut(), *field);
+        }
+        visitor.visit_unit()
+    }
+
+    fn is_human_readable(&self) -> bool {
+        self.inner.is_human_readable()
+    }
+}
+
+/// Implements the methods of `Visitor` that pass their argument on.
+macro_rules! visit_leaves {
+    ($($method:ident($($value:ident: $type:ty)?))*) => {$(
+        #[inline]
+        fn $method<E: Error>(self, $($value: $type)?) -> Result<V::Value, E> {
+            self.inner.$method($($value)?)
+        }
+    )*};
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
+    type Value = V::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.expecting(f)
+    }
+
+    visit_leaves! {
+        visit_none() visit_unit() visit_bool(value: bool) visit_char(value: char)
+        visit_i8(value: i8) visit_i16(value: i16) visit_i32(value: i32) visit_i64(value: i64)
+        visit_u8(value: u8) visit_u16(value: u16) visit_u32(value: u32) visit_u64(value: u64)
+        visit_i128(value: i128) visit_u128(value: u128) visit_f32(value: f32) visit_f64(value: f64)
+        visit_bytes(value: &[u8]) visit_borrowed_bytes(value: &'de [u8])
+    }
+
+    #[inline]
+    fn visit_str<E: Error>(self, text: &str) -> Result<V::Value, E> {
+        self.scope.note_text(text);
+        self.inner.visit_str(text)
+    }
+
+    #[inline]
+    fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<V::Value, E> {
+        self.scope.note_text(text);
+        self.inner.visit_borrowed_str(text)
+    }
+
+    #[inline]
+    fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<V::Value, D::Error> {
+        self.inner.visit_some(self.scope.wrap(from))
+    }
+
+    #[inline]
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, from: D) -> Result<V::Value, D::Error> {
+        self.inner.visit_newtype_struct(self.scope.wrap(from))
+    }
+
+    #[inline]
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_seq(self.scope.wrap(items))
+    }
+
+    #[inline]
+    fn visit_map<A: MapAccess<'de>>(self, entries: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_map(self.scope.wrap(entries))
+    }
+
+    #[inline]
+    fn visit_enum<A: EnumAccess<'de>>(self, variant: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_enum(self.scope.wrap(variant))
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
+    type Value = S::Value;
+
+    #[inline]
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<S::Value, D::Error> {
+        if self.scope.depth > WATCHED_DEPTH_MAX {
+            self.scope.findings.is_too_deep.set(true);
+            return self.inner.deserialize(from);
+        }
+        self.inner.deserialize(self.scope.wrap(from))
+    }
+}
+
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Watched<'_, A> {
+    type Error = A::Error;
+
+    #[inline]
+    fn next_element_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
+        self.inner.next_element_seed(self.scope.inside().wrap(seed))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.inner.size_hint()
+    }
+}
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for Watched<'_, A> {
+    type Error = A::Error;
+
+    #[inline]
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
+        let mut scope = self.scope.inside();
+        scope.fields = self.scope.fields;
+        self.inner.next_key_seed(scope.wrap(seed))
+    }
+
+    #[inline]
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
+        self.inner.next_value_seed(self.scope.inside().wrap(seed))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        self.inner.size_hint()
+    }
+}
+
+impl<'a, 'de, A: EnumAccess<'de>> EnumAccess<'de> for Watched<'a, A> {
+    type Error = A::Error;
+    type Variant = Watched<'a, A::Variant>;
+
+    #[inline]
+    fn variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<(S::Value, Self::Variant), A::Error> {
+        let (name, variant) = self.inner.variant_seed(seed)?;
+        Ok((name, self.scope.wrap(variant)))
+    }
+}
+
+impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
+    type Error = A::Error;
+
+    #[inline]
+    fn unit_variant(self) -> Result<(), A::Error> {
+        self.inner.unit_variant()
+    }
+
+    #[inline]
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
+        let seed = self.scope.inside().wrap(seed);
+        self.inner.newtype_variant_seed(seed)
+    }
+
+    #[inline]
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
+        self.inner.tuple_variant(len, self.scope.wrap(visitor))
+    }
+
+    #[inline]
+    fn struct_variant<V: Visitor<'de>>(
+        mut self,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, A::Error> {
+        self.scope.fields = Some(fields);
+        self.inner.struct_variant(fields, self.scope.wrap(visitor))
+    }
+}

@@ -1,0 +1,236 @@
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::*;
+
+fn encoded(value: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode(value, &mut bytes).unwrap();
+    bytes
+}
+
+/// The fields of `value` that `T` ignores. A command and a snapshot must give the same.
+fn ignored<T: DeserializeOwned>(value: &impl Serialize) -> Vec<String> {
+    let bytes = encoded(value);
+    let (_, fields) = decode::<T>(&bytes).unwrap();
+    let (_, losses) = watch(|| read::<T>(&bytes[..]).unwrap());
+    assert_eq!(fields, losses.ignored);
+    fields.iter().map(ToString::to_string).collect()
+}
+
+fn nil_some(value: &impl Serialize) -> Option<String> {
+    let mut bytes = Vec::new();
+    let (_, losses) = watch(|| write(value, &mut bytes).unwrap());
+    assert_eq!(bytes, encoded(value));
+    losses.nil_some
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+struct Old {
+    #[serde(alias = "earlier")]
+    kept: u8,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct New<T> {
+    added: T,
+    kept: u8,
+}
+
+fn is_reported(added: impl Serialize) -> bool {
+    !ignored::<Old>(&New { added, kept: 1 }).is_empty()
+}
+
+#[test]
+fn an_ignored_field_is_reported_unless_it_is_nil_false_zero_or_empty() {
+    let empty = [
+        json!(null),
+        json!(false),
+        json!(0),
+        json!(0.0),
+        json!(""),
+        json!([]),
+        json!({}),
+    ];
+    for value in empty {
+        assert!(!is_reported(&value), "{value}");
+    }
+    assert!(!is_reported(0_u128) && !is_reported(0_f32) && !is_reported(Duration::ZERO));
+
+    let scalars = [
+        json!(true),
+        json!(1),
+        json!(-1),
+        json!(0.5),
+        json!("a"),
+        json!("secs"),
+    ];
+    let containers = [json!([0]), json!([[]]), json!({"a": 0}), json!({"secs": 1})];
+    for value in scalars.iter().chain(&containers) {
+        assert!(is_reported(value), "{value}");
+    }
+    assert!(is_reported(1_u128) && is_reported(Duration::from_nanos(1)));
+}
+
+#[derive(Serialize, Deserialize)]
+struct Wrapper<T>(T);
+
+#[derive(Serialize, Deserialize)]
+struct Pair<T>(u8, T);
+
+#[derive(Serialize, Deserialize)]
+enum Variants<T> {
+    Newtype(T),
+    Tuple(u8, T),
+    Struct { inner: T },
+}
+
+#[test]
+fn an_ignored_field_is_found_in_every_kind_of_container() {
+    let new = New { added: 1, kept: 1 };
+    for found in [
+        ignored::<Old>(&new),
+        ignored::<Option<Old>>(&Some(new)),
+        ignored::<Vec<Old>>(&[new, new]),
+        ignored::<(u8, Old)>(&(1, new)),
+        ignored::<Wrapper<Old>>(&Wrapper(new)),
+        ignored::<Pair<Old>>(&Pair(1, new)),
+        ignored::<BTreeMap<u8, Old>>(&BTreeMap::from([(1, new)])),
+        ignored::<BTreeMap<Old, u8>>(&BTreeMap::from([(new, 1)])),
+        ignored::<Variants<Old>>(&Variants::Newtype(new)),
+        ignored::<Variants<Old>>(&Variants::Tuple(1, new)),
+        ignored::<Variants<Old>>(&Variants::Struct { inner: new }),
+    ] {
+        assert_eq!(found, ["the field `added` of `Old`"]);
+    }
+
+    let variant = json!({"Struct": {"inner": 1, "a\nb": 2}});
+    let found = ignored::<Variants<u8>>(&variant);
+    assert_eq!(found, ["the field `a\\nb` of `Variants`"]);
+}
+
+#[test]
+fn aliases_keys_of_maps_and_fields_that_are_dropped_on_purpose_are_not_reported() {
+    #[derive(Deserialize)]
+    struct Dropping {
+        #[serde(rename = "added")]
+        _added: IgnoredAny,
+    }
+
+    assert!(ignored::<Old>(&json!({"earlier": 1})).is_empty());
+    assert!(ignored::<BTreeMap<String, IgnoredAny>>(&json!({"a": 1})).is_empty());
+    assert!(ignored::<Dropping>(&json!({"added": {"a": 1}})).is_empty());
+    let both = ignored::<Dropping>(&json!({"a": 1, "added": 2}));
+    assert_eq!(both, ["the field `a` of `Dropping`"]);
+}
+
+/// The manual states this limit.
+#[test]
+fn tagged_untagged_and_flattened_types_hide_ignored_fields() {
+    #[derive(Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        A {},
+    }
+
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        A {},
+    }
+
+    #[derive(Deserialize)]
+    struct Flattened {
+        #[serde(flatten)]
+        _old: Old,
+    }
+
+    let value = json!({"type": "A", "kept": 1, "added": 1});
+    assert!(ignored::<Tagged>(&value).is_empty());
+    assert!(ignored::<Untagged>(&value).is_empty());
+    assert!(ignored::<Flattened>(&value).is_empty());
+    assert_eq!(ignored::<Old>(&value).len(), 2);
+}
+
+#[test]
+fn the_report_of_one_value_is_bounded() {
+    let mut fields = BTreeMap::from_iter((0..100).map(|number| (format!("{number:<500}"), 1)));
+    fields.insert("kept".into(), 1);
+    let found = ignored::<Old>(&fields);
+    assert_eq!(found.len(), FIELDS_MAX);
+    assert!(found.iter().all(|text| text.len() < 200));
+}
+
+#[test]
+fn a_some_of_nil_is_found_in_every_kind_of_container() {
+    let nil = Some(Value::Null);
+    let added = |place: Option<String>| assert_eq!(place.unwrap(), "the field `added` of `New`");
+    let within = |added| New { added, kept: 1 };
+    added(nil_some(&within(&nil)));
+    added(nil_some(&New {
+        added: Some(()),
+        kept: 1,
+    }));
+    added(nil_some(&New {
+        added: vec![Some(None::<u8>)],
+        kept: 1,
+    }));
+    added(nil_some(&New {
+        added: Some(Wrapper(())),
+        kept: 1,
+    }));
+    added(nil_some(&Variants::Newtype(within(&nil))));
+    let variant = nil_some(&Variants::Struct { inner: &nil });
+    assert_eq!(variant.unwrap(), "the field `inner` of `Variants`");
+
+    for place in [
+        nil_some(&nil),
+        nil_some(&(1, &nil)),
+        nil_some(&Pair(1, &nil)),
+        nil_some(&Variants::Tuple(1, &nil)),
+        nil_some(&BTreeMap::from([(1, &nil)])),
+        nil_some(&BTreeMap::from([(Some(()), 1)])),
+    ] {
+        assert_eq!(place.unwrap(), "a value without a field name");
+    }
+}
+
+#[test]
+fn a_nil_that_is_read_back_as_it_was_is_not_reported() {
+    #[derive(Serialize)]
+    struct Unit;
+
+    for place in [
+        nil_some(&(None::<u8>, (), Value::Null)),
+        nil_some(&Some(vec![None::<u8>])),
+        nil_some(&Some(json!({"a": null}))),
+        nil_some(&Some(Variants::Newtype(()))),
+        nil_some(&Some(New { added: (), kept: 1 })),
+        nil_some(&(Some(Unit), Some(1_u128), Some('a'), Some(0.5_f32), ())),
+    ] {
+        assert_eq!(place, None);
+    }
+}
+
+#[derive(PartialEq, Debug, Serialize, Deserialize)]
+enum Chain {
+    End,
+    Link(Box<Chain>),
+}
+
+#[test]
+fn deep_enums_are_refused_in_a_new_command_and_read_from_the_log() {
+    let chain = |depth| (0..depth).fold(Chain::End, |inner, _| Chain::Link(Box::new(inner)));
+    assert!(decode_new::<Chain>(&encoded(&chain(512))).is_ok());
+
+    let deep = chain(513);
+    let error = decode_new::<Chain>(&encoded(&deep)).unwrap_err();
+    assert_eq!(error.to_string(), "it is nested more than 512 levels deep");
+    assert!(decode::<Chain>(&encoded(&deep)).unwrap().0 == deep);
+    assert!(read::<Chain>(&encoded(&deep)[..]).unwrap() == deep);
+    assert_eq!(nil_some(&deep), None);
+}

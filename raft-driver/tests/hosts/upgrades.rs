@@ -1,0 +1,123 @@
+//! Groups whose program changes from host to host.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use raft_driver::server::host::{Host, Placement};
+use raft_driver::server::{Alarm, Settings, StateMachine};
+use raft_driver::testing::Hosts;
+
+use super::world::SECOND;
+use crate::testing::account::Account;
+use crate::testing::fields::{Renamed, User, set};
+
+/// Three hosts. Those in the returned list run the program `New` from their next start on.
+fn hosts<Old, New>(upgraded: &[u64], settings: Settings) -> (Hosts, Rc<RefCell<Vec<u64>>>)
+where
+    Old: StateMachine + Default,
+    New: StateMachine + Default,
+{
+    let list = Rc::new(RefCell::new(upgraded.to_vec()));
+    let upgraded = Rc::clone(&list);
+    let hosts = Hosts::new(3, 0, move |id| {
+        let builder = Host::builder("test", id, "").settings(settings.clone());
+        if upgraded.borrow().contains(&id) {
+            builder.kind("kind", |_| Ok(New::default()))
+        } else {
+            builder.kind("kind", |_| Ok(Old::default()))
+        }
+    });
+    (hosts, list)
+}
+
+fn create<S: StateMachine>(hosts: &mut Hosts) {
+    let created = hosts.host(1).create::<S>("a", Placement::on(&[1, 2, 3]));
+    hosts.block_on(created).unwrap();
+}
+
+fn execute<const VERSION: u8>(hosts: &mut Hosts, amount: i64) -> (bool, u8) {
+    let group = hosts.host(1).group::<Account<VERSION>>("a").unwrap();
+    hosts.block_on(group.execute(&amount)).unwrap()
+}
+
+#[test]
+fn a_group_that_is_created_during_a_rollout_commits_the_lowest_version_of_its_hosts() {
+    let (mut hosts, upgraded) = hosts::<Account<1>, Account<2>>(&[1], Settings::new());
+    create::<Account<2>>(&mut hosts);
+    assert_eq!(execute::<2>(&mut hosts, 5000), (true, 1));
+    hosts.run_for(SECOND);
+    let old = hosts.host(3).group::<Account<1>>("a").unwrap();
+    assert_eq!(hosts.block_on(old.read(|it| it.balance)), Ok(5000));
+
+    for id in [2, 3] {
+        hosts.run_for(10 * SECOND);
+        assert_eq!(execute::<2>(&mut hosts, 1), (true, 1));
+        upgraded.borrow_mut().push(id);
+        hosts.restart(id);
+    }
+    hosts.run_for(10 * SECOND);
+    assert_eq!(execute::<2>(&mut hosts, 1), (true, 2));
+}
+
+#[test]
+fn a_new_group_does_not_wait_for_the_version_of_a_host_that_is_down() {
+    let (mut hosts, _) = hosts::<Account<1>, Account<1>>(&[], Settings::new());
+    hosts.kill(3);
+    create::<Account<1>>(&mut hosts);
+    assert_eq!(execute::<1>(&mut hosts, -800), (false, 0));
+    hosts.restart(3);
+    hosts.run_for(10 * SECOND);
+    assert_eq!(execute::<1>(&mut hosts, -800), (true, 1));
+}
+
+#[test]
+fn the_backup_and_the_salvage_of_a_host_keep_the_version() {
+    let (mut old, _) = hosts::<Account<1>, Account<1>>(&[], Settings::new());
+    create::<Account<1>>(&mut old);
+    assert_eq!(execute::<1>(&mut old, 1), (true, 1));
+
+    let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    old.block_on(old.host(1).backup(&roots[0])).unwrap();
+    // After this restart the member has applied nothing, so the version is in the salvaged log.
+    (1..=3).for_each(|id| old.kill(id));
+    old.restart(1);
+    old.run_for(SECOND);
+    old.block_on(old.host(1).salvage(&roots[1])).unwrap();
+
+    for root in &roots {
+        let (mut new, _) = hosts::<Account<1>, Account<1>>(&[], Settings::new().hold_version(0));
+        let restored = new.host(1).restore(root, &Placement::any(3));
+        assert_eq!(new.block_on(restored).unwrap(), ["a"]);
+        assert_eq!(execute::<1>(&mut new, -800), (true, 1));
+        new.run_for(SECOND);
+        for id in 1..=3 {
+            let group = new.host(id).group::<Account<1>>("a").unwrap();
+            assert_eq!(group.status().common_version, 1);
+            assert_eq!(new.block_on(group.read(|it| it.balance)), Ok(-799));
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_drops_a_field_raises_the_alarm_keeps_its_snapshot_and_sleeps() {
+    let (mut hosts, upgraded) = hosts::<User, Renamed>(&[], Settings::new());
+    create::<User>(&mut hosts);
+    hosts.run_for(SECOND);
+    let group = hosts.host(2).group::<User>("a").unwrap();
+    hosts.block_on(group.execute(&set())).unwrap();
+    hosts.block_on(group.snapshot()).unwrap();
+
+    upgraded.borrow_mut().push(2);
+    hosts.restart(2);
+    hosts.run_for(SECOND);
+    let group = hosts.host(2).group::<Renamed>("a").unwrap();
+    hosts.block_on(group.execute(&set())).unwrap();
+    hosts.block_on(group.snapshot()).unwrap();
+    hosts.run_until(|hosts| hosts.host(2).status().asleep == 1);
+
+    assert_eq!(group.status().alarms, [Alarm::FieldIgnored]);
+    assert_eq!(hosts.host(2).status().alarmed, 1);
+    let files = hosts.directory(2).files();
+    let kept = files.keys().find_map(|name| name.strip_suffix(".keep"));
+    assert!(files.contains_key(kept.unwrap()));
+}

@@ -1,0 +1,172 @@
+//! States that serde writes, and cannot read back as they were.
+
+use std::net::IpAddr;
+
+use raft_driver::server::{Alarm, Context, Error, InMemory, Settings};
+use raft_driver::testing::Cluster;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::SECOND;
+use crate::common::assert_says;
+use crate::log::OwnLog;
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Rule {
+    Block { address: IpAddr },
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct State {
+    padding: String,
+    rule: Option<Rule>,
+    latest: Option<Value>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Pad(usize),
+    Block(Option<IpAddr>),
+    Set(Value),
+    /// Sets `latest` to arrays that are nested this deeply.
+    Nest(usize),
+}
+
+impl InMemory for State {
+    type Command = Command;
+    type Answer = ();
+
+    fn apply(&mut self, command: Command, _: &Context) {
+        match command {
+            Command::Pad(bytes) => self.padding = "x".repeat(bytes),
+            Command::Block(address) => self.rule = address.map(|address| Rule::Block { address }),
+            Command::Set(value) => self.latest = Some(value),
+            Command::Nest(depth) => {
+                let nest = |inner, _| Value::Array(vec![inner]);
+                self.latest = Some((0..depth).fold(Value::Null, nest));
+            }
+        }
+    }
+}
+
+const BLOCK: Command = Command::Block(Some(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST)));
+
+/// Executes a command, and returns the result of a snapshot and the alarms after it.
+fn save(cluster: &mut Cluster<State>, command: &Command) -> (Result<(), Error>, Vec<Alarm>) {
+    let node = cluster.handle(1);
+    cluster.block_on(node.execute(command)).unwrap();
+    let saved = cluster.block_on(node.snapshot());
+    cluster.run_for(SECOND / 5);
+    (saved, node.status().alarms)
+}
+
+fn assert_keeps_the_log_for_an_unreadable_snapshot(padding: usize) {
+    let mut cluster = Cluster::new(1, |_| State::default());
+    assert_eq!(save(&mut cluster, &Command::Pad(padding)), (Ok(()), vec![]));
+    let (saved, alarms) = save(&mut cluster, &BLOCK);
+    let text = saved.unwrap_err().to_string();
+    assert_says(&text, "serde cannot read some values that it writes");
+    assert!(!text.contains("VERSION"), "{text}");
+    assert_eq!(alarms, [Alarm::SnapshotUnreadable]);
+
+    cluster.restart(1);
+    let read = cluster.handle(1).read(|state| state.rule.is_some());
+    assert_eq!(cluster.block_on(read), Ok(true));
+    assert_eq!(save(&mut cluster, &BLOCK).1, [Alarm::SnapshotUnreadable]);
+    assert_eq!(save(&mut cluster, &Command::Block(None)), (Ok(()), vec![]));
+}
+
+#[test]
+fn a_snapshot_that_cannot_be_read_back_raises_an_alarm_with_its_cause() {
+    assert_keeps_the_log_for_an_unreadable_snapshot(0);
+}
+
+#[slow]
+#[test]
+fn every_snapshot_of_a_large_state_is_read_back() {
+    assert_keeps_the_log_for_an_unreadable_snapshot(65 << 20);
+}
+
+#[test]
+fn only_a_snapshot_above_the_limit_is_not_read_back() {
+    let settings = Settings::new().read_back_bytes_max(1000);
+    let mut cluster = Cluster::with_settings(1, settings, 0, |_| State::default());
+    assert!(save(&mut cluster, &BLOCK).0.is_err());
+    assert_eq!(save(&mut cluster, &Command::Pad(1000)), (Ok(()), vec![]));
+}
+
+#[test]
+fn a_some_of_nil_raises_an_alarm_and_does_not_fail_the_snapshot() {
+    let log = OwnLog::default();
+    log.within(|| {
+        let mut cluster = Cluster::new(1, |_| State::default());
+        let lossy = (Ok(()), vec![Alarm::SnapshotLossy]);
+        assert_eq!(save(&mut cluster, &Command::Set(Value::Null)), lossy);
+        assert_eq!(save(&mut cluster, &Command::Pad(1)), lossy);
+        let text = "the field `latest` of `State` has a `Some`";
+        assert_eq!(log.text().matches(text).count(), 1);
+        assert_eq!(
+            save(&mut cluster, &Command::Set(1.into())),
+            (Ok(()), vec![])
+        );
+
+        // `verify` cannot see the loss in its digests, so it raises the alarm too.
+        let node = cluster.handle(1);
+        cluster
+            .block_on(node.execute(&Command::Set(Value::Null)))
+            .unwrap();
+        assert!(cluster.block_on(node.verify()).unwrap().is_unanimous());
+        assert_eq!(node.status().alarms, [Alarm::SnapshotLossy]);
+    });
+}
+
+#[derive(Serialize, Deserialize)]
+enum Chain {
+    End,
+    Link(Box<Chain>),
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Chains;
+
+impl InMemory for Chains {
+    type Command = Chain;
+    type Answer = ();
+
+    fn apply(&mut self, _: Chain, _: &Context) {}
+}
+
+#[test]
+fn a_command_that_is_nested_too_deeply_in_enums_is_refused_when_it_is_submitted() {
+    let mut cluster = Cluster::new(1, |_| Chains);
+    let mut execute = |depth| {
+        let chain = (0..depth).fold(Chain::End, |inner, _| Chain::Link(Box::new(inner)));
+        cluster.block_on(cluster.handle(1).execute(&chain))
+    };
+    assert_eq!(execute(512), Ok(()));
+    assert!(matches!(execute(513), Err(Error::Invalid(why)) if why.contains("512 levels")));
+}
+
+#[test]
+fn a_state_that_is_nested_as_deeply_as_a_snapshot_allows_is_verified() {
+    // A real node has a stack of this size.
+    let thread = std::thread::Builder::new().stack_size(8 << 20);
+    let test = thread.spawn(|| {
+        let mut cluster = Cluster::new(1, |_| State::default());
+        let node = cluster.handle(1);
+        assert_eq!(save(&mut cluster, &Command::Nest(1022)), (Ok(()), vec![]));
+        assert!(cluster.block_on(node.verify()).unwrap().is_unanimous());
+        assert!(save(&mut cluster, &Command::Nest(1023)).0.is_err());
+
+        cluster
+            .block_on(node.execute(&Command::Nest(2047)))
+            .unwrap();
+        let text = cluster.block_on(node.verify()).unwrap_err().to_string();
+        assert!(
+            text.contains("depth limit") && !text.contains("snapshot"),
+            "{text}"
+        );
+    });
+    test.unwrap().join().unwrap();
+}
