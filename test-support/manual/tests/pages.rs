@@ -28,64 +28,93 @@ mod testing_your_state {
     }
 }
 
-mod operations {
-    include!(concat!(env!("OUT_DIR"), "/operations.rs"));
-    use raft_driver::server::Builder;
+mod changing_your_program {
+    include!(concat!(env!("OUT_DIR"), "/changing-your-program.rs"));
+    use raft_driver::server::{Builder, Frozen as _};
+    use raft_driver::testing::{record, replay};
 
-    #[derive(Clone, Default, Serialize, Deserialize)]
-    struct OldCounter {
-        value: u64,
+    /// The page's replay finds this file among those that are committed.
+    #[test]
+    fn release_1_is_recorded() {
+        use release_1::Command::{Deposit, Withdraw};
+        let commands = [
+            Deposit { amount: 5000 },
+            Withdraw { amount: 100 },
+            Withdraw { amount: 101 },
+        ];
+        let directory = tempfile::tempdir().unwrap();
+        record(&directory, "1.0.0", release_1::Account::default, &commands).unwrap();
+        let file = std::fs::read(directory.path().join("1.0.0.recording")).unwrap();
+        assert_eq!(
+            file,
+            std::fs::read("tests/releases/1.0.0.recording").unwrap()
+        );
     }
 
-    #[derive(Serialize, Deserialize)]
-    enum OldCommand {
-        Add(u64),
-    }
-
-    impl InMemory for OldCounter {
-        type Command = OldCommand;
-        type Answer = ();
-        fn apply(&mut self, OldCommand::Add(amount): OldCommand, _: &Context) {
-            self.value += amount;
+    #[test]
+    fn the_new_shape_is_what_the_old_commands_give() {
+        #[derive(Clone, Default, Serialize, Deserialize)]
+        struct OldLog {
+            text: String,
         }
-    }
 
-    #[tokio::test]
-    async fn version_1_reads_the_snapshot_and_the_log_of_version_0() {
-        let data = tempfile::tempdir().unwrap();
-        let node = |name| Builder::new("counter", 1, data.path().join(name)).listen("127.0.0.1:0");
-        let backup = data.path().join("backup");
-        let old = node("old").bootstrap(&crate::ALONE, OldCounter::default());
-        let old = old.unwrap();
-        old.execute(&OldCommand::Add(7)).await.unwrap();
-        old.backup(&backup).await.unwrap();
-        drop(old);
-
-        let from_log = node("old").bootstrap(&crate::ALONE, Counter::default());
-        let from_snapshot = node("new").restore(&backup, Counter::default());
-        for new in [from_log.unwrap(), from_snapshot.unwrap()] {
-            assert_eq!(new.read(|counter| counter.total).await, Ok(7));
-            let mut status = new.status();
-            while status.common_version < 1 {
-                status = new.changed(&status).await.unwrap();
+        impl InMemory for OldLog {
+            type Command = String;
+            type Answer = ();
+            fn apply(&mut self, line: String, _: &Context) {
+                self.text += &(line + "\n");
             }
-            assert_eq!(reset(&new).await.unwrap(), 0);
         }
+
+        let directory = tempfile::tempdir().unwrap();
+        let commands = ["a", "", "b\nc\n"].map(String::from);
+        record(&directory, "0", OldLog::default, &commands).unwrap();
+        replay(&directory, Log::default).unwrap();
+    }
+
+    #[test]
+    fn a_strict_old_type_reads_a_transfer_only_without_a_note() {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct OldTransfer {
+            amount: u64,
+        }
+
+        let read = |note| {
+            let mut bytes = Vec::new();
+            Transfer { amount: 7, note }.write(&mut bytes).unwrap();
+            let old = SnapshotReader::from_bytes(0, bytes).value::<OldTransfer>();
+            old.ok().map(|old| old.amount)
+        };
+        assert_eq!([None, Some("a".into())].map(read), [Some(7), None]);
+    }
+
+    #[test]
+    fn the_heater_keeps_its_old_limit_until_the_command() {
+        use runner::StateMachine as _;
+        let mut heater = Heater::upgrade(0, &[50]).unwrap();
+        assert_eq!(heater.watts, 50);
+        assert_eq!(heater.apply(HeaterCommand::Set(800)), 100);
+        heater.apply(HeaterCommand::RaiseLimit);
+        assert_eq!(heater.apply(HeaterCommand::Set(800)), 800);
     }
 
     #[test]
     fn recovery_keeps_the_state_and_happens_once() {
         let data = tempfile::tempdir().unwrap();
-        let node = || Builder::new("counter", 1, &data).listen("127.0.0.1:0");
-        let old = node().bootstrap(&crate::ALONE, Counter::default()).unwrap();
-        old.execute(&Command::Add(7)).wait().unwrap();
+        let node = || Builder::new("account", 1, &data).listen("127.0.0.1:0");
+        let old = node().bootstrap(&crate::ALONE, Account::default()).unwrap();
+        old.execute(&Command::Deposit { amount: 7 }).wait().unwrap();
         drop(old);
 
         let group = || raft_driver::server::inspect(&data).unwrap().group;
         let lost = group();
         let groups = [8, 9].map(|total| {
-            let new = node().recover(lost, Counter::default()).unwrap();
-            assert_eq!(new.execute(&Command::Add(1)).wait(), Ok(total));
+            let new = node().recover(lost, Account::default()).unwrap();
+            assert_eq!(
+                new.execute(&Command::Deposit { amount: 1 }).wait(),
+                Ok(total)
+            );
             drop(new);
             group()
         });
