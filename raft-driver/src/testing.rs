@@ -48,13 +48,15 @@
 
 mod check;
 pub(crate) mod cluster;
+mod difference;
 mod host;
 mod hosts;
 mod network;
 mod recording;
 
-pub use check::{Difference, DifferenceKind, check_state, check_state_by};
+pub use check::{check_state, check_state_by};
 pub(crate) use cluster::refuse_to_block;
+pub use difference::{Difference, DifferenceKind};
 pub use hosts::Hosts;
 #[doc(hidden)]
 pub use network::Chaos;

@@ -17,12 +17,14 @@ use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::error::invalid_data;
 use super::prelude::*;
 use decoder::Findings;
+#[cfg(feature = "testing")]
+pub(crate) use skipped::Skipped;
 
 /// The deepest nesting of sequences, maps and structs in a command or an answer. Decoding is
 /// recursive, and a command is also decoded on the stack of the thread that submits it.
@@ -30,8 +32,8 @@ const COMMAND_DEPTH_MAX: usize = 256;
 /// The same limit for a snapshot, which is decoded on a thread of the node.
 const SNAPSHOT_DEPTH_MAX: usize = 1024;
 /// The deepest nesting that is searched for losses, and that a new command may have. It also counts
-/// the enums around those containers, which rmp-serde's limit does not. Deeper values are passed to
-/// rmp-serde directly, so that the search cannot overflow a stack that decoding alone would not.
+/// the enums around those containers, which rmp-serde's limit does not. Deeper stored values are
+/// passed to rmp-serde directly, which bounds the stack that the search adds.
 const WATCHED_DEPTH_MAX: usize = 2 * COMMAND_DEPTH_MAX;
 /// The number of different fields that are reported of one value.
 const FIELDS_MAX: usize = 16;
@@ -118,17 +120,13 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<(T, Vec<Fi
 /// too deeply in enums.
 #[inline]
 pub(crate) fn decode_new<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    let findings = Findings::default();
-    let value = decode_into(bytes, &findings)?;
-    if findings.is_too_deep.get() {
-        let why = format!("it is nested more than {WATCHED_DEPTH_MAX} levels deep");
-        return Err(invalid_data(why));
-    }
-    Ok(value)
+    let mut findings = Findings::default();
+    findings.limits_depth = true;
+    decode_into(bytes, &findings)
 }
 
-/// Decodes a snapshot without its type. Each enum then counts as a level of nesting too.
-pub(super) fn decode_untyped<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+/// Decodes a value without its own type. Each enum then counts as a level of nesting too.
+pub(crate) fn decode_untyped<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> io::Result<T> {
     let mut from = rmp_serde::Deserializer::from_read_ref(bytes);
     from.set_max_depth(2 * SNAPSHOT_DEPTH_MAX);
     T::deserialize(&mut from).map_err(invalid)

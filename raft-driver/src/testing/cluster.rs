@@ -22,7 +22,7 @@ use std::time::Duration;
 use node_io::testing::SimulatedDirectory;
 use quorum::NodeId;
 
-use super::check::contrast;
+use super::difference::contrast;
 use super::host::{Host, Node, handle_of};
 use super::network::{Network, micros};
 use crate::protocol::Server;

@@ -5,12 +5,14 @@
 //! and another starts from a snapshot, so after each command both ways must give the same state.
 
 mod file;
+mod hidden;
 
 use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 
-use super::check::{Difference, DifferenceKind, contexts, differ, excerpt};
+use super::check::contexts;
+use super::difference::{Difference, DifferenceKind, differ, excerpt};
 use crate::server::commands::Source;
 use crate::server::prelude::*;
 use crate::server::typed::read_state;
@@ -21,7 +23,8 @@ use file::{Recording, Step};
 /// of `directory`. Commit that file, and [`replay`] it in every later release.
 ///
 /// **A file that exists is never changed**, so each release needs a name of its own. To record a
-/// release again before it has shipped, delete its file.
+/// release again before it has shipped, delete its file. Returns whether the file is new. A test
+/// should fail then, or a release whose files were never committed is checked only against itself.
 ///
 /// A replay can check only what is recorded. So list every kind of command, give each field a value
 /// that is not empty, and include commands on both sides of each limit. The file has a snapshot
@@ -42,27 +45,33 @@ use file::{Recording, Step};
 /// # let directory = &tempfile::tempdir()?;
 /// use raft_driver::testing::{record, replay};
 ///
-/// record(directory, env!("CARGO_PKG_VERSION"), Counter::default, &[1, 2, u64::MAX])?;
+/// # record(directory, "1.0.0", Counter::default, &[1, 2, u64::MAX])?;
+/// let is_new = record(directory, "1.0.0", Counter::default, &[1, 2, u64::MAX])?;
 /// replay(directory, Counter::default)?;
+/// assert!(!is_new, "commit the new recording, and run the test again");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 ///
 /// # Errors
 ///
-/// The file cannot be written, or a command, an answer or a snapshot cannot be encoded.
+/// There are no commands, the file cannot be written, or a command, an answer or a snapshot cannot
+/// be encoded.
 #[doc(alias("golden", "fixture"))]
 pub fn record<S>(
     directory: impl AsRef<Path>,
     release: &str,
     make: impl FnOnce() -> S,
     commands: &[S::Command],
-) -> Result<(), Difference>
+) -> Result<bool, Difference>
 where
     S: StateMachine<Command: Debug, Answer: Debug>,
 {
     let path = file::path(directory.as_ref(), release).map_err(unusable)?;
+    if commands.is_empty() {
+        return Err(unusable("a recording needs at least one command".into()));
+    }
     if path.exists() {
-        return Ok(());
+        return Ok(false);
     }
 
     let mut state = make();
@@ -81,7 +90,8 @@ where
         })?;
         recording.steps.push(step);
     }
-    file::write(&path, &recording).map_err(unusable)
+    file::write(&path, &recording).map_err(unusable)?;
+    Ok(true)
 }
 
 fn record_step<S: StateMachine<Command: Debug, Answer: Debug>>(
@@ -212,6 +222,10 @@ struct Replay<'a, S> {
 impl<S: StateMachine<Answer: PartialEq + Debug>> Replay<'_, S> {
     fn step(&mut self, step: &Step) -> Result<(), Finding> {
         let command = whole("command", codec::decode(&step.command))?;
+        if let Some(name) = hidden::ignored_field::<S::Command>(&step.command) {
+            let what = format!("this program ignores the field {name:?} in the recorded command");
+            return Err((DifferenceKind::LostField, what));
+        }
         let answer = apply(&mut self.state, command, &step.context(self.version));
         let answer = answer.map_err(|why| (DifferenceKind::Batch, why))?;
 

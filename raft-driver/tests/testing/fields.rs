@@ -175,6 +175,10 @@ fn a_start_that_drops_a_field_keeps_its_snapshot_until_it_is_released() {
         save::<User>(&mut cluster, 1);
         let files = snapshots(&cluster, 1);
         assert!(!files.contains(&first) && files.len() == 3, "{files:?}");
+        assert_says(
+            log.text(),
+            &format!("{first}, which an earlier start has kept"),
+        );
 
         let marker = files.iter().find(|name| name.ends_with(".keep")).unwrap();
         raft_driver::node_io::Directory::remove(&mut cluster.directory(1), marker).unwrap();

@@ -20,7 +20,7 @@ where
     S: StateMachine<Command: Debug, Answer: Debug> + Default,
 {
     let directory = tempfile::tempdir().unwrap();
-    record(&directory, "1.0", S::default, commands).unwrap();
+    assert!(record(&directory, "1.0", S::default, commands).unwrap());
     directory
 }
 
@@ -108,6 +108,51 @@ fn the_first_lost_field_is_named() {
     );
 }
 
+/// Keeps its commands as they are.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+struct List<T>(Vec<T>);
+
+impl<T> Default for List<T> {
+    fn default() -> Self {
+        List(Vec::new())
+    }
+}
+
+impl<T: Clone + Serialize + serde::de::DeserializeOwned + Send + 'static> InMemory for List<T> {
+    type Command = T;
+    type Answer = ();
+
+    fn apply(&mut self, item: T, _: &Context) {
+        self.0.push(item);
+    }
+}
+
+#[test]
+fn a_lost_field_of_a_tagged_type_is_named_and_an_alias_is_not() {
+    #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged<T> {
+        User(T),
+    }
+
+    #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+    struct Aliased {
+        #[serde(alias = "mail")]
+        email: Option<String>,
+    }
+
+    let users = ["{}", r#"{"mail": "a@example.org"}"#];
+    let users = users.map(|json| Tagged::User(serde_json::from_str::<User>(json).unwrap()));
+    let directory = recorded::<List<Tagged<User>>>(&users);
+    replay(&directory, List::<Tagged<User>>::default).unwrap();
+    replay(&directory, List::<Tagged<Aliased>>::default).unwrap();
+    let text = "ignores the field \"mail\" in the recorded command";
+    assert_finds::<List<Tagged<Renamed>>>(&directory, DifferenceKind::LostField, 2, text);
+
+    let directory = recorded::<List<User>>(&users.map(|Tagged::User(user)| user));
+    replay(&directory, List::<Anonymous>::default).unwrap();
+}
+
 #[test]
 fn a_command_or_a_snapshot_that_cannot_be_decoded_is_named() {
     let directory = recorded::<Account<0>>(&AMOUNTS);
@@ -122,7 +167,7 @@ fn a_recording_is_never_replaced_and_other_files_are_left_alone() {
     let directory = recorded::<Account<0>>(&AMOUNTS);
     let file = directory.path().join("1.0.recording");
     let bytes = fs::read(&file).unwrap();
-    record(&directory, "1.0", Account::<1>::default, &[1]).unwrap();
+    assert!(!record(&directory, "1.0", Account::<1>::default, &[1]).unwrap());
     assert_eq!(fs::read(&file).unwrap(), bytes);
     assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
 
@@ -134,6 +179,8 @@ fn a_recording_is_never_replaced_and_other_files_are_left_alone() {
         let refused = record(&directory, name, Account::<0>::default, &[]).unwrap_err();
         assert_says(refused, "cannot name a file");
     }
+    let refused = record(&directory, "2.0", Account::<0>::default, &[]).unwrap_err();
+    assert_says(refused, "at least one command");
 }
 
 #[test]

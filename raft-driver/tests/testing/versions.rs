@@ -155,7 +155,10 @@ fn commands_do_not_wait_for_a_member_that_has_announced_no_version() {
     let mut cluster = Cluster::new(3, |_| Account::<0>::default());
     (1..=3).for_each(|id| cluster.kill(id));
     (1..=2).for_each(|id| cluster.restart_as(id, |_| Account::<1>::default()));
-    assert_eq!(execute::<1, _>(&mut cluster, 1, 1), (true, 0));
+    let leader = cluster.leader();
+    let elected_at = cluster.elapsed();
+    assert_eq!(execute::<1, _>(&mut cluster, leader, 1), (true, 0));
+    assert!(cluster.elapsed() - elected_at < SECOND / 100);
 
     cluster.restart_as(3, |_| Account::<1>::default());
     let node = cluster.handle_as::<Account<1>>(1);

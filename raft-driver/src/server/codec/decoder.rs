@@ -26,8 +26,8 @@ type Names = &'static [&'static str];
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) ignored: RefCell<Vec<Field>>,
-    /// Whether a part was nested too deeply to be searched.
-    pub(super) is_too_deep: Cell<bool>,
+    /// Whether a part that is nested too deeply to be searched is an error.
+    pub(super) limits_depth: bool,
     /// The key that was read last, if its struct has no such field.
     unknown: Cell<Option<Box<Field>>>,
 }
@@ -164,7 +164,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         let Some(field) = findings.unknown.take() else {
             return self.inner.deserialize_ignored_any(visitor);
         };
-        if Skipped::deserialize(self.inner)? != Skipped::Empty {
+        if Skipped::field_of(field.owner, self.inner)? != Skipped::Empty {
             add_field(&mut findings.ignored.borrow_mut(), *field);
         }
         visitor.visit_unit()
@@ -238,16 +238,25 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
     }
 }
 
+#[cold]
+fn too_deep<E: Error>() -> E {
+    E::custom(format_args!(
+        "it is nested more than {WATCHED_DEPTH_MAX} levels deep"
+    ))
+}
+
 impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
     type Value = S::Value;
 
     #[inline]
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<S::Value, D::Error> {
-        if self.scope.depth > WATCHED_DEPTH_MAX {
-            self.scope.findings.is_too_deep.set(true);
-            return self.inner.deserialize(from);
+        if self.scope.depth <= WATCHED_DEPTH_MAX {
+            self.inner.deserialize(self.scope.wrap(from))
+        } else if self.scope.findings.limits_depth {
+            Err(too_deep())
+        } else {
+            self.inner.deserialize(from)
         }
-        self.inner.deserialize(self.scope.wrap(from))
     }
 }
 

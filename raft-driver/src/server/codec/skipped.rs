@@ -9,7 +9,7 @@ use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Vis
 
 /// A value that was read without its type.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Skipped {
+pub(crate) enum Skipped {
     /// It is nil, false, zero or empty.
     Empty,
     /// It is the name of one of the two fields of a `Duration`.
@@ -18,6 +18,15 @@ pub(super) enum Skipped {
 }
 
 impl Skipped {
+    /// Reads a field that the struct `owner` ignores. A struct with serde's `tag` writes its own
+    /// name as a field, and never reads it, so that name counts as empty.
+    pub(super) fn field_of<'de, D: Deserializer<'de>>(
+        owner: &'static str,
+        from: D,
+    ) -> Result<Self, D::Error> {
+        from.deserialize_any(AnyValue { owner })
+    }
+
     const fn empty_if(is_empty: bool) -> Self {
         if is_empty { Self::Empty } else { Self::Data }
     }
@@ -25,11 +34,13 @@ impl Skipped {
 
 impl<'de> Deserialize<'de> for Skipped {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(AnyValue)
+        Self::field_of("", from)
     }
 }
 
-struct AnyValue;
+struct AnyValue {
+    owner: &'static str,
+}
 
 impl<'de> Visitor<'de> for AnyValue {
     type Value = Skipped;
@@ -60,7 +71,7 @@ impl<'de> Visitor<'de> for AnyValue {
 
     fn visit_str<E>(self, value: &str) -> Result<Skipped, E> {
         Ok(match value {
-            "" => Skipped::Empty,
+            _ if value.is_empty() || value == self.owner => Skipped::Empty,
             "secs" | "nanos" => Skipped::DurationField,
             _ => Skipped::Data,
         })

@@ -128,6 +128,21 @@ fn aliases_keys_of_maps_and_fields_that_are_dropped_on_purpose_are_not_reported(
     assert_eq!(both, ["the field `a` of `Dropping`"]);
 }
 
+#[test]
+fn the_tag_of_a_struct_is_not_reported() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    struct Tagged {
+        number: u8,
+    }
+
+    assert!(ignored::<Tagged>(&Tagged { number: 1 }).is_empty());
+    assert_eq!(
+        ignored::<Tagged>(&json!({"type": "Other", "number": 1})).len(),
+        1
+    );
+}
+
 /// The manual states this limit.
 #[test]
 fn tagged_untagged_and_flattened_types_hide_ignored_fields() {

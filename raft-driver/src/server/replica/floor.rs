@@ -15,6 +15,7 @@
 
 use clocks::Instant;
 use quorum::NodeId;
+use raft_core::LogIndex;
 
 use super::env::Env;
 use super::proposals::Proposals;
@@ -55,7 +56,7 @@ impl Floor {
         let mut has_waited =
             env.since(*self.exceeded_since.get_or_insert(env.now)) > env.summary_age_max();
         // Commands do not wait for the summary of a member that is absent.
-        let is_awaited = |node| !sends_summaries(node) && env.is_heard(raft, node);
+        let is_awaited = |node| !sends_summaries(node) && is_present(env, raft, node);
         has_waited |= holds_commands(env, raft, list) && !raft.others().any(is_awaited);
         let all_know_floor = raft.is_leader() && raft.others().all(sends_summaries);
 
@@ -96,11 +97,17 @@ pub(super) fn holds_commands(env: &Env, raft: &Machine, roster: &Roster) -> bool
     }
 
     // A member announces its version together with its limit on members.
-    let is_announcing = |node| env.is_heard(raft, node) && raft.members_max(node).is_none();
+    let is_announcing = |node| is_present(env, raft, node) && raft.members_max(node).is_none();
     // The entry that raises the floor has to follow the cluster's first list.
     !roster.is_of(raft.group())
         || raft.others().any(is_announcing)
         || announced_by_all(env, raft, roster) > roster.floor
+}
+
+/// Whether a member answers this leader. A new leader counts every member as heard for a while, so
+/// the member must also have acknowledged an entry.
+fn is_present(env: &Env, raft: &Machine, node: NodeId) -> bool {
+    env.is_heard(raft, node) && raft.matched(node) > Some(LogIndex::ZERO)
 }
 
 /// Whether a member's version is known to reach the floor. A member below it is about to stop, and

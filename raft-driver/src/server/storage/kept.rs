@@ -45,9 +45,13 @@ fn mark(storage: &mut Storage, snapshot: &str) -> io::Result<()> {
         file::replace(storage, &marker, TEXT.as_bytes())?;
     }
     for other in names {
-        if other.ends_with(ENDING) && other != marker {
-            // A marker that cannot be removed only keeps a second snapshot.
-            let _ = storage.remove(&other);
+        // A marker that cannot be removed only keeps a second snapshot.
+        if let Some(earlier) = other.strip_suffix(ENDING)
+            && other != marker
+            && storage.remove(&other).is_ok()
+        {
+            let name = storage.real_name(earlier);
+            node_io::log!(warn, "{name}, which an earlier start has kept, is released");
         }
     }
     Ok(())
