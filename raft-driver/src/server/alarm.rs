@@ -96,8 +96,8 @@ impl fmt::Display for Alarm {
             ),
             Alarm::StatesDiffer => f.write_str(
                 "the members' states have different digests; see `Status::verification`, and look \
-                 for an `apply` that is not deterministic (or define `DIGEST`, if the state holds \
-                 a `HashSet`)",
+                 for an `apply` that is not deterministic, or that has changed without asking \
+                 `Context::version` (or define `DIGEST`, if the state holds a `HashSet`)",
             ),
             Alarm::WindowTooSmall(node) => write!(
                 f,

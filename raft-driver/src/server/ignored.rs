@@ -47,14 +47,14 @@ impl fmt::Display for Ignored {
             Source::Command(index) => write!(
                 f,
                 "this program ignores {field} in the command at index {index}, so its state may \
-                 differ from that of other members; start a program that reads the field, and \
-                 then call `verify`"
+                 differ from that of other members; send a new field only once `common_version` \
+                 allows it, and call `verify` when all members read it"
             )?,
             Source::Snapshot(index) => write!(
                 f,
                 "this program ignores {field} in the snapshot or backup at index {index}, and its \
-                 state lacks those values; stop the rollout, and start a program that reads the \
-                 field, with `#[serde(alias)]` if it was renamed"
+                 state lacks those values; stop the rollout, let the program read the field, with \
+                 `#[serde(alias)]` if it was renamed, and give this member the data again"
             )?,
         }
         f.write_str("; to drop a field on purpose, declare it as `serde::de::IgnoredAny`")

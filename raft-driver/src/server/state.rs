@@ -414,7 +414,8 @@ impl SnapshotReader {
                 "serde cannot read some values that it writes, such as an `IpAddr` or a `u128` \
                  under `tag`, `untagged` or `flatten`, so remove that value or change its type"
             } else {
-                "if that type has changed, raise `VERSION` and read the old one in `upgrade`"
+                "if that type has changed, give its new fields `#[serde(default)]`, or raise \
+                 `VERSION` and read the old one in `upgrade`"
             };
             let why = format!("it is no {}: {error}; {advice}", any::type_name::<T>());
             io::Error::new(error.kind(), why)

@@ -8,6 +8,7 @@ use raft_driver::server::{Alarm, Settings, StateMachine};
 use raft_driver::testing::Hosts;
 
 use super::world::SECOND;
+use crate::log::OwnLog;
 use crate::testing::account::Account;
 use crate::testing::fields::{Renamed, User, set};
 
@@ -108,8 +109,16 @@ fn a_replica_that_drops_a_field_raises_the_alarm_keeps_its_snapshot_and_sleeps()
     hosts.block_on(group.snapshot()).unwrap();
 
     upgraded.borrow_mut().push(2);
-    hosts.restart(2);
-    hosts.run_for(SECOND);
+    let log = OwnLog::default();
+    log.within(|| {
+        hosts.restart(2);
+        hosts.run_for(SECOND);
+    });
+    for part in ["`mail` of `Renamed`", "stays in replica-"] {
+        let names_group = |line: &str| line.contains(part) && line.contains("group=\"a\"");
+        assert!(log.text().lines().any(names_group), "{}", log.text());
+    }
+
     let group = hosts.host(2).group::<Renamed>("a").unwrap();
     hosts.block_on(group.execute(&set())).unwrap();
     hosts.block_on(group.snapshot()).unwrap();

@@ -69,7 +69,11 @@ fn a_refused_command_stays_refused_after_its_rule_has_changed() {
 #[test]
 fn a_rollout_test_catches_a_rule_that_does_not_ask_for_the_version() {
     let (mut cluster, balances) = rolled_out::<false>();
-    assert_eq!(balances, [4200, 5000, 4200]);
+    // A restarted member may also catch up by the snapshot of node 2.
+    assert!(
+        balances[1] == 5000 && balances.contains(&4200),
+        "{balances:?}"
+    );
     let verification = cluster.block_on(cluster.handle_as::<Account<1, false>>(1).verify());
     assert!(!verification.unwrap().is_unanimous());
     assert_says(panic_of(|| cluster.assert_no_alarm()), "different digests");
@@ -104,6 +108,22 @@ fn the_old_rule_holds_until_the_last_member_is_upgraded_and_the_hold_has_ended()
     assert_eq!(execute::<1, _>(&mut cluster, 1, -800), (true, 1));
     cluster.restart_as(2, |_| Account::<0>::default());
     assert_says(panic_of(|| cluster.assert_no_alarm()), "has used version 1");
+}
+
+#[test]
+fn an_old_member_that_rejoins_with_a_new_disk_keeps_the_version_down() {
+    let mut cluster = Cluster::new(3, |_| Account::<0>::default());
+    (1..=2).for_each(|id| cluster.restart_as(id, |_| Account::<1>::default()));
+    cluster.run_for(3 * SECOND);
+    cluster.wipe(3);
+    cluster.restart(3);
+    cluster.run_for(5 * SECOND);
+    cluster.assert_no_alarm();
+    assert_eq!(execute::<0, _>(&mut cluster, 3, 1), (true, 0));
+
+    cluster.restart_as(3, |_| Account::<1>::default());
+    cluster.run_for(3 * SECOND);
+    assert_eq!(execute::<1, _>(&mut cluster, 3, 1), (true, 1));
 }
 
 /// Starts nodes whose programs have these versions, and submits a command at each before any runs.

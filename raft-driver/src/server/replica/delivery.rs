@@ -7,6 +7,7 @@
 
 use raft_core::Committed;
 
+use super::env::log;
 use super::{Replica, runs};
 use crate::server::Stop;
 use crate::server::call::answer;
@@ -49,6 +50,10 @@ impl Replica {
                         match note {
                             Note::Verify => self.verifier.begin(env, entry.id.index, reply, batch),
                             Note::Floor(version) => {
+                                if version > self.membership.roster.floor {
+                                    let index = entry.id.index;
+                                    log!(info, env, "version {version} is committed at {index}");
+                                }
                                 self.membership.roster.raise_floor(version);
                                 // `ok_to_stop` commits such a note, and waits until the status
                                 // summaries of the other members show its index.

@@ -22,6 +22,18 @@ use crate::server::prelude::*;
 use crate::server::shared::Shared;
 use crate::server::{Counters, Error, Event, Settings};
 
+/// Logs a line at a level, with the node's id and, on a host, the name of its group.
+macro_rules! log {
+    ($level:ident, $env:expr, $($event:tt)+) => {{
+        let node = $env.shared.id.value();
+        match $env.shared.group() {
+            Some(group) => node_io::log!($level, node, group, $($event)+),
+            None => node_io::log!($level, node, $($event)+),
+        }
+    }};
+}
+pub(super) use log;
+
 /// The context of one replica, which it passes to each of its parts.
 pub(super) struct Env {
     /// The replica's clock, as of the current input or turn.

@@ -18,13 +18,9 @@ use crate::server::{Machine, Waiting};
 
 /// Logs at the level `DEBUG`, with the node's id and, on a host, the name of its group.
 macro_rules! explain {
-    ($env:expr, $($event:tt)+) => {{
-        let node = $env.shared.id.value();
-        match $env.shared.group() {
-            Some(group) => node_io::log!(debug, node, group, $($event)+),
-            None => node_io::log!(debug, node, $($event)+),
-        }
-    }};
+    ($env:expr, $($event:tt)+) => {
+        $crate::server::replica::env::log!(debug, $env, $($event)+)
+    };
 }
 pub(super) use explain;
 

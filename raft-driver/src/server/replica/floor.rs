@@ -78,14 +78,15 @@ impl Floor {
 
 /// The lowest version that the members announce. It is zero while one has announced none.
 fn announced_by_all(env: &Env, raft: &Machine, list: &Roster) -> u8 {
-    // On a host, one replica bootstraps the group alone. The other members are known only from the
-    // first placement on, and announce their versions once they have joined.
-    let has_all_members =
-        || list.revision > 0 && list.iter().all(|(node, _)| raft.member(node).is_some());
-    if env.is_hosted() && !has_all_members() {
-        return 0;
+    // On a host, one replica bootstraps the group alone, and the first placement lists the others.
+    let is_complete = !env.is_hosted() || list.revision > 0;
+    // The protocol does not know a member that has yet to join, or to rejoin with a new disk.
+    let have_joined = list.iter().all(|(node, _)| raft.member(node).is_some());
+    if is_complete && have_joined {
+        raft.common_version()
+    } else {
+        0
     }
-    raft.common_version()
 }
 
 /// Whether this node is a leader that has seen no command yet, and is about to raise the floor.

@@ -14,7 +14,7 @@ use quorum::NodeId;
 use raft_core::LogIndex;
 
 use super::Replica;
-use super::env::Env;
+use super::env::{Env, log};
 use crate::server::prelude::*;
 use crate::server::{Alarm, Machine};
 
@@ -107,7 +107,11 @@ impl Replica {
                 && raft.is_leader()
                 && raft.transfer(env.now, to).is_ok()
             {
-                node_io::log!(warn, "this leader {trouble}, and hands over to node {to}");
+                log!(
+                    warn,
+                    env,
+                    "this leader {trouble}, and hands over to node {to}"
+                );
                 // A transfer holds up commands, so one that fails is not repeated at once.
                 vitals.next_transfer = env.now.saturating_add(env.stall_timeout());
             }
@@ -129,7 +133,7 @@ impl Replica {
 
         let ignored = &self.applying.ignored;
         for field in ignored.iter().skip(vitals.ignored_logged) {
-            node_io::log!(warn, node = env.shared.id.value(), "{field}");
+            log!(warn, env, "{field}");
         }
         vitals.ignored_logged = ignored.len();
         if !ignored.is_empty() {
@@ -139,7 +143,7 @@ impl Replica {
 
         // Log each alarm only when it is raised.
         for alarm in alarms.iter().filter(|alarm| !vitals.alarms.contains(alarm)) {
-            node_io::log!(warn, node = env.shared.id.value(), "{alarm}");
+            log!(warn, env, "{alarm}");
         }
         vitals.alarms = alarms;
     }

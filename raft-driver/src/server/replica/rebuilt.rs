@@ -138,6 +138,8 @@ pub(super) struct StateRebuilder {
     pub(super) roster: Roster,
     /// The snapshot file that the state is based on, if there is one.
     pub(super) snapshot: Option<StoredSnapshot>,
+    /// If the program has ignored data: a message for the log that says where that data still is.
+    pub(super) rescue: Option<String>,
 }
 
 impl StateRebuilder {
@@ -149,7 +151,7 @@ impl StateRebuilder {
             self.restore(name.last, name.checksum, self.app.applied_index())
                 .map_err(|error| unusable_snapshot(&file, error))?;
             if !self.app.ignored().is_empty() {
-                kept::keep(&mut self.storage, &file_of(&name));
+                self.rescue = Some(kept::keep(&mut self.storage, &file_of(&name)));
             }
         }
         Ok(last)
@@ -262,10 +264,8 @@ impl StateRebuilder {
         }
         let first = first?;
         if !self.app.ignored().is_empty() {
-            node_io::log!(
-                warn,
-                "keep the backup {path:?}, because this restore has dropped some of its data"
-            );
+            let text = format!("keep the backup {path:?}, because this restore has dropped data");
+            self.rescue = Some(text);
         }
         Ok((copy, first))
     }

@@ -19,7 +19,7 @@ use raft_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
 use super::divergence::Divergence;
-use super::env::Env;
+use super::env::{Env, log};
 use super::proposals::Proposals;
 use crate::server::applier::{Batch, Item};
 use crate::server::call::{Reply, Slot, answer};
@@ -112,7 +112,11 @@ impl Verifier {
     /// Records this node's digest. If it could not be computed, the calls that wait for it fail.
     pub(super) fn handle_digested(&mut self, env: &Env, index: LogIndex, hash: io::Result<u64>) {
         if let Err(error) = &hash {
-            node_io::log!(warn, "the state at index {index} has no digest: {error}");
+            log!(
+                warn,
+                env,
+                "the state at index {index} has no digest: {error}"
+            );
             let served = self.callers.extract_if(.., |(at, ..)| *at <= index);
             served.for_each(|(.., reply)| reply.fail(Error::Snapshot(error.to_string())));
         }

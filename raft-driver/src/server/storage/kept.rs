@@ -21,38 +21,42 @@ pub(super) fn is_kept(snapshot: &str, names: &[String]) -> bool {
         .any(|name| name.strip_suffix(ENDING) == Some(snapshot))
 }
 
-/// Keeps a snapshot in place of any that was kept before, and logs where it is.
-pub(crate) fn keep(storage: &mut Storage, snapshot: &str) {
+/// Keeps a snapshot in place of any that was kept before. Returns the message for the log.
+pub(crate) fn keep(storage: &mut Storage, snapshot: &str) -> String {
     let name = storage.real_name(snapshot);
-    match mark(storage, snapshot) {
-        Ok(()) => node_io::log!(
-            warn,
-            "the data that this start has dropped stays in {name} in the data directory, which can \
-             be restored like a backup; remove {name}{ENDING} once it is no longer needed"
-        ),
-        Err(error) => node_io::log!(
-            error,
-            "the data that this start has dropped is in {name} in the data directory, which cannot \
-             be kept ({error}); copy that file before the next snapshot replaces it"
-        ),
-    }
+    let released = match mark(storage, snapshot) {
+        Ok(None) => String::new(),
+        Ok(Some(earlier)) => format!("; {earlier}, which an earlier start has kept, is released"),
+        Err(error) => {
+            return format!(
+                "the data that this start has dropped is in {name} in the data directory, which \
+                 cannot be kept ({error}); copy that file before the next snapshot replaces it"
+            );
+        }
+    };
+    format!(
+        "the data that this start has dropped stays in {name} in the data directory; copy that \
+         file, which can be restored like a backup, and then remove {name}{ENDING}{released}"
+    )
 }
 
-fn mark(storage: &mut Storage, snapshot: &str) -> io::Result<()> {
+/// Writes the marker of a snapshot, and removes any other. Returns the snapshot that is released.
+fn mark(storage: &mut Storage, snapshot: &str) -> io::Result<Option<String>> {
     let marker = format!("{snapshot}{ENDING}");
     let names = storage.names()?;
     if !names.contains(&marker) {
         file::replace(storage, &marker, TEXT.as_bytes())?;
     }
+
+    let mut released = None;
     for other in names {
         // A marker that cannot be removed only keeps a second snapshot.
         if let Some(earlier) = other.strip_suffix(ENDING)
             && other != marker
             && storage.remove(&other).is_ok()
         {
-            let name = storage.real_name(earlier);
-            node_io::log!(warn, "{name}, which an earlier start has kept, is released");
+            released = Some(storage.real_name(earlier));
         }
     }
-    Ok(())
+    Ok(released)
 }

@@ -6,7 +6,7 @@ use raft_core::Snapshot;
 
 use crate::server::Alarm;
 use crate::server::prelude::*;
-use crate::server::replica::env::Env;
+use crate::server::replica::env::{Env, log};
 use crate::server::storage::saver::Unreadable;
 
 /// What is wrong with this node's snapshots.
@@ -28,9 +28,9 @@ impl SnapshotAlarms {
         nil_some: Option<String>,
     ) {
         if let Some(place) = nil_some.as_ref().filter(|_| nil_some != self.nil_some) {
-            node_io::log!(
+            log!(
                 warn,
-                node = env.shared.id.value(),
+                env,
                 "{place} has a `Some` that is encoded as nil, such as `Some(None)` or \
                  `Some(Value::Null)`, and is read back as `None`; use an enum in its place"
             );
