@@ -46,16 +46,17 @@
 //!     if millisecond == 1_500 {
 //!         raft.propose(b"x=1")?; // only the leader accepts proposals
 //!     }
-//!     if let Some(write) = raft.poll_persist() {
-//!         wal.push(write.record(&mut [0; RECORD_HEADER_BYTES_MAX]).concat()); // and fsync
-//!         let ticket = write.into_ticket();
-//!         raft.handle_persisted(now, ticket)?;
-//!     }
 //!     while let Some(_draft) = raft.poll_draft(now, Ready::All, &mut buffer)? {
 //!         // Send the encoded message. A cluster of one has no messages.
 //!     }
 //!     while let Some(Committed::Command(entry)) = raft.poll_committed() {
 //!         applied.push(entry.payload.to_vec());
+//!     }
+//!     // Store last, so that the followers store at the same time. A real loop then polls again.
+//!     if let Some(write) = raft.poll_persist() {
+//!         wal.push(write.record(&mut [0; RECORD_HEADER_BYTES_MAX]).concat()); // and fsync
+//!         let ticket = write.into_ticket();
+//!         raft.handle_persisted(now, ticket)?;
 //!     }
 //! }
 //! assert_eq!(applied, [b"x=1"]);
@@ -65,7 +66,7 @@
 //! Each write has a [`Ticket`], which you return once the write is durable. A vote or an
 //! acknowledgement that depends on the write cannot be built before then, so no order of calls
 //! sends it too early. Before you write an event loop, read [the driver's contract](contract).
-//! `examples/event_loop` is a complete loop to copy, with storage and snapshots.
+//! `examples/event_loop` is a complete loop to copy, with storage and snapshots, also on tokio.
 //!
 //! # Main types
 //!

@@ -10,10 +10,10 @@ mod storage;
 use std::collections::BTreeMap;
 
 use clocks::{Duration, Jitter};
-use node::StateMachine;
+use node::{Origin, Output, StateMachine};
 use node_io::testing::{Fault, SimulatedDirectory};
 use quorum::NodeId;
-use raft_core::{Body, Change, wire};
+use raft_core::{Body, Change, DropReason, Event, GroupId, wire};
 
 const ONE: NodeId = NodeId::new(1);
 const TWO: NodeId = NodeId::new(2);
@@ -109,9 +109,107 @@ fn restart_refuses_to_bootstrap() {
     group.cluster.crash(ONE);
     let again = cluster::Cluster::bootstrap(ONE, group.disks[&ONE].clone(), 2);
     let error = again.err().unwrap().to_string();
-    assert!(error.contains("start with Join("), "{error}");
-    group.start(ONE);
+    assert!(error.contains("without bootstrapping"), "{error}");
+    let disk = group.disks[&ONE].clone();
+    group.cluster.start_as(ONE, Origin::Restart, disk).unwrap();
     group.cluster.verify().unwrap();
+}
+
+#[test]
+fn restart_refuses_a_wiped_disk() {
+    let mut cluster = Group::new(1).cluster;
+    let restarted = cluster.start_as(ONE, Origin::Restart, SimulatedDirectory::new());
+    assert!(restarted.unwrap_err().is::<node::EmptyStorage>());
+}
+
+#[test]
+fn node_of_another_group_reports_it() {
+    let mut group = Group::new(1);
+    let (origin, disk) = (Origin::Join(GroupId::new(7)), SimulatedDirectory::new());
+    group.cluster.start_as(FOUR, origin, disk).unwrap();
+    let (now, identity) = (
+        group.cluster.now,
+        group.cluster.nodes[&FOUR].raft.identity(),
+    );
+    let leader = group.cluster.leader().unwrap();
+    assert_eq!(leader.add_voter(now, identity), Ok(false));
+    group.run(40);
+    let dropped = Event::Dropped {
+        from: ONE,
+        reason: DropReason::WrongGroup,
+        count: 1,
+    };
+    assert!(group.cluster.events.contains(&(FOUR, dropped)));
+}
+
+/// A frame carries the number of syncs that it has waited for, one after the other. The second
+/// write arrives with the acknowledgements of the first, and must not delay the answer to that.
+#[test]
+fn write_waits_for_one_sync() {
+    let mut group = Group::new(1);
+    group.cluster.verify().unwrap();
+    group.run(5);
+    let Group { cluster, disks, .. } = &mut group;
+    let now = cluster.now;
+    let mut syncs = BTreeMap::from([ONE, TWO, THREE].map(|id| (id, 0)));
+    let (mut frames, mut answers) = (Vec::<(NodeId, NodeId, Vec<u8>, u32)>::new(), Vec::new());
+
+    for id in [ONE, TWO, THREE].repeat(2).into_iter().chain([ONE]) {
+        let (node, disk) = (cluster.nodes.get_mut(&id).unwrap(), &disks[&id]);
+        let mut before = syncs[&id];
+        for (from, _, frame, waited) in frames.extract_if(.., |frame| frame.1 == id) {
+            node.handle_frame(now, from, &frame).unwrap();
+            before = before.max(waited);
+        }
+        if id == ONE {
+            node.propose(&[0; 8]).unwrap();
+        }
+        let operations = disk.operations();
+        // An append to the journal is one write and one sync.
+        let waited = || before + (disk.operations() - operations).div_ceil(2) as u32;
+        node.turn(now, &mut |output| match output {
+            Output::Send(to, frame) => frames.push((id, to, frame.to_vec(), waited())),
+            Output::Applied(..) => answers.push(waited()),
+            _ => {}
+        })
+        .unwrap();
+        syncs.insert(id, waited());
+    }
+    assert_eq!(answers, [1, 2]);
+}
+
+/// In the idle group, a voter is dead that has the whole log.
+#[test]
+fn leader_hands_over_before_it_is_removed() {
+    for (seed, dead) in [(1, None), (2, Some(TWO)), (3, Some(FOUR))] {
+        let mut group = Group::new(seed);
+        group.start(FOUR);
+        group.cluster.add_voter(FOUR).unwrap();
+        if let Some(dead) = dead {
+            group.cluster.verify().unwrap();
+            group.cluster.crash(dead);
+            group.run(50);
+        }
+        let began = group.cluster.now;
+        group.cluster.remove(ONE).unwrap();
+        group.cluster.commands_per_step = 1;
+        group.cluster.write(1).unwrap();
+        // The shortest election timeout is 500 ms.
+        let took = group.cluster.now.saturating_since(began);
+        assert!(took < Duration::from_millis(200), "seed {seed}: {took:?}");
+        group.cluster.verify().unwrap();
+    }
+}
+
+/// The cluster checks each answer.
+#[cfg(feature = "reads")]
+#[test]
+fn read_at_a_lagging_follower_sees_every_acknowledged_write() {
+    let mut group = Group::new(1);
+    group.delays.insert(THREE, 50);
+    group.cluster.reader = Some(THREE);
+    group.run(100);
+    assert!(group.lag(THREE) > 20 && group.cluster.reads_answered > 20);
 }
 
 #[test]

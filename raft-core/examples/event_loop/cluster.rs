@@ -1,12 +1,12 @@
 //! The surroundings of the nodes, in one thread and in virtual time: a network that loses frames,
-//! and a client that writes numbered commands.
+//! and a client that writes numbered commands and reads.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use node_io::Directory;
 use raft_core::clocks::{Duration, Instant, Jitter};
 use raft_core::quorum::NodeId;
-use raft_core::{EntryId, GroupId};
+use raft_core::{EntryId, Event, GroupId, ReadTicket};
 
 use super::node::{Node, Origin, Output, Result, StateMachine};
 
@@ -20,8 +20,13 @@ const NUMBER_BYTES: usize = size_of::<u64>();
 pub(crate) struct History(Vec<[u8; NUMBER_BYTES]>);
 
 impl StateMachine for History {
-    fn apply(&mut self, command: &[u8]) {
-        self.0.extend(command.first_chunk());
+    /// The number of the command.
+    type Answer = Option<u64>;
+
+    fn apply(&mut self, command: &[u8]) -> Option<u64> {
+        let number = *command.first_chunk()?;
+        self.0.push(number);
+        Some(u64::from_le_bytes(number))
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -55,6 +60,13 @@ pub(crate) struct Cluster<D: Directory> {
     pub(crate) acknowledged: Vec<u64>,
     /// The members that a leader has reported as unable to catch up.
     pub(crate) alarms: Vec<NodeId>,
+    pub(crate) events: Vec<(NodeId, Event)>,
+    /// The node at which the client reads in each step.
+    pub(crate) reader: Option<NodeId>,
+    /// How many reads were answered. Each has seen the writes that were acknowledged before it.
+    pub(crate) reads_answered: usize,
+    /// How many commands were acknowledged when each pending read began.
+    reads: HashMap<(NodeId, ReadTicket), usize>,
     /// The numbers of the commands that wait for an outcome.
     waiting: HashMap<(NodeId, EntryId), u64>,
     next_number: u64,
@@ -78,6 +90,10 @@ impl<D: Directory> Cluster<D> {
             commands_per_step: 5,
             acknowledged: Vec::new(),
             alarms: Vec::new(),
+            events: Vec::new(),
+            reader: None,
+            reads_answered: 0,
+            reads: HashMap::new(),
             waiting: HashMap::new(),
             next_number: 0,
             woken: BTreeSet::from([id]),
@@ -87,7 +103,10 @@ impl<D: Directory> Cluster<D> {
 
     /// Starts a new node, or restarts one from its directory.
     pub(crate) fn start(&mut self, id: NodeId, directory: D) -> Result {
-        let origin = Origin::Join(self.group);
+        self.start_as(id, Origin::Join(self.group), directory)
+    }
+
+    pub(crate) fn start_as(&mut self, id: NodeId, origin: Origin, directory: D) -> Result {
         let node = Node::start(id, origin, directory, self.random.next_u64(), self.now)?;
         self.nodes.insert(id, node);
         self.woken.insert(id);
@@ -114,6 +133,7 @@ impl<D: Directory> Cluster<D> {
         for _ in 0..self.commands_per_step {
             self.propose();
         }
+        self.read();
 
         for frame in self.network.extract_if(.., |frame| frame.arrival <= now) {
             let is_lost = self.random.below(100) < self.loss_percent;
@@ -134,9 +154,17 @@ impl<D: Directory> Cluster<D> {
                     to,
                     bytes: bytes.to_vec(),
                 }),
-                Output::Applied(entry) => {
-                    self.acknowledged.extend(self.waiting.remove(&(id, entry)));
+                Output::Applied(entry, number) => {
+                    assert_eq!(self.waiting.remove(&(id, entry)), number);
+                    self.acknowledged.extend(number);
                 }
+                Output::Read(ticket, state) => {
+                    if let (Some(writes), Ok(state)) = (self.reads.remove(&(id, ticket)), state) {
+                        assert!(state.0.len() >= writes, "a read has missed a write");
+                        self.reads_answered += 1;
+                    }
+                }
+                Output::Event(event) => self.events.push((id, event)),
                 Output::Stranded(member) => self.alarms.push(member),
                 Output::Unknown(entry) => {
                     self.waiting.remove(&(id, entry));
@@ -156,6 +184,16 @@ impl<D: Directory> Cluster<D> {
             let id = leader.raft.identity().node;
             self.waiting.insert((id, entry), self.next_number);
             self.next_number += 1;
+        }
+    }
+
+    fn read(&mut self) {
+        if let Some(id) = self.reader
+            && let Some(node) = self.nodes.get_mut(&id)
+            && let Ok(ticket) = node.raft.read(self.now)
+        {
+            self.reads.insert((id, ticket), self.acknowledged.len());
+            self.woken.insert(id);
         }
     }
 

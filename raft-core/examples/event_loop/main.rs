@@ -1,8 +1,7 @@
 //! A complete driver for `Raft`: storage, restarts, snapshots under writes and changes of members.
 //!
-//! Run it with `cargo run -p raft-core --example event_loop`. Copy `node.rs` and `storage.rs`, which
-//! also need the crates `node-io` and `crc32fast`. `cluster.rs` stands in for your sockets, your
-//! clock and your clients.
+//! Run it with `cargo run -p raft-core --example event_loop`. `cluster.rs` stands in for the
+//! sockets, the clock and the clients. `raft_tokio.rs` runs the same node as a real process.
 
 mod cluster;
 mod node;
@@ -12,7 +11,7 @@ use std::path::Path;
 use std::{env, fs, process};
 
 use cluster::Cluster;
-use node::Result;
+use node::{Origin, Result};
 use node_io::Folder;
 use raft_core::quorum::NodeId;
 
@@ -34,6 +33,7 @@ fn run(root: &Path) -> Result {
         cluster.start(id, folder(id)?)?;
         cluster.add_voter(id)?;
     }
+    cluster.reader = Some(three);
     cluster.write(200)?;
     println!("Three voters run. A client never stops writing, and 1 % of the frames are lost.");
 
@@ -41,7 +41,7 @@ fn run(root: &Path) -> Result {
     cluster.write(700)?;
     println!("Node 1 has crashed. The others have elected a leader, and compacted their logs.");
 
-    cluster.start(one, folder(one)?)?;
+    cluster.start_as(one, Origin::Restart, folder(one)?)?;
     cluster.catch_up(one)?;
     println!("Node 1 has restarted from its files, and caught up from a snapshot.");
 
@@ -53,6 +53,8 @@ fn run(root: &Path) -> Result {
     cluster.verify()?;
     let writes = cluster.acknowledged.len();
     println!("Every member has all {writes} acknowledged writes.");
+    let reads = cluster.reads_answered;
+    println!("Each of {reads} reads has seen the writes that were acknowledged before it.");
     Ok(())
 }
 

@@ -6,20 +6,20 @@
 
 use std::collections::VecDeque;
 use std::error::Error;
-use std::mem;
+use std::{fmt, mem};
 
 use node_io::Directory;
 use raft_core::clocks::{Duration, Instant};
 use raft_core::error::{ChangeError, FrameError, ProposeError};
 use raft_core::quorum::NodeId;
 use raft_core::{
-    Change, Committed, Config, EntryId, GroupId, Identity, LogIndex, Piece, Raft, Ready, Recovered,
-    Standing,
+    Change, Committed, Config, EntryId, Event, GroupId, Identity, LogIndex, Piece, Raft,
+    ReadFailure, ReadOutcome, ReadTicket, Ready, Recovered, Standing,
 };
 
 use super::storage::Storage;
 
-pub(crate) type Result<T = (), E = Box<dyn Error>> = std::result::Result<T, E>;
+pub(crate) type Result<T = (), E = Box<dyn Error + Send + Sync>> = std::result::Result<T, E>;
 
 const MEMBERS_MAX: usize = 5;
 const FRAME_BYTES_MAX: usize = 1_400;
@@ -31,7 +31,10 @@ const SLEEP_MAX: Duration = Duration::from_millis(1_000);
 
 /// The replicated state. The same commands must lead to the same state on every member.
 pub(crate) trait StateMachine: Default {
-    fn apply(&mut self, command: &[u8]);
+    /// What the client of a command is told. A command that is invalid gets an answer too.
+    type Answer;
+
+    fn apply(&mut self, command: &[u8]) -> Self::Answer;
     fn snapshot(&self) -> Vec<u8>;
     fn restore(snapshot: &[u8]) -> Result<Self>;
 }
@@ -42,28 +45,46 @@ pub(crate) enum Origin {
     /// Creates a group, at the first start of the first node. A restart refuses it: left in the
     /// settings, it would create a second group after the loss of that node's disk.
     Bootstrap,
-    /// For every other start. A node with empty storage waits until the leader of this group calls
-    /// [`Node::add_voter`] for it.
+    /// A node with empty storage waits until the leader of this group calls [`Node::add_voter`] for
+    /// it. Any other node restarts, if its storage belongs to this group.
     Join(GroupId),
+    /// Takes the group from the storage, and fails with [`EmptyStorage`] if there is none.
+    Restart,
 }
+
+#[derive(Debug)]
+pub(crate) struct EmptyStorage;
+
+impl fmt::Display for EmptyStorage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the storage is empty: join a group, or bootstrap one if none exists yet")
+    }
+}
+
+impl Error for EmptyStorage {}
 
 /// What a turn asks of your event loop.
 #[derive(Debug)]
-pub(crate) enum Output<'a> {
-    /// Send this frame. It may be lost, repeated or reordered.
+pub(crate) enum Output<'a, S: StateMachine> {
+    /// Send this frame now, because the turn may go on with a sync. It may be lost, repeated or
+    /// reordered.
     Send(NodeId, &'a [u8]),
-    /// This proposal is committed and applied, so acknowledge it to its client.
-    Applied(EntryId),
+    /// This proposal is committed and applied, so give its client the answer.
+    Applied(EntryId, S::Answer),
     /// This node has lost the leadership, and the proposal may or may not take effect. Retry it only
     /// if it is idempotent, or use `raft_core::session`.
     Unknown(EntryId),
+    /// The outcome of `raft.read`: a state with every write that was acknowledged before that call.
+    Read(ReadTicket, Result<&'a S, ReadFailure>),
+    /// Log it. Some mistakes show only here, such as a peer that belongs to another group.
+    Event(Event),
     /// Raise an alarm: at this rate of writes, the window is too small for this member to catch up.
     Stranded(NodeId),
 }
 
 pub(crate) struct Node<S, D: Directory> {
     pub(crate) raft: Raft<Vec<u8>, MEMBERS_MAX>,
-    /// It may be stale. `examples/group.rs` shows a linearizable read.
+    /// It may be stale. For a linearizable read, call `raft.read` and wait for [`Output::Read`].
     pub(crate) state: S,
     storage: Storage<D>,
     /// The data of `raft.snapshot()`, which precedes the log.
@@ -95,6 +116,7 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
             match origin {
                 Origin::Bootstrap => Raft::found(config, window, seed, now)?,
                 Origin::Join(group) => Raft::join(config, group, window, seed, now)?,
+                Origin::Restart => return Err(EmptyStorage.into()),
             }
         } else {
             let mut recovered = Recovered::new(window)?;
@@ -103,9 +125,10 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
             }
             // The state starts empty, so the snapshot and all later commands are delivered again.
             let raft = Raft::restore(config, recovered, LogIndex::ZERO, seed, now)?;
-            let expected = Origin::Join(raft.group());
-            if origin != expected {
-                return Err(format!("this storage has a group: start with {expected:?}").into());
+            let group = raft.group();
+            if ![Origin::Restart, Origin::Join(group)].contains(&origin) {
+                let cure = "restart the node without bootstrapping or joining another";
+                return Err(format!("the storage belongs to group {group}: {cure}").into());
             }
             raft
         };
@@ -170,12 +193,17 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
     }
 
     /// Does all pending work.
-    pub(crate) fn turn(&mut self, now: Instant, output: &mut impl FnMut(Output<'_>)) -> Result {
+    pub(crate) fn turn(&mut self, now: Instant, output: &mut impl FnMut(Output<'_, S>)) -> Result {
         self.raft.handle_timeout(now)?;
         loop {
-            self.persist(now)?;
+            // Nothing waits for the sync unless it has to, so a leader stores its entries while its
+            // followers do. `Raft` holds back each vote and acknowledgement until it is durable.
             self.send(now, output)?;
             self.apply(output)?;
+            self.report(output);
+            if self.persist(now)? {
+                continue;
+            }
             // A compaction leaves a new record to store.
             if !self.compact()? {
                 return Ok(());
@@ -186,15 +214,17 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
         }
     }
 
-    fn persist(&mut self, now: Instant) -> Result {
-        while let Some(write) = self.raft.poll_persist() {
-            let ticket = self.storage.store(write, &self.snapshot)?;
-            self.raft.handle_persisted(now, ticket)?;
-        }
-        Ok(())
+    /// Stores all that is not durable yet, with one sync. Returns whether there was anything.
+    fn persist(&mut self, now: Instant) -> Result<bool> {
+        let Some(write) = self.raft.poll_persist() else {
+            return Ok(false);
+        };
+        let ticket = self.storage.store(write, &self.snapshot)?;
+        self.raft.handle_persisted(now, ticket)?;
+        Ok(true)
     }
 
-    fn send(&mut self, now: Instant, output: &mut impl FnMut(Output<'_>)) -> Result {
+    fn send(&mut self, now: Instant, output: &mut impl FnMut(Output<'_, S>)) -> Result {
         let mut buffer = [0; FRAME_BYTES_MAX];
         while let Some(draft) = self.raft.poll_draft(now, Ready::All, &mut buffer)? {
             let frame = draft.fill(0, &self.snapshot);
@@ -204,15 +234,15 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
         Ok(())
     }
 
-    fn apply(&mut self, output: &mut impl FnMut(Output<'_>)) -> Result {
+    fn apply(&mut self, output: &mut impl FnMut(Output<'_, S>)) -> Result {
         while let Some(committed) = self.raft.poll_committed() {
             match committed {
                 Committed::Snapshot(_) => self.state = S::restore(&self.snapshot)?,
                 Committed::Command(entry) => {
-                    self.state.apply(entry.payload);
+                    let answer = self.state.apply(entry.payload);
                     // The id includes the term, because another leader may have reused the index.
                     if let Some(id) = self.proposals.pop_front_if(|id| *id == entry.id) {
-                        output(Output::Applied(id));
+                        output(Output::Applied(id, answer));
                     }
                 }
             }
@@ -225,6 +255,18 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
                 .for_each(output);
         }
         Ok(())
+    }
+
+    fn report(&mut self, output: &mut impl FnMut(Output<'_, S>)) {
+        while let Some(outcome) = self.raft.poll_read() {
+            output(match outcome {
+                ReadOutcome::Ready { ticket, .. } => Output::Read(ticket, Ok(&self.state)),
+                ReadOutcome::Failed { ticket, reason } => Output::Read(ticket, Err(reason)),
+            });
+        }
+        while let Some(event) = self.raft.poll_event() {
+            output(Output::Event(event));
+        }
     }
 
     /// Takes a snapshot when one is due, and compacts the log once no member needs its entries.
@@ -266,12 +308,32 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
 
     /// Takes the next step to remove a member, as `add_voter` does. Remove a member that has lost
     /// its storage before it joins again.
+    ///
+    /// A leader does not remove itself, because the group would then wait for an election timeout.
+    /// It transfers its leadership, and the calls go on at its successor.
     pub(crate) fn remove(&mut self, now: Instant, id: NodeId) -> Result<bool, ChangeError> {
         if self.raft.members().all(|member| member.identity.node != id) {
             return Ok(self.is_membership_committed());
         }
-        self.raft.change(now, &[Change::Remove(id)])?;
+        match self.successor().filter(|_| id == self.raft.identity().node) {
+            // This is refused only if the transfer is already in progress.
+            Some(successor) => _ = self.raft.transfer(now, successor),
+            None => _ = self.raft.change(now, &[Change::Remove(id)])?,
+        }
         Ok(false)
+    }
+
+    /// On a leader: the other voter with the longest log. Among equals it is the one that has
+    /// responded last, because in an idle group a dead voter has the whole log too.
+    fn successor(&self) -> Option<NodeId> {
+        let others = self.raft.members().filter(|member| {
+            member.standing == Standing::Voter && member.identity != self.raft.identity()
+        });
+        let ranked = others.filter_map(|member| {
+            let progress = self.raft.progress(member.identity.node)?;
+            Some((progress.matched, progress.contact, member.identity.node))
+        });
+        ranked.max().map(|(.., id)| id)
     }
 
     fn follows_log(&self, id: NodeId) -> bool {
@@ -279,7 +341,8 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
         self.raft.matched(id).is_some_and(|index| index >= needed)
     }
 
-    fn is_membership_committed(&self) -> bool {
+    /// Whether this node leads, and no change of members is in progress.
+    pub(crate) fn is_membership_committed(&self) -> bool {
         self.raft.is_established()
             && !self.raft.is_joint()
             && self.raft.configuration_index() <= self.raft.commit()
