@@ -51,6 +51,8 @@ mod lending_snapshots;
 mod memory;
 mod model_membership;
 mod model_quorum;
+#[cfg(feature = "reads")]
+mod on_tokio;
 mod outcomes;
 mod paper_basics;
 mod paper_election;

@@ -13,6 +13,10 @@ cd ..
 @page docs/testing-your-state.md
 @run cargo new
 
+cd ..
+@page raft-core/README.md
+@run cargo new
+
 cargo new ../board
 cd ../board
 @page paxos-core/README.md

@@ -1,0 +1,9 @@
+# Three processes of each core on tokio. The crates' tests kill and replace them.
+@page raft-core/README.md
+@replace --bootstrap => --bootstrap < <(while echo set colour red; do sleep 0.2; done) > raft-1.log &
+@replace raft-2 --join 127.0.0.1:7001 => raft-2 --join 127.0.0.1:7001 2> raft-2.log &
+@replace raft-3 --join 127.0.0.1:7001 => raft-3 --join 127.0.0.1:7001 2> raft-3.log &
+@run raft_tokio --
+eventually grep joined raft-2.log
+eventually grep joined raft-3.log
+eventually grep 'was Some("red")' raft-1.log
