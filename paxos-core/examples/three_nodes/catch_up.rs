@@ -15,38 +15,37 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use paxos_core::multi::{Entry, Slot};
-use paxos_core::quorum::Member;
+use serde::{Deserialize, Serialize};
 
 use super::node::{PACKET_BYTES, WINDOW};
-use super::state::Command;
+use super::state::{Decision, Identity};
 
 /// A node keeps this many entries however small its state is.
 const ENTRIES_MIN: usize = 2 * WINDOW;
 
-/// An encoded state. With real storage, hold an open file instead of the bytes.
+/// An encoded state. With a large state, hold an open file instead of the bytes.
 #[derive(Clone)]
 pub(crate) struct Snapshot {
     /// The first slot that the state does not contain.
-    pub(crate) end: Slot,
+    pub(crate) end: u64,
     pub(crate) bytes: Arc<[u8]>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Request {
-    Entries { first: Slot },
-    Chunk { end: Slot, offset: usize },
+    Entries { first: u64 },
+    Chunk { end: u64, offset: usize },
 }
 
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Reply {
     Entries {
-        first: Slot,
-        entries: Vec<Entry<Command>>,
+        first: u64,
+        entries: Vec<Decision>,
         is_last: bool,
     },
     Chunk {
-        end: Slot,
+        end: u64,
         offset: usize,
         bytes: Vec<u8>,
         is_last: bool,
@@ -55,7 +54,7 @@ pub(crate) enum Reply {
 
 /// The receiver's side of a transfer.
 pub(crate) struct Fetch {
-    pub(crate) source: Member,
+    pub(crate) source: Identity,
     /// The request that awaits its reply.
     pub(crate) request: Request,
     pub(crate) retries: u32,
@@ -67,11 +66,11 @@ pub(crate) struct Fetch {
 pub(crate) struct History {
     pub(crate) snapshot: Snapshot,
     /// The slot of the first entry.
-    first: Slot,
-    entries: VecDeque<Entry<Command>>,
+    first: u64,
+    entries: VecDeque<Decision>,
     entry_bytes: usize,
     /// The snapshot that each node is fetching.
-    transfers: BTreeMap<Member, Snapshot>,
+    transfers: BTreeMap<Identity, Snapshot>,
 }
 
 impl History {
@@ -86,7 +85,7 @@ impl History {
     }
 
     /// Adds the entry that was just applied.
-    pub(crate) fn push(&mut self, entry: Entry<Command>) {
+    pub(crate) fn push(&mut self, entry: Decision) {
         self.entry_bytes += encoded_len(&entry);
         self.entries.push_back(entry);
         while self.entries.len() > ENTRIES_MIN
@@ -94,11 +93,11 @@ impl History {
             && let Some(oldest) = self.entries.pop_front()
         {
             self.entry_bytes -= encoded_len(&oldest);
-            self.first = self.first.plus(1);
+            self.first += 1;
         }
     }
 
-    pub(crate) fn answer(&mut self, from: Member, request: Request) -> Reply {
+    pub(crate) fn answer(&mut self, from: Identity, request: Request) -> Reply {
         match (request, self.transfers.get(&from)) {
             (Request::Entries { first }, _) if first >= self.first => {
                 self.transfers.remove(&from);
@@ -115,8 +114,8 @@ impl History {
         }
     }
 
-    fn entries_from(&self, first: Slot) -> Reply {
-        let skipped = usize::try_from(first.since(self.first)).unwrap_or(usize::MAX);
+    fn entries_from(&self, first: u64) -> Reply {
+        let skipped = usize::try_from(first - self.first).unwrap_or(usize::MAX);
         let mut bytes = 0;
         let fitting = self.entries.iter().skip(skipped).take_while(|entry| {
             bytes += encoded_len(entry);
@@ -142,9 +141,9 @@ fn chunk(snapshot: &Snapshot, offset: usize) -> Reply {
 }
 
 /// An entry is a tag, and for a value a length of two bytes and the contents.
-fn encoded_len(entry: &Entry<Command>) -> usize {
+fn encoded_len(entry: &Decision) -> usize {
     match entry {
-        Entry::Noop => 1,
-        Entry::Command(value) | Entry::Stop(value) => 3 + value.len(),
+        Decision::Noop => 1,
+        Decision::Command(value) | Decision::Stop(value) => 3 + value.len(),
     }
 }

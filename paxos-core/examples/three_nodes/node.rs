@@ -1,20 +1,24 @@
 //! One node: the order of the calls around [`Multi`].
 //!
-//! Call [`Node::turn`] after packets or proposals, and when [`Node::deadline`] has come. After any
-//! error, drop the node and start it again from its storage.
+//! Your event loop waits for a packet, a client's command or the time [`Node::deadline`]. It passes
+//! in all that has arrived, and then calls [`Node::turn`]. If `handle` or `turn` fails, drop the
+//! node and start it again from its storage.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::mem;
+use std::net::SocketAddr;
 
 use paxos_core::clocks::{Duration, Instant, Jitter};
-use paxos_core::multi::{Entry, Multi, Recovered, Slot, SlotVote};
+use paxos_core::multi::{Multi, ReadState, ReadTicket, Recovered, Role, Slot, SlotVote};
 use paxos_core::quorum::systems::{Sizes, Threshold};
 use paxos_core::quorum::{Member, MemberSet};
-use paxos_core::{Config, Epoch};
+use paxos_core::{Ballot, Config, Epoch};
 
-use super::Result;
 use super::catch_up::{Fetch, History, Reply, Request, Snapshot};
-use super::state::{Command, State, encode};
+use super::interface::{Event, Id, Output, Packet, Refusal, Storage};
+use super::state::{Decision, Identity, Result, State, StateMachine, Value, encode};
 
-/// The machines that are or may become members.
-pub(crate) const NODES: usize = 4;
+const MEMBERS_MAX: usize = 5;
 pub(crate) const WINDOW: usize = 1_024;
 /// The payload of a packet. It must be at least `Log::FRAME_BYTES_MIN`.
 pub(crate) const PACKET_BYTES: usize = 1_400;
@@ -26,65 +30,79 @@ const SNAPSHOT_INTERVAL: u64 = WINDOW as u64 / 4;
 const SLOTS_KEPT: u64 = WINDOW as u64 / 4;
 /// After this many timeouts without a reply, a node looks for another source.
 const RETRIES_MAX: u32 = 10;
+/// A node that has sent no status for this long counts as down.
+const SILENCE_MAX: Duration = Duration::from_millis(500);
+/// How long a leader refuses commands while it hands over.
+const HANDOVER_MAX: Duration = Duration::from_millis(500);
 
-type Log = Multi<Command, Threshold, Threshold, NODES, WINDOW, Vec<SlotVote<Command>>>;
+type Log = Multi<Value, Threshold, Threshold, MEMBERS_MAX, WINDOW, Vec<SlotVote<Value>>>;
 
-/// A node's disk. A write is atomic, has a checksum, and returns only when it is durable.
-///
-/// A new node has the group's first state as its snapshot, and no records. That is safe only for a
-/// node that has never voted.
-pub(crate) trait Storage {
-    fn snapshot(&self) -> Result<Vec<u8>>;
-    fn replace_snapshot(&mut self, snapshot: &[u8]) -> Result;
-    fn records(&self) -> Result<Vec<Vec<u8>>>;
-    fn append_record(&mut self, record: &[u8]) -> Result;
-    fn replace_records(&mut self, record: &[u8]) -> Result;
+/// The latest status of another node.
+struct Heard {
+    at: Instant,
+    applied: u64,
 }
 
-/// Packets may be lost, duplicated or reordered.
-#[derive(Clone)]
-pub(crate) enum Packet {
-    Frame(Vec<u8>),
-    /// The sender's `Multi` cannot send slots of earlier epochs, or before its window.
-    Status {
-        epoch: Epoch,
-        window_start: Slot,
-    },
-    Request(Request),
-    Reply(Request, Reply),
-}
-
-pub(crate) struct Node {
-    me: Member,
-    pub(crate) state: State,
-    /// Only a member has a log. Propose commands and stops to it.
+pub(crate) struct Node<S> {
+    pub(crate) me: Identity,
+    /// It may be stale. For a linearizable read, call [`Node::read`].
+    pub(crate) state: State<S>,
+    /// Only a member has a log.
     pub(crate) log: Option<Log>,
-    /// The packets to send, with their receivers.
-    pub(crate) outbox: Vec<(Member, Packet)>,
-    /// The epoch for which `log` was opened.
+    /// The epoch for which `log` was opened, and its members. Within a turn, `state` may be ahead.
     epoch: Epoch,
+    members: Vec<Identity>,
     history: History,
     fetch: Option<Fetch>,
+    /// The nodes that respond, including those that are about to join or have left.
+    heard: BTreeMap<Identity, Heard>,
+    /// This node's proposals that have no outcome yet, oldest first.
+    proposals: VecDeque<(Id, Ballot, Slot)>,
+    reads: Vec<(Id, ReadTicket)>,
+    next_id: u64,
+    /// The member that is asked to take over once all proposals have an outcome.
+    successor: Option<Identity>,
+    handover_until: Instant,
+    /// This node has led the previous epoch, and has not campaigned in this one yet.
+    has_led: bool,
+    outbox: Vec<(Identity, Packet)>,
+    events: Vec<Event>,
+    reported_leader: Option<SocketAddr>,
     next_tick: Instant,
     seeds: Jitter,
     buffer: Vec<u8>,
 }
 
-impl Node {
+impl<S: StateMachine> Node<S> {
     /// Starts from the disk alone. Take `seed` from an entropy source.
-    pub(crate) fn start(me: Member, disk: &impl Storage, seed: u64, now: Instant) -> Result<Self> {
+    pub(crate) fn start(
+        me: Identity,
+        disk: &impl Storage,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self> {
         let (state, history) = load(&disk.snapshot()?)?;
         let mut node = Self {
             me,
             epoch: state.epoch()?,
+            members: Vec::new(),
             state,
             log: None,
-            outbox: Vec::new(),
             history,
             fetch: None,
+            heard: BTreeMap::new(),
+            proposals: VecDeque::new(),
+            reads: Vec::new(),
+            next_id: 0,
+            successor: None,
+            handover_until: now,
+            has_led: false,
+            outbox: Vec::new(),
+            events: Vec::new(),
+            reported_leader: None,
             next_tick: now,
             seeds: Jitter::new(seed),
-            buffer: vec![0; Recovered::<Command, WINDOW>::RECORD_BYTES_MAX],
+            buffer: vec![0; Recovered::<Value, WINDOW>::RECORD_BYTES_MAX],
         };
         node.open_log(disk, now)?;
         Ok(node)
@@ -93,56 +111,191 @@ impl Node {
     /// Opens the log in the epoch of the state, which must be durable.
     fn open_log(&mut self, disk: &impl Storage, now: Instant) -> Result {
         self.epoch = self.state.epoch()?;
+        self.members = self.state.members.clone();
         self.log = None;
-        let members = self.state.members();
-        if !members.contains(self.me) {
+        let me = self.member(self.me);
+        self.events.push(Event::EpochBegan {
+            epoch: self.epoch.number(),
+            is_member: me.is_some(),
+        });
+        let Some(me) = me else {
             return Ok(());
-        }
+        };
 
         let mut recovered = Recovered::blank_in(vec![SlotVote::EMPTY; WINDOW])?;
         for record in disk.records()? {
             recovered.replay(&record)?;
         }
-        let majority = members.len() / 2 + 1;
+        let majority = self.members.len() / 2 + 1;
         let sizes = Sizes {
             read: majority,
             write: majority,
         };
-        let rule = sizes.among(members)?;
-        let config = Config::new(self.me, self.epoch, rule, MemberSet::EMPTY, TIMEOUT)?;
-        let applied = self.state.applied();
+        let rule = sizes.among(MemberSet::first(self.members.len()))?;
+        let config = Config::new(me, self.epoch, rule, MemberSet::EMPTY, TIMEOUT)?;
+        let applied = Slot::new(self.state.applied);
         let seed = self.seeds.next_u64();
         // `restore` ignores the records of earlier epochs.
         self.log = Some(Log::restore(config, recovered, applied, 0, seed, now)?);
         Ok(())
     }
 
+    fn member(&self, node: Identity) -> Option<Member> {
+        Member::new(self.members.iter().position(|member| *member == node)?)
+    }
+
+    fn leader(&self) -> Option<Identity> {
+        let leader = self.log.as_ref()?.leader()?;
+        self.members.get(leader.index()).copied()
+    }
+
+    /// The log and its ballot, if this node leads.
+    pub(crate) fn leading(&mut self) -> Result<(&mut Log, Ballot), Refusal> {
+        let other = self.leader().filter(|leader| *leader != self.me);
+        let log = self.log.as_mut().filter(|log| log.role() == Role::Leader);
+        let leading = log.and_then(|log| log.ballot().map(|ballot| (log, ballot)));
+        leading.ok_or(Refusal::NotLeader(other.map(|leader| leader.address)))
+    }
+
+    /// Proposes a command. A later turn reports the outcome, under the returned id.
+    pub(crate) fn propose(&mut self, now: Instant, command: &[u8]) -> Result<Id, Refusal> {
+        let command = Value::new(command).map_err(|_| Refusal::TooLarge)?;
+        let is_handing_over = now < self.handover_until;
+        let (log, ballot) = self.leading()?;
+        if is_handing_over {
+            return Err(Refusal::Busy);
+        }
+        let slot = log.propose(command).map_err(|_| Refusal::Busy)?;
+        self.next_id += 1;
+        self.proposals.push_back((Id(self.next_id), ballot, slot));
+        Ok(Id(self.next_id))
+    }
+
+    /// Starts a linearizable read. A later turn reports the outcome, under the returned id.
+    pub(crate) fn read(&mut self) -> Result<Id, Refusal> {
+        let ticket = self.leading()?.0.read().map_err(|_| Refusal::Busy)?;
+        self.next_id += 1;
+        self.reads.push((Id(self.next_id), ticket));
+        Ok(Id(self.next_id))
+    }
+
+    /// Takes the next step to add a node. Call it at the current leader until it returns `true`.
+    pub(crate) fn add(&mut self, node: Identity) -> Result<bool, Refusal> {
+        let window_start = self.leading()?.0.window().start.number();
+        if self.members.contains(&node) {
+            return Ok(true);
+        }
+        if self.members.iter().any(|it| it.address == node.address) {
+            return Err(Refusal::AddressTaken);
+        }
+        let members = [&self.members[..], &[node]].concat();
+        match self.heard.get(&node) {
+            // A status makes the node fetch the state, and send its own status from then on.
+            None => self.outbox.push((node, self.status())),
+            // A member that still needs the snapshot would hold up the group.
+            Some(heard) if heard.applied < window_start => {}
+            Some(_) => {
+                self.check_members(&members)?;
+                self.stop(&members)?;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Takes the next step to remove a member, as `add` does. Keep that member running until the
+    /// result is `true`: the next epoch then has a leader, so a majority has stored the state.
+    ///
+    /// A leader does not remove itself, because the group would then wait for an election. It hands
+    /// over, and the calls go on at its successor.
+    pub(crate) fn remove(&mut self, now: Instant, node: Identity) -> Result<bool, Refusal> {
+        self.leading()?;
+        let others = Vec::from_iter(self.members.iter().copied().filter(|it| *it != node));
+        if others.len() == self.members.len() {
+            return Ok(true);
+        }
+        self.check_members(&others)?;
+        if node != self.me {
+            return self.stop(&others).map(|()| false);
+        }
+        // In an idle group a dead member holds every slot too, so the latest status breaks a tie.
+        let rank = |other| {
+            let held = self.log.as_ref()?.held(self.member(other)?)?;
+            Some((held, self.heard.get(&other)?.at, other))
+        };
+        let (.., successor) = others
+            .into_iter()
+            .filter_map(rank)
+            .max()
+            .ok_or(Refusal::NoMajority)?;
+        self.successor = Some(successor);
+        self.handover_until = now.saturating_add(HANDOVER_MAX);
+        Ok(false)
+    }
+
+    /// An epoch that cannot elect a leader could never be ended.
+    fn check_members(&self, members: &[Identity]) -> Result<(), Refusal> {
+        if !(1..=MEMBERS_MAX).contains(&members.len()) {
+            return Err(Refusal::MemberCount);
+        }
+        let responds = |it: &&Identity| **it == self.me || self.heard.contains_key(it);
+        if members.iter().filter(responds).count() <= members.len() / 2 {
+            return Err(Refusal::NoMajority);
+        }
+        Ok(())
+    }
+
+    /// Proposes to end the epoch. The stop names the next members, with their addresses.
+    fn stop(&mut self, members: &[Identity]) -> Result<(), Refusal> {
+        let value = encode(&members).ok().and_then(|it| Value::new(&it).ok());
+        let stopped = self.leading()?.0.stop(value.ok_or(Refusal::TooLarge)?);
+        stopped.map(drop).map_err(|_| Refusal::Busy)
+    }
+
+    /// The time of the next turn, if nothing arrives before.
     pub(crate) fn deadline(&self) -> Instant {
         let timeout = self.log.as_ref().map_or(self.next_tick, Log::poll_timeout);
         timeout.min(self.next_tick)
     }
 
+    /// Handles a packet. The transport must have checked that it is intact and comes from `from`.
     pub(crate) fn handle(
         &mut self,
         disk: &mut impl Storage,
         now: Instant,
-        from: Member,
+        from: Identity,
         packet: Packet,
     ) -> Result {
+        if from.group != self.me.group {
+            self.events.push(Event::WrongGroup(from.address));
+            return Ok(());
+        }
         match packet {
-            Packet::Frame(bytes) => {
-                if let Some(log) = &mut self.log {
-                    // A frame of another epoch is refused, and changes nothing.
-                    _ = log.handle_frame(now, from, &bytes);
+            Packet::Frame(epoch, bytes) => {
+                // In another epoch, the sender may have another position.
+                let sender = self.member(from).filter(|_| epoch == self.epoch.number());
+                if let (Some(log), Some(sender)) = (&mut self.log, sender) {
+                    // A frame that is refused changes nothing.
+                    _ = log.handle_frame(now, sender, &bytes);
                 }
             }
             Packet::Status {
                 epoch,
                 window_start,
+                applied,
             } => {
-                let is_behind = epoch > self.epoch || window_start > self.state.applied();
+                self.heard.insert(from, Heard { at: now, applied });
+                let is_behind = epoch > self.epoch.number() || window_start > self.state.applied;
                 if is_behind && self.fetch.is_none() {
                     self.request_entries(from);
+                }
+                // The last leader campaigns as soon as another member has entered the new epoch.
+                // That is sooner than an election would begin.
+                if epoch == self.epoch.number()
+                    && self.member(from).is_some()
+                    && mem::take(&mut self.has_led)
+                    && let Some(log) = self.log.as_mut().filter(|log| log.leader().is_none())
+                {
+                    log.campaign(now);
                 }
             }
             Packet::Request(request) => {
@@ -157,71 +310,150 @@ impl Node {
                     self.checkpoint(disk, now)?;
                 }
             }
+            Packet::TakeOver => {
+                if self.leader() == Some(from)
+                    && let Some(log) = &mut self.log
+                {
+                    log.campaign(now);
+                }
+            }
         }
         Ok(())
     }
 
-    /// Stores, sends and applies what is due.
-    pub(crate) fn turn(&mut self, disk: &mut impl Storage, now: Instant) -> Result {
+    /// Does all pending work.
+    pub(crate) fn turn(
+        &mut self,
+        disk: &mut impl Storage,
+        now: Instant,
+        output: &mut impl FnMut(Output<'_, S>),
+    ) -> Result {
         if now >= self.next_tick {
             self.next_tick = now.saturating_add(TIMEOUT);
+            self.heard
+                .retain(|_, it| now.saturating_since(it.at) < SILENCE_MAX);
             self.send_status();
             self.retry_request();
         }
         if let Some(log) = &mut self.log {
             log.handle_timeout(now);
-            while let Some(write) = log.poll_persist() {
-                disk.append_record(write.record(&mut self.buffer)?)?;
-                let ticket = write.into_ticket();
-                log.handle_persisted(now, &ticket)?;
-            }
-            while let Some(frame) = log.poll_frame(&mut self.buffer[..PACKET_BYTES])? {
-                let packet = Packet::Frame(frame.bytes.to_vec());
-                self.outbox.push((frame.to, packet));
+        }
+        loop {
+            // Nothing waits for the sync unless it has to, so a leader stores its votes while its
+            // followers do. `Multi` holds back each promise and vote until it is durable.
+            self.apply_chosen(output)?;
+            self.report(output);
+            self.send(output)?;
+            if !self.persist(disk, now)? && !self.checkpoint(disk, now)? {
+                return Ok(());
             }
         }
-        while let Some(chosen) = self.log.as_mut().and_then(Log::poll_chosen) {
-            let slot = chosen.slot;
-            let entry = chosen.entry.clone();
-            self.apply(slot, entry)?;
-        }
-        self.checkpoint(disk, now)
     }
 
-    fn apply(&mut self, slot: Slot, entry: Entry<Command>) -> Result {
-        // An entry may arrive both from the log and from a peer.
-        if slot == self.state.applied() {
-            self.state.apply(&entry)?;
-            self.history.push(entry);
+    /// Stores all that is not durable yet, with one sync. Returns whether there was anything.
+    fn persist(&mut self, disk: &mut impl Storage, now: Instant) -> Result<bool> {
+        if let Some(log) = &mut self.log
+            && let Some(write) = log.poll_persist()
+        {
+            disk.append_record(write.record(&mut self.buffer)?)?;
+            let ticket = write.into_ticket();
+            log.handle_persisted(now, &ticket)?;
+            return Ok(true);
+        }
+        Ok(false)
+    }
+
+    fn send(&mut self, output: &mut impl FnMut(Output<'_, S>)) -> Result {
+        while let Some(log) = &mut self.log
+            && let Some(frame) = log.poll_frame(&mut self.buffer[..PACKET_BYTES])?
+        {
+            let packet = Packet::Frame(self.epoch.number(), frame.bytes.to_vec());
+            output(Output::Send(self.members[frame.to.index()].address, packet));
+        }
+        if let Some(successor) = self.successor.take_if(|_| self.proposals.is_empty()) {
+            self.outbox.push((successor, Packet::TakeOver));
+        }
+        for (to, packet) in self.outbox.drain(..) {
+            output(Output::Send(to.address, packet));
         }
         Ok(())
     }
 
-    /// Stores a snapshot if one is due, and then moves the log up to it.
-    fn checkpoint(&mut self, disk: &mut impl Storage, now: Instant) -> Result {
-        let applied = self.state.applied();
+    fn apply_chosen(&mut self, output: &mut impl FnMut(Output<'_, S>)) -> Result {
+        // A slot holds this node's proposal only if it is chosen in the ballot of that proposal. An
+        // entry from a peer does not say in which ballot it was chosen.
+        let ballot = self.leading().ok().map(|(_, ballot)| ballot);
+        while let Some((id, ..)) = self.proposals.pop_front_if(|(_, own, slot)| {
+            Some(*own) != ballot || slot.number() < self.state.applied
+        }) {
+            output(Output::Unknown(id));
+        }
+
+        while let Some(chosen) = self.log.as_mut().and_then(Log::poll_chosen) {
+            let (slot, decision) = (chosen.slot, Decision::from(chosen.entry));
+            if let Some(answer) = self.apply(slot.number(), decision)?
+                && let Some((id, ..)) = self.proposals.pop_front_if(|(.., own)| *own == slot)
+            {
+                output(Output::Applied(id, answer));
+            }
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, slot: u64, decision: Decision) -> Result<Option<S::Answer>> {
+        // An entry may arrive both from the log and from a peer.
+        if slot != self.state.applied {
+            return Ok(None);
+        }
+        let answer = self.state.apply(&decision)?;
+        self.history.push(decision);
+        Ok(answer)
+    }
+
+    fn report(&mut self, output: &mut impl FnMut(Output<'_, S>)) {
+        self.reads.retain(|(id, ticket)| {
+            match self.log.as_ref().map(|log| log.read_state(ticket)) {
+                Some(ReadState::Pending) => return true,
+                Some(ReadState::Ready) => output(Output::Read(*id, Some(&self.state.machine))),
+                Some(ReadState::Lost) | None => output(Output::Read(*id, None)),
+            }
+            false
+        });
+        let leader = self.leader().map(|leader| leader.address);
+        if leader != self.reported_leader {
+            self.reported_leader = leader;
+            self.events.push(Event::LeaderChanged(leader));
+        }
+        self.events.drain(..).map(Output::Event).for_each(output);
+    }
+
+    /// Stores a snapshot if one is due, and then moves the log up to it. Returns whether it has.
+    fn checkpoint(&mut self, disk: &mut impl Storage, now: Instant) -> Result<bool> {
+        let applied = Slot::new(self.state.applied);
         let is_new_epoch = self.state.epoch()? > self.epoch;
         let is_log_behind = self.log.as_ref().is_some_and(|log| log.applied() < applied);
         let is_due = if self.fetch.is_some() && is_log_behind {
             // One snapshot at the end of the fetch covers all its entries.
             false
         } else {
-            is_log_behind || applied.since(self.history.snapshot.end) >= SNAPSHOT_INTERVAL
+            is_log_behind || applied.number() - self.history.snapshot.end >= SNAPSHOT_INTERVAL
         };
         if !is_due && !is_new_epoch {
-            return Ok(());
+            return Ok(false);
         }
 
         // The state is durable before the window moves, and before the next epoch begins. This
         // blocks the node, so write a copy on another thread if it takes as long as a timeout.
-        let bytes = encode(&self.state)?;
+        let bytes = self.state.snapshot()?;
         disk.replace_snapshot(&bytes)?;
         self.history.snapshot = Snapshot {
-            end: applied,
+            end: applied.number(),
             bytes: bytes.into(),
         };
         if is_new_epoch {
+            self.has_led = self.leading().is_ok();
             self.open_log(disk, now)?;
+            self.send_status();
         } else if let Some(log) = &mut self.log {
             if is_log_behind {
                 log.install(applied);
@@ -233,26 +465,37 @@ impl Node {
                 log.handle_persisted(now, &ticket)?;
             }
         }
-        Ok(())
+        Ok(true)
     }
 
-    fn send_status(&mut self) {
+    fn status(&self) -> Packet {
         let window = self.log.as_ref().map(Log::window);
-        let status = Packet::Status {
-            epoch: self.epoch,
-            window_start: window.map_or(Slot::ZERO, |window| window.start),
-        };
-        for to in MemberSet::first(NODES).difference(MemberSet::single(self.me)) {
-            self.outbox.push((to, status.clone()));
+        Packet::Status {
+            epoch: self.epoch.number(),
+            window_start: window.map_or(0, |window| window.start.number()),
+            applied: self.state.applied,
         }
     }
 
-    fn request_entries(&mut self, source: Member) {
-        let first = self.state.applied();
+    fn send_status(&mut self) {
+        let status = self.status();
+        let others = self.heard.keys().filter(|it| !self.members.contains(it));
+        for to in self
+            .members
+            .iter()
+            .chain(others)
+            .filter(|it| **it != self.me)
+        {
+            self.outbox.push((*to, status.clone()));
+        }
+    }
+
+    fn request_entries(&mut self, source: Identity) {
+        let first = self.state.applied;
         self.request(source, Request::Entries { first }, Vec::new());
     }
 
-    fn request(&mut self, source: Member, request: Request, snapshot: Vec<u8>) {
+    fn request(&mut self, source: Identity, request: Request, snapshot: Vec<u8>) {
         self.outbox.push((source, Packet::Request(request)));
         self.fetch = Some(Fetch {
             source,
@@ -278,15 +521,15 @@ impl Node {
                 entries,
                 is_last,
             } => {
-                for (distance, entry) in (0..).zip(entries) {
-                    self.apply(first.plus(distance), entry)?;
+                for (slot, entry) in (first..).zip(entries) {
+                    self.apply(slot, entry)?;
                 }
                 if !is_last {
                     self.request_entries(fetch.source);
                 }
             }
             // The log has overtaken this snapshot.
-            Reply::Chunk { end, .. } if end <= self.state.applied() => {}
+            Reply::Chunk { end, .. } if end <= self.state.applied => {}
             Reply::Chunk {
                 end,
                 offset,
@@ -310,10 +553,10 @@ impl Node {
     }
 }
 
-fn load(bytes: &[u8]) -> Result<(State, History)> {
-    let state: State = postcard::from_bytes(bytes)?;
+fn load<S: StateMachine>(bytes: &[u8]) -> Result<(State<S>, History)> {
+    let state = State::restore(bytes)?;
     let history = History::new(Snapshot {
-        end: state.applied(),
+        end: state.applied,
         bytes: bytes.into(),
     });
     Ok((state, history))

@@ -1,82 +1,113 @@
-//! The replicated state: a map, and the position and members of the log.
+//! The replicated state: your state machine, and the position and members of the log.
 
-use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
-use paxos_core::multi::{Entry, Slot};
-use paxos_core::quorum::MemberSet;
+use paxos_core::multi::Entry;
 use paxos_core::{Epoch, HeapBytes};
 use serde::{Deserialize, Serialize};
 
-use super::Result;
+pub(crate) type Result<T = (), E = Box<dyn std::error::Error + Send + Sync>> =
+    std::result::Result<T, E>;
 
-/// An encoded [`Put`]. In a stop it is the set of the next members.
-pub(crate) type Command = HeapBytes<Box<[u8]>, 1_024>;
+pub(crate) const COMMAND_BYTES_MAX: usize = 1_024;
+/// A command of the state machine. In a stop it is the list of the next members.
+pub(crate) type Value = HeapBytes<Box<[u8]>, COMMAND_BYTES_MAX>;
 
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Put {
-    /// The client numbers its writes from 0.
-    pub(crate) sequence: u64,
-    pub(crate) key: u64,
-    pub(crate) value: String,
+/// The same commands must lead to the same state on every member.
+pub(crate) trait StateMachine: Default {
+    /// What the client of a command is told. A command that is invalid gets an answer too.
+    type Answer;
+
+    fn apply(&mut self, command: &[u8]) -> Self::Answer;
+    fn snapshot(&self) -> Vec<u8>;
+    fn restore(snapshot: &[u8]) -> Result<Self>;
+}
+
+/// The name of a node. It is stored before the node's first packet.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(crate) struct Identity {
+    /// A random number that the first node has drawn.
+    pub(crate) group: u64,
+    pub(crate) address: SocketAddr,
+    /// A random number that the node draws when its storage is empty. So a node that has lost its
+    /// promises is no member of the epochs in which it made them.
+    pub(crate) incarnation: u64,
+}
+
+/// A chosen entry, in a form that serde encodes.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) enum Decision {
+    Noop,
+    Command(Vec<u8>),
+    Stop(Vec<u8>),
+}
+
+impl From<&Entry<Value>> for Decision {
+    fn from(entry: &Entry<Value>) -> Self {
+        match entry {
+            Entry::Noop => Self::Noop,
+            Entry::Command(command) => Self::Command(command.to_vec()),
+            Entry::Stop(members) => Self::Stop(members.to_vec()),
+        }
+    }
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
     Ok(postcard::to_extend(value, Vec::new())?)
 }
 
-/// A snapshot is the encoding of this whole struct, so the epoch is stored with the map.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct State {
-    pub(crate) map: BTreeMap<u64, String>,
-    /// The number of the client's next write. With several clients, keep one for each.
-    pub(crate) next_sequence: u64,
-    applied: u64,
+/// A snapshot holds all of this, so the epoch and the addresses are stored with the state machine.
+pub(crate) struct State<S> {
+    pub(crate) machine: S,
+    /// The members of the epoch. A position in this list is a `Member` of that epoch's log.
+    pub(crate) members: Vec<Identity>,
+    /// The first slot that the state does not contain.
+    pub(crate) applied: u64,
     epoch: u32,
-    members: u64,
 }
 
-impl State {
-    pub(crate) fn new(members: MemberSet) -> Self {
+impl<S: StateMachine> State<S> {
+    /// The state before the first slot. A node that joins later passes no members.
+    pub(crate) fn new(members: Vec<Identity>) -> Self {
         Self {
-            map: BTreeMap::new(),
-            next_sequence: 0,
+            machine: S::default(),
+            members,
             applied: 0,
             epoch: Epoch::FIRST.number(),
-            members: members.bits(),
         }
     }
 
-    /// The first slot that the state does not contain.
-    pub(crate) fn applied(&self) -> Slot {
-        Slot::new(self.applied)
+    pub(crate) fn snapshot(&self) -> Result<Vec<u8>> {
+        let mut bytes = encode(&(&self.members, self.applied, self.epoch))?;
+        bytes.extend(self.machine.snapshot());
+        Ok(bytes)
+    }
+
+    pub(crate) fn restore(snapshot: &[u8]) -> Result<Self> {
+        let ((members, applied, epoch), rest) = postcard::take_from_bytes(snapshot)?;
+        Ok(Self {
+            machine: S::restore(rest)?,
+            members,
+            applied,
+            epoch,
+        })
     }
 
     pub(crate) fn epoch(&self) -> Result<Epoch> {
         Ok(Epoch::new(self.epoch).ok_or("all epochs are used up")?)
     }
 
-    pub(crate) fn members(&self) -> MemberSet {
-        MemberSet::from_bits(self.members)
-    }
-
-    /// Applies the entry of the next slot. An error stops every node, so check what you propose.
-    pub(crate) fn apply(&mut self, entry: &Entry<Command>) -> Result {
-        match entry {
-            Entry::Noop => {}
-            Entry::Command(command) => {
-                // A write can be chosen twice, or without the one before it.
-                let put: Put = postcard::from_bytes(command)?;
-                if put.sequence == self.next_sequence {
-                    self.map.insert(put.key, put.value);
-                    self.next_sequence += 1;
-                }
-            }
-            Entry::Stop(members) => {
+    /// Applies the entry of the next slot, and returns the answer if it is a command.
+    pub(crate) fn apply(&mut self, decision: &Decision) -> Result<Option<S::Answer>> {
+        self.applied += 1;
+        match decision {
+            Decision::Noop => {}
+            Decision::Command(command) => return Ok(Some(self.machine.apply(command))),
+            Decision::Stop(members) => {
                 self.members = postcard::from_bytes(members)?;
                 self.epoch += 1;
             }
         }
-        self.applied += 1;
-        Ok(())
+        Ok(None)
     }
 }

@@ -64,6 +64,10 @@ pub struct Chosen<'a, V> {
 ///   [`read_state`](Self::read_state), [`lagging`](Self::lagging), [`ahead`](Self::ahead),
 ///   [`is_stalled`](Self::is_stalled).
 ///
+/// After any input, send the frames and apply the chosen entries before you store, and again after
+/// [`handle_persisted`](Self::handle_persisted). Every order is safe, but with this one a leader
+/// stores its votes while its followers do, so a write waits for one sync instead of two.
+///
 /// ```
 /// use paxos_core::multi::{Entry, Multi, Recovered, Slot};
 ///

@@ -1,5 +1,6 @@
 //! The code of `examples/three_nodes` under steady writes, lost packets and crashes.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clocks::Jitter;
@@ -7,9 +8,10 @@ use paxos_core::multi::{Role, Slot};
 use quorum::{Member, MemberSet};
 
 use crate::three_nodes::catch_up::{Reply, Request};
-use crate::three_nodes::cluster::{Cluster, DiskWrite, KEYS};
-use crate::three_nodes::node::{NODES, Packet, WINDOW};
-use crate::three_nodes::state::State;
+use crate::three_nodes::cluster::{Cluster, DiskWrite, KEYS, Map, NODES, machine_at, members};
+use crate::three_nodes::interface::{Event, Output, Packet, Refusal, Storage};
+use crate::three_nodes::node::WINDOW;
+use crate::three_nodes::state::Result;
 
 const FIRST_MEMBERS: MemberSet = MemberSet::first(3);
 
@@ -19,9 +21,9 @@ struct Observed {
     /// The value of the key `KEYS`, which gives the state its size.
     padding: String,
     /// The number of writes and the members of the states that end before each slot.
-    states: BTreeMap<Slot, (u64, MemberSet)>,
+    states: BTreeMap<u64, (u64, MemberSet)>,
     /// The receiver and the end of each snapshot of which a chunk was sent.
-    transfers: BTreeSet<(Member, Slot)>,
+    transfers: BTreeSet<(Member, u64)>,
     fetched_entries: usize,
 }
 
@@ -30,9 +32,9 @@ impl Observed {
         println!("Observed::new({state_bytes}, {loss_percent}, {seed})");
         let numbers = (0..state_bytes / 100).map(|number| format!("{number:100}"));
         let padding: String = numbers.collect();
-        let mut first = State::new(FIRST_MEMBERS);
-        first.map.insert(KEYS, padding.clone());
-        let mut cluster = Cluster::new(&first, seed).unwrap();
+        let mut first = Map::default();
+        first.values.insert(KEYS, padding.clone());
+        let mut cluster = Cluster::new(FIRST_MEMBERS, first, seed).unwrap();
         cluster.loss_percent = loss_percent;
         cluster.start(FIRST_MEMBERS).unwrap();
         cluster.write(1).unwrap();
@@ -55,12 +57,15 @@ impl Observed {
                 Packet::Reply(_, Reply::Entries { entries, .. }) => {
                     self.fetched_entries += entries.len()
                 }
-                Packet::Frame(_) | Packet::Status { .. } | Packet::Request(_) => {}
+                Packet::Frame(..)
+                | Packet::Status { .. }
+                | Packet::Request(_)
+                | Packet::TakeOver => {}
             }
         }
         for state in self.cluster.nodes.values().map(|node| &node.state) {
-            let summary = (state.next_sequence, state.members());
-            let agreed = self.states.entry(state.applied()).or_insert(summary);
+            let summary = (state.machine.next_sequence, members(state));
+            let agreed = self.states.entry(state.applied).or_insert(summary);
             assert_eq!(summary, *agreed, "the nodes have applied different logs");
         }
     }
@@ -85,20 +90,23 @@ impl Observed {
             cluster.wanted_members.iter().all(|member| {
                 let node = &cluster.nodes[&member];
                 let state = &node.state;
-                let last = Slot::new(state.applied().number().saturating_sub(1));
+                let last = Slot::new(state.applied.saturating_sub(1));
                 node.log
                     .as_ref()
                     .is_some_and(|log| log.vote(last).is_some())
-                    && state.members() == cluster.wanted_members
-                    && state.next_sequence > before + KEYS
-                    && state.next_sequence + 5 >= cluster.acknowledged
+                    && members(state) == cluster.wanted_members
+                    && state.machine.next_sequence > before + KEYS
+                    && state.machine.next_sequence + 5 >= cluster.acknowledged
             })
         });
         for member in self.cluster.wanted_members {
             let state = &self.cluster.nodes[&member].state;
-            assert!(state.map[&KEYS] == self.padding);
-            for sequence in state.next_sequence - KEYS..state.next_sequence {
-                assert_eq!(state.map[&(sequence % KEYS)], format!("value {sequence}"));
+            assert!(state.machine.values[&KEYS] == self.padding);
+            for sequence in state.machine.next_sequence - KEYS..state.machine.next_sequence {
+                assert_eq!(
+                    state.machine.values[&(sequence % KEYS)],
+                    format!("value {sequence}")
+                );
             }
         }
         milliseconds
@@ -110,6 +118,12 @@ impl Observed {
         members
             .find(|member| role(member) == Role::Follower)
             .unwrap()
+    }
+
+    fn leader(&mut self) -> Member {
+        let mut nodes = self.cluster.nodes.iter_mut();
+        let leader = nodes.find_map(|(member, node)| node.leading().is_ok().then_some(*member));
+        leader.unwrap()
     }
 
     fn keep_follower_away(&mut self, milliseconds: u64) {
@@ -129,6 +143,166 @@ impl Observed {
 #[test]
 fn the_example_runs_to_its_end() {
     crate::three_nodes::main().unwrap();
+}
+
+/// A packet carries the number of syncs that it has waited for, one after the other. The second
+/// write arrives with the votes for the first, and must not delay the answer to that.
+#[test]
+fn a_write_waits_for_one_sync() {
+    /// Counts the syncs in a row.
+    struct Counting<'a>(&'a Cell<u32>);
+
+    impl Storage for Counting<'_> {
+        fn append_record(&mut self, _: &[u8]) -> Result {
+            self.0.update(|syncs| syncs + 1);
+            Ok(())
+        }
+        fn snapshot(&self) -> Result<Vec<u8>> {
+            unreachable!()
+        }
+        fn replace_snapshot(&mut self, _: &[u8]) -> Result {
+            unreachable!()
+        }
+        fn records(&self) -> Result<Vec<Vec<u8>>> {
+            unreachable!()
+        }
+        fn replace_records(&mut self, _: &[u8]) -> Result {
+            unreachable!()
+        }
+    }
+
+    let mut group = Observed::new(0, 0, 1);
+    let leader = group.leader();
+    let cluster = &mut group.cluster;
+    let (now, syncs) = (cluster.now, [const { Cell::new(0) }; NODES]);
+    let in_flight = cluster.network.drain(..);
+    let mut packets = Vec::from_iter(in_flight.map(|(from, to, packet)| (from, to, packet, 0)));
+    let followers = FIRST_MEMBERS.difference(MemberSet::single(leader));
+    let mut answers = Vec::new();
+
+    // The first rounds finish the client's writes.
+    for round in -3..3 {
+        if round == 0 {
+            syncs.iter().for_each(|syncs| syncs.set(0));
+            assert!(packets.is_empty());
+            answers.clear();
+        }
+        for me in [leader].into_iter().chain(followers) {
+            let (node, syncs) = (cluster.nodes.get_mut(&me).unwrap(), &syncs[me.index()]);
+            let mut disk = Counting(syncs);
+            for (from, _, packet, waited) in packets.extract_if(.., |packet| packet.1 == me) {
+                syncs.update(|own| own.max(waited));
+                let from = cluster.identities[from.index()];
+                node.handle(&mut disk, now, from, packet).unwrap();
+            }
+            if me == leader && round >= 0 {
+                node.propose(now, b"").unwrap();
+            }
+            let turn = node.turn(&mut disk, now, &mut |output| match output {
+                Output::Send(to, packet) => packets.push((me, machine_at(to), packet, syncs.get())),
+                Output::Applied(..) => answers.push(syncs.get()),
+                Output::Unknown(_) | Output::Read(..) | Output::Event(_) => {}
+            });
+            turn.unwrap();
+        }
+    }
+    assert_eq!(answers, [1, 2]);
+}
+
+#[test]
+fn a_leader_hands_over_before_it_is_removed() {
+    for seed in 0..3 {
+        let mut group = Observed::new(0, 0, seed);
+        group.run(100);
+        let rest = FIRST_MEMBERS.difference(MemberSet::single(group.leader()));
+        group.cluster.wanted_members = rest;
+        let milliseconds = group.catch_up();
+        // An election takes more than a round of 50 ms.
+        assert!(milliseconds < 50, "{milliseconds} ms");
+        assert_eq!(group.cluster.outcomes_unknown, 0);
+    }
+}
+
+/// The cluster checks each answer and each read.
+#[test]
+fn a_deposed_leader_answers_no_write_and_no_read() {
+    let mut group = Observed::new(0, 0, 1);
+    group.run(100);
+    assert!(group.cluster.reads_answered > 0);
+    let old = group.leader();
+    let acknowledged = group.cluster.acknowledged;
+    for _ in 0..1_000 {
+        let network = &mut group.cluster.network;
+        network.retain(|(from, to, _)| ![*from, *to].contains(&old));
+        if let Ok(id) = group.cluster.nodes.get_mut(&old).unwrap().read() {
+            // No state passes the check of this read.
+            group.cluster.waiting.insert((old, id), u64::MAX);
+        }
+        group.step();
+    }
+    assert!(group.cluster.acknowledged > acknowledged + KEYS);
+    group.catch_up();
+    assert!(group.cluster.outcomes_unknown > 0);
+    assert!(
+        group
+            .cluster
+            .waiting
+            .keys()
+            .all(|(member, _)| *member != old)
+    );
+}
+
+#[test]
+fn a_node_that_has_lost_its_disk_votes_only_after_it_is_replaced() {
+    let mut group = Observed::new(0, 0, 1);
+    let blank = group.cluster.disks[NODES - 1].clone();
+    let (leader, wiped) = (group.leader(), group.follower());
+    let third = FIRST_MEMBERS.difference([leader, wiped].into_iter().collect());
+    group.cluster.crash(third);
+    group.cluster.disks[wiped.index()] = blank;
+    group.cluster.identities[wiped.index()].incarnation += 1;
+    group.cluster.start(MemberSet::single(wiped)).unwrap();
+    group.run(5);
+    let applied = group.cluster.nodes[&leader].state.applied;
+    group.run(500);
+    assert_eq!(group.cluster.nodes[&leader].state.applied, applied);
+    assert!(group.cluster.nodes[&wiped].log.is_none());
+
+    group.cluster.start(third).unwrap();
+    group.catch_up();
+    group.cluster.crash(third);
+    group.cluster.write(10).unwrap();
+}
+
+#[test]
+fn a_change_is_refused_unless_a_majority_of_the_next_members_responds() {
+    let mut group = Observed::new(0, 0, 1);
+    let dead = group.follower();
+    group.cluster.crash(MemberSet::single(dead));
+    group.run(600);
+    let leader = group.leader();
+    let mut members = FIRST_MEMBERS.iter();
+    let live = members.find(|it| ![leader, dead].contains(it)).unwrap();
+    let cluster = &mut group.cluster;
+    let node = cluster.nodes.get_mut(&leader).unwrap();
+    let mut remove = |member: Member| node.remove(cluster.now, cluster.identities[member.index()]);
+    assert_eq!(remove(live), Err(Refusal::NoMajority));
+    assert_eq!(remove(leader), Err(Refusal::NoMajority));
+    assert_eq!(remove(dead), Ok(false));
+}
+
+#[test]
+fn a_node_of_another_group_reports_it_and_is_not_added() {
+    let mut group = Observed::new(0, 0, 1);
+    let stranger = Member::new(NODES - 1).unwrap();
+    group.cluster.identities[stranger.index()].group += 1;
+    group.cluster.wanted_members = MemberSet::first(NODES);
+    group.start_crashed_nodes();
+    group.run(200);
+    let leader = group.leader();
+    let event = Event::WrongGroup(group.cluster.identities[leader.index()].address);
+    assert!(group.cluster.events.contains(&(stranger, event)));
+    assert_eq!(members(&group.cluster.nodes[&leader].state), FIRST_MEMBERS);
 }
 
 #[test]
@@ -159,7 +333,7 @@ fn a_member_that_misses_a_stop_needs_no_snapshot() {
     group.cluster.wanted_members = MemberSet::first(NODES);
     group.keep_follower_away(500);
     let mut nodes = group.cluster.nodes.values();
-    assert!(nodes.any(|node| node.state.members() == FIRST_MEMBERS));
+    assert!(nodes.any(|node| members(&node.state) == FIRST_MEMBERS));
     group.catch_up();
     assert!(group.transfers.is_empty() && group.fetched_entries > 0);
 }

@@ -29,6 +29,7 @@ mod log_regressions;
 mod log_scenarios;
 mod log_user_regressions;
 mod multi;
+mod on_tokio;
 mod one_way_links;
 mod papers;
 mod reads;

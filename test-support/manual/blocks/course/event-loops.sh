@@ -7,3 +7,12 @@
 eventually grep joined raft-2.log
 eventually grep joined raft-3.log
 eventually grep 'was Some("red")' raft-1.log
+
+@page paxos-core/README.md
+@replace --bootstrap => --bootstrap < <(while echo set colour red; do sleep 0.2; done) > paxos-1.log &
+@replace paxos-2 --join 127.0.0.1:7011 => paxos-2 --join 127.0.0.1:7011 2> paxos-2.log &
+@replace paxos-3 --join 127.0.0.1:7011 => paxos-3 --join 127.0.0.1:7011 2> paxos-3.log &
+@run paxos_tokio --
+eventually grep joined paxos-2.log
+eventually grep joined paxos-3.log
+eventually grep 'was Some("red")' paxos-1.log

@@ -16,6 +16,9 @@ cd ..
 cd ..
 @page raft-core/README.md
 @run cargo new
+cd ..
+@page paxos-core/README.md
+@run cargo new
 
 cargo new ../board
 cd ../board

@@ -1,0 +1,396 @@
+//! A [`Node`] on tokio, with a UDP socket and a directory.
+//!
+//! Nothing authenticates a datagram, and any sender can change the members. Use a trusted network.
+
+use std::collections::{HashMap, VecDeque};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fmt, iter};
+
+use node_io::{Folder, random};
+use paxos_core::clocks::Instant;
+use serde::{Deserialize, Serialize};
+use tokio::net::UdpSocket;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use super::interface::{Event, Id, Output, Packet, Refusal};
+use super::node::Node;
+use super::state::{COMMAND_BYTES_MAX, Identity, Result, State, StateMachine};
+use super::storage::Files;
+
+const DATAGRAM_BYTES_MAX: usize = 2_048;
+/// The most datagrams, and the most calls, that one turn takes. Its writes share a sync.
+const BATCH_MAX: usize = 256;
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy)]
+pub(crate) enum Start {
+    /// Creates a group. It is refused if the directory has one.
+    Bootstrap,
+    /// Restarts a member. Any other node asks this one to add it to its group.
+    Join(SocketAddr),
+    /// It is refused if the directory is empty.
+    Restart,
+}
+
+/// Opens a member. It runs while the returned future does, so pass that to `tokio::spawn`.
+pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
+    address: SocketAddr,
+    directory: PathBuf,
+    start: Start,
+) -> Result<(Handle<S>, impl Future<Output = Result> + Send)> {
+    if address.ip().is_unspecified() || address.port() == 0 {
+        return Err(
+            format!("pass the address at which others reach this node, not {address}").into(),
+        );
+    }
+    let socket = UdpSocket::bind(address).await;
+    let socket = socket.map_err(|error| format!("cannot listen on {address}: {error}"))?;
+    // `try_send_to` fails until the runtime has seen this once.
+    socket.writable().await?;
+
+    let mut files = spawn_blocking(|| Files::open(Folder::open(directory)?)).await??;
+    let new = |group| {
+        random().map(|incarnation| Identity {
+            group,
+            address,
+            incarnation,
+        })
+    };
+    let me = match (files.identity, start) {
+        (Some(_), Start::Bootstrap) => {
+            return Err("the storage has a group: restart the node without bootstrapping".into());
+        }
+        (Some(me), _) if me.address != address => {
+            let old = me.address;
+            return Err(format!("the directory's node is {old}: start it at that address").into());
+        }
+        (Some(me), _) => me,
+        (None, Start::Bootstrap) => new(random()?)?,
+        (None, Start::Join(contact)) => new(ask(contact, Request::Group(address)).await?)?,
+        (None, Start::Restart) => {
+            let cure = "join a group, or bootstrap one if none exists yet";
+            return Err(format!("the storage is empty: {cure}").into());
+        }
+    };
+    let open = move || -> Result<_> {
+        if files.identity.is_none() {
+            let members = Vec::from_iter(matches!(start, Start::Bootstrap).then_some(me));
+            files.create(me, &State::<S>::new(members).snapshot()?)?;
+        }
+        Ok((Node::start(me, &files, random()?, Instant::ZERO)?, files))
+    };
+    let (node, files) = spawn_blocking(open).await??;
+
+    let is_member = node.log.is_some();
+    let join = async move {
+        if let (Start::Join(contact), false) = (start, is_member) {
+            ask(contact, Request::Add(me)).await?;
+            eprintln!("this node has joined as a member");
+        }
+        Ok(())
+    };
+    let (sender, calls) = mpsc::channel(BATCH_MAX);
+    let member = Member {
+        node,
+        files,
+        socket,
+        calls,
+        began: std::time::Instant::now(),
+        writes: HashMap::new(),
+        reads: HashMap::new(),
+        logged: Vec::new(),
+    };
+    let running = async { tokio::try_join!(member.run(), join).map(|_| ()) };
+    Ok((Handle(sender), running))
+}
+
+/// Why a client's call has no result.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// Nothing has changed.
+    Refused(Refusal),
+    /// The leader has changed or this member has stopped. A write may or may not take effect.
+    Unknown,
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self::Refused(refusal) = self else {
+            return f.write_str("the outcome is unknown: read before you write again");
+        };
+        match refusal {
+            Refusal::NotLeader(Some(leader)) => write!(f, "ask the leader, {leader}"),
+            Refusal::NotLeader(None) => f.write_str("no leader is known"),
+            Refusal::Busy => f.write_str("the leader is busy: retry shortly"),
+            Refusal::TooLarge => write!(f, "it exceeds the limit of {COMMAND_BYTES_MAX} bytes"),
+            Refusal::NoMajority => f.write_str("no majority of the next members responds"),
+            Refusal::AddressTaken => {
+                f.write_str("that member has lost its storage: remove it first")
+            }
+            Refusal::MemberCount => f.write_str("the group would have no member, or too many"),
+        }
+    }
+}
+
+impl std::error::Error for Failure {}
+
+type Call<S> = Box<dyn FnOnce(&mut Member<S>) + Send>;
+type Client<T> = oneshot::Sender<Result<T, Failure>>;
+type Read<S> = Box<dyn FnOnce(Result<&S, Failure>) + Send>;
+
+/// The way to a running member. Give a clone to each task that serves clients.
+pub(crate) struct Handle<S: StateMachine>(mpsc::Sender<Call<S>>);
+
+impl<S: StateMachine> Clone for Handle<S> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
+    /// Replicates a command, if this member leads, and returns the state machine's answer.
+    pub(crate) async fn write(&self, command: Vec<u8>) -> Result<S::Answer, Failure> {
+        self.call(
+            move |member, client| match member.node.propose(member.now(), &command) {
+                Ok(id) => _ = member.writes.insert(id, client),
+                Err(refusal) => _ = client.send(Err(Failure::Refused(refusal))),
+            },
+        )
+        .await
+    }
+
+    /// A linearizable read, if this member leads.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&S) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        self.call(|member, client| {
+            let read: Read<S> = Box::new(|state| _ = client.send(state.map(query)));
+            match member.node.read() {
+                Ok(id) => _ = member.reads.insert(id, read),
+                Err(refusal) => read(Err(Failure::Refused(refusal))),
+            }
+        })
+        .await
+    }
+
+    /// Removes a member, whether it runs or not. Any member can be asked.
+    pub(crate) async fn remove(&self, address: SocketAddr) -> Result {
+        let found = self.call(move |member, client| {
+            let mut members = member.node.state.members.iter().copied();
+            let request = members
+                .find(|it| it.address == address)
+                .map(Request::Remove);
+            _ = client.send(Ok((member.node.me.address, request)));
+        });
+        let (contact, request) = found.await?;
+        let request = request.ok_or(format!("{address} is no member"))?;
+        let done = timeout(REMOVAL_TIMEOUT, ask(contact, request)).await;
+        done.map_err(|_| "the removal is not confirmed: check that a majority runs, and retry")??;
+        Ok(())
+    }
+
+    async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Member<S>, Client<T>) + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (client, result) = oneshot::channel();
+        _ = self.0.send(Box::new(|member| call(member, client))).await;
+        result.await.unwrap_or(Err(Failure::Unknown))
+    }
+}
+
+struct Member<S: StateMachine> {
+    node: Node<S>,
+    files: Files<Folder>,
+    socket: UdpSocket,
+    calls: mpsc::Receiver<Call<S>>,
+    began: std::time::Instant,
+    writes: HashMap<Id, Client<S::Answer>>,
+    reads: HashMap<Id, Read<S>>,
+    /// The events that are not logged again.
+    logged: Vec<Event>,
+}
+
+impl<S: StateMachine<Answer: Send> + Send + 'static> Member<S> {
+    async fn run(mut self) -> Result {
+        let mut call = None;
+        loop {
+            // A turn may sync, so it runs on one of tokio's threads for blocking work.
+            self = spawn_blocking(move || self.turn(call).map(|()| self)).await??;
+            let now = self.now();
+            call = tokio::select! {
+                Some(call) = self.calls.recv() => Some(call),
+                _ = self.socket.readable() => None,
+                () = sleep(self.node.deadline().saturating_since(now).into()) => None,
+            };
+        }
+    }
+}
+
+impl<S: StateMachine> Member<S> {
+    fn now(&self) -> Instant {
+        Instant::ZERO.saturating_add(self.began.elapsed().into())
+    }
+
+    /// Passes in all that has arrived, and then lets the node work.
+    fn turn(&mut self, first: Option<Call<S>>) -> Result {
+        let mut buffer = [0; DATAGRAM_BYTES_MAX];
+        for _ in 0..BATCH_MAX {
+            let Ok((len, from)) = self.socket.try_recv_from(&mut buffer) else {
+                break;
+            };
+            let now = self.now();
+            match postcard::from_bytes(&buffer[..len]) {
+                Ok(Datagram::Packet(sender, packet)) => {
+                    self.node.handle(&mut self.files, now, sender, packet)?;
+                }
+                Ok(Datagram::Request(request)) => {
+                    let reply = self.reply_to(request);
+                    send(&self.socket, from, &Datagram::Reply(reply));
+                }
+                Ok(Datagram::Reply(_)) | Err(_) => {}
+            }
+        }
+        let more = iter::from_fn(|| self.calls.try_recv().ok());
+        for call in Vec::from_iter(first.into_iter().chain(more).take(BATCH_MAX)) {
+            call(self);
+        }
+
+        let (me, now) = (self.node.me, self.now());
+        self.node
+            .turn(&mut self.files, now, &mut |output| match output {
+                Output::Send(to, packet) => send(&self.socket, to, &Datagram::Packet(me, packet)),
+                Output::Applied(id, answer) => {
+                    _ = self.writes.remove(&id).map(|it| it.send(Ok(answer)))
+                }
+                // A client whose sender is dropped gets `Failure::Unknown`.
+                Output::Unknown(id) => _ = self.writes.remove(&id),
+                Output::Read(id, state) => {
+                    if let Some(read) = self.reads.remove(&id) {
+                        read(state.ok_or(Failure::Refused(Refusal::NotLeader(None))));
+                    }
+                }
+                Output::Event(event) if !self.logged.contains(&event) => {
+                    eprintln!("{event:?}");
+                    // A node of another group sends a packet at every tick.
+                    if matches!(event, Event::WrongGroup(_)) {
+                        self.logged.push(event);
+                    }
+                }
+                Output::Event(_) => {}
+            })
+    }
+
+    /// Takes the next step of a request. Its sender repeats it until it is done.
+    fn reply_to(&mut self, request: Request) -> Reply {
+        let group = self.node.me.group;
+        let step = match request {
+            Request::Add(node) | Request::Remove(node) if node.group != group => {
+                return Reply::Refused("it belongs to another group than this node".into());
+            }
+            Request::Group(address) => {
+                let is_taken = self
+                    .node
+                    .state
+                    .members
+                    .iter()
+                    .any(|it| it.address == address);
+                match self.node.leading() {
+                    Ok(_) if is_taken => Err(Refusal::AddressTaken),
+                    leading => leading.map(|_| true),
+                }
+            }
+            Request::Add(node) => self.node.add(node),
+            Request::Remove(node) => self.node.remove(self.now(), node),
+        };
+        match step {
+            Ok(true) => Reply::Done(group),
+            Ok(false) | Err(Refusal::Busy) => Reply::InProgress,
+            Err(Refusal::NotLeader(leader)) => Reply::NotLeader(leader),
+            Err(it @ Refusal::NoMajority) => Reply::Blocked(Failure::Refused(it).to_string()),
+            Err(it @ (Refusal::TooLarge | Refusal::AddressTaken | Refusal::MemberCount)) => {
+                Reply::Refused(Failure::Refused(it).to_string())
+            }
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+enum Datagram {
+    /// A packet and its sender.
+    Packet(Identity, Packet),
+    Request(Request),
+    Reply(Reply),
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum Request {
+    /// A node with empty storage asks for the group's id.
+    Group(SocketAddr),
+    Add(Identity),
+    Remove(Identity),
+}
+
+#[derive(Serialize, Deserialize)]
+enum Reply {
+    Done(u64),
+    InProgress,
+    NotLeader(Option<SocketAddr>),
+    /// The request may succeed later.
+    Blocked(String),
+    Refused(String),
+}
+
+/// Repeats a request until the leader has done or refused it, and logs why it waits.
+async fn ask(contact: SocketAddr, request: Request) -> Result<u64> {
+    let any = match contact {
+        SocketAddr::V4(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
+        SocketAddr::V6(_) => IpAddr::from(Ipv6Addr::UNSPECIFIED),
+    };
+    let socket = UdpSocket::bind((any, 0)).await?;
+    socket.writable().await?;
+    let (mut contacts, mut logged) = (VecDeque::from([contact]), String::new());
+    let mut buffer = [0; DATAGRAM_BYTES_MAX];
+    loop {
+        let to = contacts[0];
+        send(&socket, to, &Datagram::Request(request));
+        let received = timeout(REPLY_TIMEOUT, socket.recv(&mut buffer)).await;
+        let len = received.ok().and_then(Result::ok).unwrap_or(0);
+        let reply = match postcard::from_bytes(&buffer[..len]) {
+            Ok(Datagram::Reply(reply)) => reply,
+            _ => Reply::Blocked("it does not answer".into()),
+        };
+        match reply {
+            Reply::Done(group) => return Ok(group),
+            Reply::Refused(reason) => return Err(format!("{to} refuses: {reason}").into()),
+            Reply::InProgress => {}
+            Reply::NotLeader(Some(leader)) => {
+                contacts.retain(|it| *it != leader);
+                contacts.push_front(leader);
+            }
+            Reply::NotLeader(None) => contacts.rotate_left(1),
+            Reply::Blocked(reason) => {
+                if reason != logged {
+                    eprintln!("waiting for {to}: {reason}");
+                    logged = reason;
+                }
+                contacts.rotate_left(1);
+            }
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// A datagram that cannot be sent at once counts as lost.
+fn send(socket: &UdpSocket, to: SocketAddr, datagram: &Datagram) {
+    if let Ok(bytes) = postcard::to_slice(datagram, &mut [0; DATAGRAM_BYTES_MAX]) {
+        _ = socket.try_send_to(bytes, to);
+    }
+}

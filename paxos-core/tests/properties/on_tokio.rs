@@ -1,0 +1,272 @@
+//! The example `paxos_tokio`, as real processes.
+//!
+//! Cargo does not build examples for a test program. So a member is a copy of this program, which
+//! runs the example in place of the test `members_keep_every_write_through_kills_and_replacements`.
+
+#[allow(dead_code, clippy::duplicate_mod)]
+#[path = "../../examples/three_nodes/paxos_tokio.rs"]
+mod program;
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::process::{self, Command, ExitCode, Stdio};
+use std::time::Duration;
+use std::{env, fs, io};
+
+use loopback::{Cluster, Wait};
+use node_io::testing::{Fault, SimulatedDirectory};
+use program::interface::Storage;
+use program::state::{Identity, Result};
+use program::storage::Files;
+use tempfile::TempDir;
+
+const ARGUMENTS: &str = "EXAMPLE_ARGUMENTS";
+const MEMBER_TEST: &str = "on_tokio::members_keep_every_write_through_kills_and_replacements";
+const ANSWERS: [&str; 4] = ["was ", "is ", "removed ", "error: "];
+
+struct Group {
+    nodes: Cluster<TempDir>,
+    addresses: [SocketAddr; 4],
+    /// The keys from 0 up to this one are acknowledged.
+    written: usize,
+}
+
+impl Group {
+    fn new() -> Self {
+        let mut nodes = Cluster::new(tempfile::tempdir().unwrap());
+        let addresses = [(); 4].map(|()| loopback::free_address().unwrap());
+        addresses.iter().for_each(|_| nodes.add());
+        Self {
+            nodes,
+            addresses,
+            written: 0,
+        }
+    }
+
+    fn start_with(&self, node: usize, arguments: &[&str]) {
+        let mut command = Command::new(env::current_exe().unwrap());
+        command.args(["--exact", MEMBER_TEST, "--nocapture", "--quiet"]);
+        command.env(ARGUMENTS, arguments.join("\n"));
+        let started = self.nodes[node].start(command.stdout(Stdio::piped()));
+        started.unwrap();
+    }
+
+    fn start(&self, node: usize, flags: &[&str]) {
+        let (address, directory) = (self.address(node), self.nodes.directory(node));
+        let place = [address.as_str(), directory.to_str().unwrap()];
+        self.start_with(node, &[&place, flags].concat());
+    }
+
+    fn address(&self, node: usize) -> String {
+        self.addresses[node].to_string()
+    }
+
+    fn join(&self, node: usize, contact: usize) {
+        self.start(node, &["--join", &self.address(contact)]);
+    }
+
+    fn wipe(&self, node: usize) {
+        self.nodes[node].kill();
+        fs::remove_dir_all(self.nodes.directory(node)).unwrap();
+    }
+
+    fn await_log(&self, node: usize, text: &str) {
+        Wait::TEST.expect(text, || {
+            self.nodes[node].check().unwrap();
+            self.nodes[node].log().contains(text).then_some(())
+        });
+    }
+
+    #[track_caller]
+    fn expect_refusal(&self, node: usize, text: &str) {
+        assert_eq!(self.nodes[node].expect_exit().code(), Some(1));
+        assert!(self.nodes[node].log().contains(text), "{text}");
+    }
+
+    fn ask(&self, node: usize, line: &str) -> String {
+        let answer = self.nodes[node].with(|process| {
+            process.tell(line)?;
+            loop {
+                let line = process.line(Duration::from_secs(120));
+                let line = line.map_err(io::Error::other)?;
+                if ANSWERS.iter().any(|it| line.starts_with(it)) {
+                    return Ok(line);
+                }
+            }
+        });
+        answer.unwrap()
+    }
+
+    /// Asks all running nodes in turn, and returns the first that has no error, with its answer.
+    fn ask_any(&self, line: &str) -> (usize, String) {
+        Wait::TEST.expect(line, || {
+            let running = (0..self.nodes.len()).filter(|it| self.nodes[*it].is_started());
+            let mut answers = running.map(|node| (node, self.ask(node, line)));
+            answers.find(|(_, answer)| !answer.starts_with("error"))
+        })
+    }
+
+    /// Returns the leader.
+    fn write(&mut self, count: usize) -> usize {
+        let keys = self.written..self.written + count;
+        self.written = keys.end;
+        let leaders = keys.map(|key| self.ask_any(&format!("set {key} {key:0100}")).0);
+        leaders.fold(0, |_, leader| leader)
+    }
+
+    fn verify(&self) {
+        for key in 0..self.written {
+            let (_, answer) = self.ask_any(&format!("get {key}"));
+            assert_eq!(answer, format!("is Some(\"{key:0100}\")"));
+        }
+    }
+
+    fn remove(&self, node: usize, asked: usize) {
+        let line = format!("remove {}", self.address(node));
+        Wait::TEST.expect(&line, || {
+            // An attempt may take effect after its timeout.
+            let answer = self.ask(asked, &line);
+            (answer.starts_with("removed") || answer.ends_with("is no member")).then_some(())
+        });
+    }
+}
+
+#[slow]
+#[test]
+fn members_keep_every_write_through_kills_and_replacements() {
+    if let Ok(arguments) = env::var(ARGUMENTS) {
+        let code = program::run(&Vec::from_iter(arguments.lines().map(String::from)));
+        process::exit(i32::from(code != ExitCode::SUCCESS));
+    }
+
+    // The order of the first starts does not matter, and any member can be the contact.
+    let mut group = Group::new();
+    group.join(1, 0);
+    group.join(2, 1);
+    group.start(0, &["--bootstrap"]);
+    group.await_log(1, "has joined");
+    group.await_log(2, "has joined");
+    group.ask_any("set colour red");
+    let (_, answer) = group.ask_any("set colour red");
+    assert_eq!(answer, "was Some(\"red\")");
+
+    let leader = group.write(20);
+    group.nodes[leader].kill();
+    // The others compact what it misses.
+    group.write(600);
+    group.start(leader, &[]);
+    group.nodes[(leader + 1) % 3].kill();
+    group.write(1);
+    group.verify();
+
+    // Only their directories tell the members where the others are.
+    (0..3).for_each(|node| group.nodes[node].kill());
+    (0..3).for_each(|node| group.start(node, &[]));
+    let leader = group.write(1);
+
+    // A new machine replaces the leader.
+    group.join(3, (leader + 1) % 3);
+    group.await_log(3, "has joined");
+    group.remove(leader, leader);
+    group.nodes[leader].kill();
+    group.write(1);
+
+    // A member loses its disk, and returns at its address.
+    let (wiped, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    group.wipe(wiped);
+    group.start(wiped, &[]);
+    group.expect_refusal(wiped, "the storage is empty");
+    group.join(wiped, 3);
+    group.expect_refusal(wiped, "has lost its storage: remove it first");
+    group.remove(wiped, 3);
+    group.join(wiped, 3);
+    group.await_log(wiped, "has joined");
+
+    // The two new members are a majority.
+    group.nodes[other].kill();
+    group.write(1);
+    group.verify();
+}
+
+#[test]
+fn a_power_cut_leaves_the_storage_as_before_or_after_a_write() {
+    type Step = fn(&mut Files<SimulatedDirectory>) -> Result;
+    const ME: Identity = Identity {
+        group: 1,
+        address: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1),
+        incarnation: 2,
+    };
+    let steps: [(Step, &str); 5] = [
+        (|files| files.create(ME, b"A"), "A"),
+        (|files| files.append_record(b"b"), "Ab"),
+        (|files| files.replace_snapshot(b"C"), "Cb"),
+        (|files| files.replace_records(b"d"), "Cd"),
+        (|files| files.append_record(b"e"), "Cde"),
+    ];
+    for operations in 0.. {
+        let disk = SimulatedDirectory::new();
+        let mut files = Files::open(disk.clone()).unwrap();
+        disk.inject(operations, Fault::PowerCut);
+        let done = steps
+            .iter()
+            .take_while(|(step, _)| step(&mut files).is_ok());
+        let done = done.count();
+        drop(files);
+        disk.power_cycle(operations);
+
+        let files = Files::open(disk).unwrap();
+        let found = [files.snapshot().unwrap(), files.records().unwrap().concat()].concat();
+        let states = [""].into_iter().chain(steps.map(|(_, state)| state));
+        let mut allowed = states.skip(done).take(2);
+        assert!(
+            allowed.any(|state| state.as_bytes() == found),
+            "{operations}"
+        );
+        assert_eq!(files.identity, (!found.is_empty()).then_some(ME));
+        if done == steps.len() {
+            assert!(operations > 10);
+            break;
+        }
+    }
+}
+
+#[slow]
+#[test]
+fn mistakes_are_reported() {
+    let group = Group::new();
+    group.start_with(0, &["--help"]);
+    group.expect_refusal(0, "pass ADDRESS DIRECTORY");
+    group.start(0, &["--join", "elsewhere"]);
+    group.expect_refusal(0, "`elsewhere` is no IP address");
+
+    group.start(0, &["--bootstrap"]);
+    group.ask_any("set colour red");
+    let stranger = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for junk in [&[][..], &[0, 3, 1, 2, 3], &[1], &[9; 2_000]] {
+        stranger.send_to(junk, group.addresses[0]).unwrap();
+    }
+    for (line, error) in [
+        ("put colour".into(), "type `set KEY VALUE`"),
+        (format!("set long {:02000}", 0), "exceeds the limit"),
+        (format!("remove {}", group.address(1)), "is no member"),
+        (
+            format!("remove {}", group.address(0)),
+            "would have no member",
+        ),
+    ] {
+        let answer = group.ask(0, &line);
+        assert!(answer.contains(error), "{answer}");
+    }
+    group.start(0, &["--bootstrap"]);
+    group.expect_refusal(0, "without bootstrapping");
+    let directory = group.nodes.directory(0);
+    group.start_with(0, &[&group.address(1), directory.to_str().unwrap()]);
+    group.expect_refusal(0, "start it at that address");
+
+    // An operator bootstraps a second group at the address of a member.
+    group.start(0, &[]);
+    group.join(1, 0);
+    group.await_log(1, "has joined");
+    group.wipe(1);
+    group.start(1, &["--bootstrap"]);
+    group.await_log(1, &format!("WrongGroup({})", group.address(0)));
+}
