@@ -13,12 +13,13 @@ cd ..
 @page docs/testing-your-state.md
 @run cargo new
 
-cd ..
+for core in raft paxos; do cargo new ../$core-service; done
+cd ../raft-service
 @page raft-core/README.md
-@run cargo new
-cd ..
+@run tokio@1
+cd ../paxos-service
 @page paxos-core/README.md
-@run cargo new
+@run tokio@1
 
 cargo new ../board
 cd ../board
