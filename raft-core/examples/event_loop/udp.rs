@@ -105,7 +105,7 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
 /// Why a client's call has no result.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// Nothing has changed. Retry at this member.
+    /// Nothing has changed. Retry at the leader, which has this address.
     NotLeader(SocketAddrV4),
     /// Nothing has changed, for this reason.
     Refused(String),
