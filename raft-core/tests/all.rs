@@ -48,6 +48,7 @@ mod left_out;
 mod lending;
 mod lending_overwritten;
 mod lending_snapshots;
+mod lost_frames;
 mod memory;
 mod model_membership;
 mod model_quorum;

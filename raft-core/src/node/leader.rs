@@ -286,7 +286,7 @@ impl Node {
             progress.on_catch_up_ack(ack);
         }
         if let Some(reject) = &ack.reject {
-            self.on_reject(memory, member, reject)?;
+            self.on_reject(memory, member, reject, ack.room)?;
         }
         if slot_needs_append(&self.slots, member, last, self.commit) {
             self.sending.append_due.insert(member);
@@ -310,9 +310,16 @@ impl Node {
         Ok(())
     }
 
-    /// Moves `next` back to where the logs may match, skipping a whole term at a time.
+    /// Moves `next` back to where the logs may match, skipping a whole term at a time. `room` is
+    /// the free space that the follower reported with the rejection.
     #[inline(never)]
-    fn on_reject(&mut self, memory: &[u8], member: Member, reject: &Reject) -> Result<(), Fault> {
+    fn on_reject(
+        &mut self,
+        memory: &[u8],
+        member: Member,
+        reject: &Reject,
+        room: u32,
+    ) -> Result<(), Fault> {
         let Some(slot) = self.slots.get_mut(member.index()) else {
             return Ok(());
         };
@@ -357,6 +364,9 @@ impl Node {
         };
         progress.next = last_common.max(progress.matched).next();
         progress.flow = Flow::Probe { sent: false };
+        // The follower drops the appends in flight, so they take none of its space. If they still
+        // counted, the probe could be empty, and a follower does not answer an empty append.
+        progress.room = room;
         Ok(())
     }
 
