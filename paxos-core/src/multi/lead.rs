@@ -1,5 +1,11 @@
 //! The leader: heartbeats, retransmission, and counting votes to find the chosen slots.
 //!
+//! An acknowledgement names the first slot that its sender lacks, and which of the next 64 it has.
+//! The leader sends the holes between them again at once, like TCP with selective acknowledgements.
+//! It does so once for each slot, so reordered frames cause a bounded number of duplicates. Other
+//! losses are repaired after a heartbeat interval without progress: that of a retransmission, of
+//! the last frame of a burst, or of more than 64 slots in a row.
+//!
 //! The *window* holds the uncompacted log slots. An *epoch* is a period of fixed membership, which
 //! a *stop* entry ends. `config.patience` is the timeout, which is also the heartbeat interval, and
 //! `rule.write()` gives the phase 2 quorums.
@@ -179,7 +185,7 @@ where
             Phase::Leading { ballot: own, .. } if own == ballot && end <= self.log.end() => {}
             Phase::Leading { .. } | Phase::Preparing { .. } | Phase::Following => return,
         }
-        let (current_round, log_end) = (self.round, self.log.end());
+        let (current_round, base, log_end) = (self.round, self.log.base(), self.log.end());
         let Some(peer) = self.peer(from) else {
             return;
         };
@@ -188,7 +194,7 @@ where
             peer.round = round;
         }
         let is_progress = peer.record_ack(end, ack_bitmap);
-        let has_unsent = peer.next < log_end;
+        let has_unsent = peer.next < log_end || peer.first_lost(base).is_some();
         self.maybe_renew_lease();
         if is_progress {
             if has_unsent {

@@ -11,6 +11,8 @@ pub(super) struct Peer {
     /// While this node leads: a bitmap of the peer's acknowledgements for the 64 slots after
     /// `acked_end`. Bit 0 stands for `acked_end + 1`.
     pub(super) ack_bitmap: u64,
+    /// While this node leads: the holes in this many slots from `acked_end` on were retransmitted.
+    pub(super) retransmitted_len: u8,
     /// While this node leads: the next slot to send (`nextIndex`). During phase 1: the next slot
     /// whose vote the peer must report.
     pub(super) next: Slot,
@@ -33,6 +35,43 @@ impl Peer {
             || (1 <= distance && distance <= 64 && self.ack_bitmap >> (distance - 1) & 1 == 1)
     }
 
+    /// The number of slots from `acked_end` up to the last acknowledged one, which is excluded.
+    #[inline]
+    const fn holes_len(&self) -> u32 {
+        u64::BITS - self.ack_bitmap.leading_zeros()
+    }
+
+    /// The first slot from `slot` on that the peer has not acknowledged.
+    #[inline]
+    pub(super) fn first_unacked(&self, mut slot: Slot, end: Slot) -> Slot {
+        while slot < end && self.has_acked(slot) {
+            slot = slot.plus(1);
+        }
+        slot
+    }
+
+    /// The first slot from `base` on that is due for a fast retransmission: the peer lacks it, has
+    /// acknowledged a later one, and was not sent it again yet.
+    #[inline]
+    pub(super) fn first_lost(&self, base: Slot) -> Option<Slot> {
+        if self.ack_bitmap == 0 {
+            return None;
+        }
+        let start = self.acked_end.plus(self.retransmitted_len.into());
+        let end = self.acked_end.plus(self.holes_len().into()).min(self.next);
+        Some(self.first_unacked(start.max(base), end)).filter(|slot| *slot < end)
+    }
+
+    /// Records a frame whose entries end before `end`.
+    #[inline]
+    pub(super) fn record_sent(&mut self, end: Slot) {
+        self.next = self.next.max(end);
+        if self.ack_bitmap != 0 {
+            let len = end.since(self.acked_end).min(self.holes_len().into());
+            self.retransmitted_len = self.retransmitted_len.max(saturate(len));
+        }
+    }
+
     /// Records that the peer has accepted all slots before `acked_end` and those in `ack_bitmap`.
     /// Returns whether that is progress.
     #[inline]
@@ -44,12 +83,19 @@ impl Peer {
         let is_progress =
             !self.has_replied || acked_end > self.acked_end || ack_bitmap & !self.ack_bitmap != 0;
         if is_progress && acked_end >= self.acked_end {
+            let advance = saturate(acked_end.since(self.acked_end));
+            self.retransmitted_len = self.retransmitted_len.saturating_sub(advance);
             (self.acked_end, self.ack_bitmap) = (acked_end, ack_bitmap);
             self.next = self.next.max(acked_end);
         }
         (self.has_replied, self.made_no_progress) = (true, self.made_no_progress && !is_progress);
         is_progress
     }
+}
+
+#[inline]
+fn saturate(slots: u64) -> u8 {
+    u8::try_from(slots).unwrap_or(u8::MAX)
 }
 
 #[cfg(test)]

@@ -290,11 +290,8 @@ where
             .get(to.index())
             .is_some_and(|peer| peer.asks_for_reply);
         let mut slot = self.peers.get(to.index()).map_or(end, |peer| {
-            let mut slot = peer.next.max(base);
-            while slot < end && peer.has_acked(slot) {
-                slot = slot.plus(1);
-            }
-            slot
+            peer.first_lost(base)
+                .unwrap_or_else(|| peer.first_unacked(peer.next.max(base), end))
         });
         let first = slot;
         let header = Header::Accept {
@@ -312,10 +309,11 @@ where
             (unused, slot) = (rest.len(), slot.plus(1));
         }
         if let Some(peer) = self.peer(to) {
-            (peer.next, peer.asks_for_reply) = (slot, false);
-        }
-        if first < slot && slot < end {
-            self.request_due.insert(to);
+            peer.record_sent(slot);
+            peer.asks_for_reply = false;
+            if first < slot && (peer.next < end || peer.first_lost(base).is_some()) {
+                self.request_due.insert(to);
+            }
         }
         Ok(unused)
     }

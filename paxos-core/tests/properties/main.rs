@@ -28,6 +28,7 @@ mod log_calls;
 mod log_regressions;
 mod log_scenarios;
 mod log_user_regressions;
+mod lost_frames;
 mod multi;
 mod on_tokio;
 mod one_way_links;
