@@ -30,6 +30,7 @@ mod errors;
 mod files;
 mod forwarding;
 mod hosts;
+mod latency;
 mod lines;
 mod log;
 mod members;

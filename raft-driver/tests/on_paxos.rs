@@ -21,6 +21,7 @@ mod amnesia;
 mod cluster;
 mod common;
 mod forwarding;
+mod latency;
 mod log;
 mod outcomes;
 mod paxos;

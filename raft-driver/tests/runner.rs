@@ -20,6 +20,7 @@ mod states;
 mod steady_writes;
 mod stops;
 mod storage;
+mod syncs;
 mod technician;
 mod versions;
 mod wear;

@@ -16,6 +16,8 @@ use raft_driver::{
 pub(crate) struct List(pub(crate) Vec<u32>);
 
 thread_local! {
+    /// How many records the disks have stored on this thread.
+    pub(crate) static APPENDS: Cell<u32> = const { Cell::new(0) };
     /// How often a list was loaded on this thread.
     pub(crate) static LOADS: Cell<u32> = const { Cell::new(0) };
     /// Lists behave like an older program that does not know the format.
@@ -87,6 +89,7 @@ impl<D: Disk<List>> Disk<List> for CountingDisk<D> {
     }
 
     fn append(&mut self, record: &[&[u8]], rewrite: Option<&Snapshot>) -> Result<Stored, D::Error> {
+        APPENDS.set(APPENDS.get() + 1);
         self.records = rewrite.map_or(self.records + 1, |_| 0);
         self.disk.append(record, rewrite)
     }

@@ -30,6 +30,8 @@ impl<D: Directory> Open<Error> for InDirectory<D> {
     where
         D: 'a;
 
+    const IS_BLOCKING: bool = true;
+
     async fn open(
         &mut self,
         _: &mut [u8],

@@ -245,6 +245,7 @@ impl<'s, D: Storage, S: StateMachine> Open<D::Error> for Marked<'s, D, S> {
         Self: 'a;
 
     const HAS_OLD_KEY: bool = true;
+    const IS_BLOCKING: bool = D::IS_BLOCKING;
 
     fn larger_range_needed(&self, free: usize) -> Option<usize> {
         // The mark is one more record in each rewrite.

@@ -1,7 +1,8 @@
 //! The event loop that connects the node to its link, its timer and its callers.
 //!
 //! Each turn receives at most one message and sends at most one Raft frame. So neither direction
-//! starves the other, and entries that wait for a slow link are batched into fuller frames.
+//! starves the other, and entries that wait for a slow link are batched into fuller frames. If
+//! the storage blocks, a leader's write begins only after the turns that send its entries.
 //!
 //! A *board* is a microcontroller; it is *superseded* once another has joined under its id. The
 //! link's *start number* rises at each restart (`starts.rs`). A *quiescent* group sends nothing.
@@ -24,7 +25,7 @@ use super::freshness::Freshness;
 use super::outbox::Outbox;
 use super::repeats::{self, Peer};
 use super::reports::Reports;
-use super::staging::Staging;
+use super::staging::{Staged, Staging};
 use super::state::{StateRef, is_too_large};
 use super::versions::Versions;
 use super::{CallError, Error, Event, Handle, Settings, StateMachine, Storage};
@@ -258,12 +259,14 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         link: &mut Sealed<L, MEMBERS, FRAME>,
         settings: &Settings<'_>,
         inbox: &mut [u8],
+        staged: &Staged<'_>,
         was_blank: bool,
     ) -> Result<Infallible, Error<D::Error, L::DriverError>> {
         let shared = self.handle.shared;
         let timeout = settings.raft.election_timeout_min();
         let mut reports = Reports::new(shared, timeout, self.timer.now());
         let mut has_receive_failed = false;
+        let mut turns_deferred = 0; // How long the staged write has waited for the link.
         let mut restart_at = None; // When to restart with a higher start number.
         let mut members_held = 0; // See `membership::check_growth`.
         let mut versions = None::<Versions<MEMBERS>>;
@@ -296,6 +299,17 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             }
 
             let has_sent = self.outbox.len > 0;
+            if D::IS_BLOCKING {
+                // A leader sends before it blocks, so that its followers store while it does. The
+                // limit allows a frame for each of them, and keeps a busy link from starving the
+                // storage.
+                let is_deferred = has_sent
+                    && staged.is_due()
+                    && turns_deferred < MEMBERS
+                    && self.leader == Some(settings.node);
+                turns_deferred = if is_deferred { turns_deferred + 1 } else { 0 };
+                staged.is_deferred.set(is_deferred);
+            }
             for (to, message) in self.outbox.drain() {
                 let message = repeats::shorten(&mut peers, (to, message), &mut short);
                 if let Err(error) = link.send(to, message).await {

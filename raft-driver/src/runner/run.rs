@@ -263,6 +263,7 @@ where
         // Load the state, and build the node. It is built in place, to save stack.
         let staged = Staged {
             job: Cell::new(Job::Finished(Stored::Done(()))),
+            is_deferred: Cell::new(false),
             record: &buffers.record as &RefCell<Bytes>,
             base_snapshot: &buffers.base_snapshot,
         };
@@ -315,7 +316,8 @@ where
         let is_writing = Cell::new(false);
         let mut storing = pin!(async {
             loop {
-                poll_fn(|_| ready_if(staged.is_due())).await;
+                let is_deferred = || D::IS_BLOCKING && staged.is_deferred.get();
+                poll_fn(|_| ready_if(staged.is_due() && !is_deferred())).await;
                 is_writing.set(true);
                 let written = staged.write(&mut journal, start_record).await;
                 is_writing.set(false);
@@ -348,12 +350,14 @@ where
             let link = seal::<_, MEMBERS, FRAME>(&mut sealed, &mut self.link, settings, start);
             let link = link.map_err(Error::Link)?;
             let inbox = &mut buffers.inbox;
-            let result = network.run::<D, _>(link, settings, inbox, *was_blank).await;
+            let result = network
+                .run::<D, _>(link, settings, inbox, &staged, *was_blank)
+                .await;
             self.starts.is_outnumbered = link.sessions().outnumbered().is_some();
             result
         });
 
-        // Only `serving` stages writes, so `storing` needs no waker while it is idle.
+        // Only `serving` stages and defers writes, so `storing` needs no waker while it is idle.
         let result = poll_fn(|context| match serving.as_mut().poll(context) {
             Poll::Ready(result) => Poll::Ready(result),
             Poll::Pending => storing.as_mut().poll(context).map(Err),

@@ -89,6 +89,8 @@ pub(super) enum Job {
 /// The write that is in flight.
 pub(super) struct Staged<'a> {
     pub(super) job: Cell<Job>,
+    /// Whether the write may not begin yet, because it would block frames that can leave before it.
+    pub(super) is_deferred: Cell<bool>,
     /// The staged record, without its tag.
     pub(super) record: &'a RefCell<Bytes>,
     /// The snapshot that the log starts with. Every rewrite with a log stores it again.

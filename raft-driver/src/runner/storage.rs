@@ -36,6 +36,9 @@ mod sealed {
         /// Whether this storage has to remember the retirement of an old key.
         const HAS_OLD_KEY: bool = false;
 
+        /// Whether a write blocks the executor, so that nothing is sent meanwhile.
+        const IS_BLOCKING: bool = false;
+
         /// Returns the length that the flash range needs in order to hold this many bytes of
         /// records, or `None` if the range is long enough.
         fn larger_range_needed(&self, _free: usize) -> Option<usize> {
@@ -132,7 +135,7 @@ impl<F: AsyncNorFlash> Records<OpenError<F::Error>> for AsyncJournal<F> {
 }
 
 /// Like [`AsyncFlash`], for a blocking driver. It takes less code, and stores the same bytes. The
-/// executor is blocked while the driver erases a page.
+/// executor is blocked while the driver writes or erases, so a leader sends its entries first.
 pub struct BlockingFlash<F>(pub F, pub Range<u32>);
 
 opaque!([F] BlockingFlash<F>, "BlockingFlash");
@@ -146,6 +149,8 @@ impl<F: NorFlash> Open<OpenError<F::Error>> for BlockingFlash<F> {
         = Journal<&'a mut F>
     where
         F: 'a;
+
+    const IS_BLOCKING: bool = true;
 
     fn larger_range_needed(&self, free: usize) -> Option<usize> {
         Some(Journal::<F>::range_bytes_min(free)).filter(|bytes| *bytes > self.1.len())

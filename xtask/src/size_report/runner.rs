@@ -35,7 +35,8 @@ serde.workspace = true
 "#;
 
 /// The most flash that the first runner may take. `--write` refuses more, so growth is a decision.
-const BUDGET_BYTES: u64 = 116_300;
+/// It has a margin of about 2 %, so that a small fix does not have to save bytes elsewhere.
+const BUDGET_BYTES: u64 = 118_700;
 /// The most that the first program of raft-c may add to that runner.
 const C_BUDGET_BYTES: u64 = 3_072;
 
