@@ -185,8 +185,12 @@ raft_only! {
     #[test]
     fn member_that_leads_in_the_place_of_the_founder_waits_for_the_others_too() {
         let mut world = World::new(3, 3, 1);
+        // With equal delays, both followers have the joint configuration before the leader ends it.
+        world.network_faults.delay_max = 1;
         world.run_until(|world| (0..3).all(|place| is_joint(world, place)));
         world.start(0);
+        // A node campaigns only after the stickiness period, which is the shortest timeout.
+        world.run(200);
         world.with(1, |node, now, _| {
             let raft = node.raft_mut().expect("it has a group");
             raft.campaign(now).expect("it has a vote");

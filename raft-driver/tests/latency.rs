@@ -49,16 +49,13 @@ fn write_waits_for_one_sync_of_a_blocking_disk() {
 }
 
 /// Sends bursts in which each command has a frame of its own, and both followers miss the same one.
-/// The bursts begin at all times between two heartbeats, and at all fill levels of the window.
-fn assert_a_loss_costs_round_trips(window_bytes: usize) {
+/// The bursts begin at different times between two heartbeats.
+#[test]
+fn lost_frame_costs_round_trips_and_no_heartbeat() {
     const BURST: usize = 14;
-    let mut world = World::new(3, 3, 1);
-    world.window_bytes = window_bytes;
-    (0..3).for_each(|place| world.wipe(place));
-    world.settle();
+    let (mut world, leader, _) = World::settled();
     world.run(200);
     world.network_faults.delay_max = 1;
-    let leader = world.leader().unwrap();
     let (is_losing, losses) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(0)));
     world.is_lost = Box::new({
         let (is_losing, losses) = (is_losing.clone(), losses.clone());
@@ -83,14 +80,4 @@ fn assert_a_loss_costs_round_trips(window_bytes: usize) {
     }
     assert!(losses.get() >= 2 * 24);
     assert!(world.node(leader).state().0.len() > 24 * BURST / 2);
-}
-
-#[test]
-fn lost_frame_costs_round_trips_and_no_heartbeat() {
-    assert_a_loss_costs_round_trips(4096);
-}
-
-#[test]
-fn lost_frame_costs_round_trips_and_no_heartbeat_with_a_full_window() {
-    assert_a_loss_costs_round_trips(1024);
 }

@@ -76,6 +76,7 @@ fn a_node_stops_if_an_older_copy_has_made_the_logs_differ() {
         let copy = Image::of(&world, restored);
         world.commit(first, 20);
         world.nodes[first] = None;
+        world.nodes[restored] = None;
         // A status that is still in flight would show the copy what it has lost.
         world.run(5);
         copy.restore(&mut world, restored);

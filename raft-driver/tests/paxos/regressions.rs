@@ -84,7 +84,8 @@ fn an_answer_to_a_non_member_reports_the_membership_that_it_got_meanwhile() {
         .iter()
         .filter(|it| (it.kind(), it.to) == (STATUS, name(3)));
     let flags: Vec<u8> = answers.map(|it| it.bytes[FLAGS] & IS_MEMBER).collect();
-    assert_eq!(flags, [IS_MEMBER; 2]);
+    // The answer, a status for the new epoch, and another once that epoch is stored.
+    assert_eq!(flags, [IS_MEMBER; 3]);
 }
 
 #[test]
