@@ -308,7 +308,8 @@ fn a_node_of_another_group_reports_it_and_is_not_added() {
 #[test]
 fn a_lost_frame_costs_no_snapshot() {
     for seed in 0..u64::from(cases!(4_u32)) {
-        let mut group = Observed::new(0, 1, seed);
+        // A hole lasts only if its retransmission is lost too, which takes a high rate of loss.
+        let mut group = Observed::new(0, 5, seed);
         let mut steps_with_a_hole = 0;
         for _ in 0..5_000 {
             group.step();
