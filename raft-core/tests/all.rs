@@ -48,9 +48,12 @@ mod left_out;
 mod lending;
 mod lending_overwritten;
 mod lending_snapshots;
+mod lost_frames;
 mod memory;
 mod model_membership;
 mod model_quorum;
+#[cfg(feature = "reads")]
+mod on_tokio;
 mod outcomes;
 mod paper_basics;
 mod paper_election;

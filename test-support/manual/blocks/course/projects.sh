@@ -13,6 +13,14 @@ cd ..
 @page docs/testing-your-state.md
 @run cargo new
 
+for core in raft paxos; do cargo new ../$core-service; done
+cd ../raft-service
+@page raft-core/README.md
+@run tokio@1
+cd ../paxos-service
+@page paxos-core/README.md
+@run tokio@1
+
 cargo new ../board
 cd ../board
 @page paxos-core/README.md
