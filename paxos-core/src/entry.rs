@@ -1,8 +1,19 @@
 //! Log slots and their entries.
 
+use core::fmt;
+use core::num::ParseIntError;
+use core::str::FromStr;
+
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
 /// A log index (a Paxos instance number), starting at 0.
+///
+/// ```
+/// use paxos_core::multi::Slot;
+///
+/// assert_eq!(Slot::new(7).to_string(), "7");
+/// assert_eq!("7".parse(), Ok(Slot::new(7)));
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -39,6 +50,21 @@ impl Slot {
     #[must_use]
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
+    }
+}
+
+impl fmt::Display for Slot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl FromStr for Slot {
+    type Err = ParseIntError;
+
+    #[inline]
+    fn from_str(text: &str) -> Result<Self, ParseIntError> {
+        text.parse().map(Self)
     }
 }
 

@@ -5,6 +5,8 @@
 //! sets. The 64 bits fit an EUI-64 hardware address, so a device can use that as its id.
 
 use core::fmt;
+use core::num::ParseIntError;
+use core::str::FromStr;
 
 /// The stable id of a node: any 64-bit number that is unique among all nodes that may ever
 /// communicate.
@@ -14,7 +16,10 @@ use core::fmt;
 ///
 /// const GATEWAY: NodeId = NodeId::new(0x00_12_4b_00_1c_a1_9f_02);
 /// assert_eq!(GATEWAY.value(), 0x00_12_4b_00_1c_a1_9f_02);
-/// assert_eq!(NodeId::new(7).to_string(), "7");
+///
+/// // An id is printed and parsed in decimal.
+/// assert_eq!(NodeId::from(7).to_string(), "7");
+/// assert_eq!("7".parse(), Ok(NodeId::new(7)));
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
@@ -38,6 +43,13 @@ impl NodeId {
     }
 }
 
+impl From<u64> for NodeId {
+    #[inline]
+    fn from(value: u64) -> Self {
+        Self(value)
+    }
+}
+
 impl From<NodeId> for u64 {
     #[inline]
     fn from(id: NodeId) -> Self {
@@ -48,5 +60,14 @@ impl From<NodeId> for u64 {
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.0, f)
+    }
+}
+
+impl FromStr for NodeId {
+    type Err = ParseIntError;
+
+    #[inline]
+    fn from_str(text: &str) -> Result<Self, ParseIntError> {
+        text.parse().map(Self)
     }
 }

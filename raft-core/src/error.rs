@@ -20,6 +20,7 @@ use quorum::NodeId;
 pub use crate::config::ConfigError;
 pub use crate::durable::ForeignTicket;
 use crate::types::LogIndex;
+pub use crate::types::text::ParseIdError;
 use crate::wire::DecodeError;
 pub use change::ChangeError;
 pub use lend::LendError;

@@ -153,6 +153,8 @@ mod client;
 mod encoding;
 
 use core::fmt;
+use core::num::ParseIntError;
+use core::str::FromStr;
 
 use heapless::Vec;
 use serde::{Deserialize, Serialize};
@@ -188,6 +190,15 @@ impl SessionId {
 impl fmt::Display for SessionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
+    }
+}
+
+impl FromStr for SessionId {
+    type Err = ParseIntError;
+
+    #[inline]
+    fn from_str(text: &str) -> Result<Self, ParseIntError> {
+        text.parse().map(SessionId)
     }
 }
 

@@ -8,7 +8,7 @@
 //! Indexes have 64 bits. Using 32 bits for indexes and rounds would save 3 KB of flash and 264
 //! bytes of RAM, but a busy server would exhaust them in half a day.
 
-use core::fmt;
+pub(crate) mod text;
 
 use quorum::NodeId;
 use serde::{Deserialize, Serialize};
@@ -82,12 +82,6 @@ impl LogIndex {
     }
 }
 
-impl fmt::Display for LogIndex {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
 /// A Raft term, `[Ongaro14 §3.3]`: each has at most one leader.
 ///
 /// 32 bits last for 136 years at one election per second. They keep entry headers short, and avoid
@@ -124,12 +118,6 @@ impl Term {
     }
 }
 
-impl fmt::Display for Term {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
 /// An entry's index and term. Two logs that share one are identical up to it (Log Matching,
 /// `[Ongaro14 §3.5]`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
@@ -163,6 +151,17 @@ impl EntryId {
 
 /// The cluster id, chosen at random at bootstrap. Frames carry it, so that traffic of another group
 /// on the same network is recognised.
+///
+/// It is printed and parsed as 16 hexadecimal digits. Print it with `{}`, because `{:?}` shows a
+/// decimal number.
+///
+/// ```
+/// use raft_core::GroupId;
+///
+/// let group = GroupId::new(0x1234);
+/// assert_eq!(group.to_string(), "0000000000001234");
+/// assert_eq!("0000000000001234".parse(), Ok(group));
+/// ```
 #[doc(alias = "cluster_id")]
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
@@ -182,14 +181,10 @@ impl GroupId {
     }
 }
 
-impl fmt::Display for GroupId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
-
 /// A random number that a node picks when it starts with empty storage. So a node that lost its
 /// storage gets a new one, and is a non-member until the configuration lists it again.
+///
+/// It is printed and parsed as 8 hexadecimal digits.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -208,13 +203,17 @@ impl Incarnation {
     }
 }
 
-impl fmt::Display for Incarnation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:08x}", self.0)
-    }
-}
-
 /// One incarnation of one node: what a configuration names and what a vote is given to.
+///
+/// It is printed and parsed as the node id, a slash and the incarnation.
+///
+/// ```
+/// use raft_core::{Identity, Incarnation, quorum::NodeId};
+///
+/// let identity = Identity::new(NodeId::new(10), Incarnation::new(0xbeef));
+/// assert_eq!(identity.to_string(), "10/0000beef");
+/// assert_eq!("10/0000beef".parse(), Ok(identity));
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Identity {
@@ -268,6 +267,10 @@ impl Round {
 }
 
 /// A node's role, `[Ongaro14 §3.3]`, including the pre-vote phase of `[Ongaro14 §9.6]`.
+///
+/// ```
+/// assert_eq!(raft_core::Role::PreCandidate.to_string(), "pre-candidate");
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

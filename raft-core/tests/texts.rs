@@ -1,11 +1,13 @@
-//! The text of each error names its cause, and the values that an operator needs.
+//! The text of each error names its cause, and the values that an operator needs. Ids are
+//! parsed as they are printed.
 
 use std::error::Error;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::*;
-use raft_core::{GroupId, Incarnation, LogIndex, Record, Term, session, wire};
+use raft_core::{GroupId, Identity, Incarnation, LogIndex, Record, Term, session, wire};
+use raft_core::{ReadFailure, Role};
 
 use crate::support::past::Past;
 
@@ -27,6 +29,7 @@ fn stopped_node_names_its_fault() {
     says(&FrameError::from(fault), text);
     says(&ProposeError::Faulted(fault), text);
     says(&ReadError::Faulted(fault), text);
+    says(&ReadFailure::Faulted(fault), text);
     says(&TransferError::Faulted(fault), text);
     says(&ReconfigureError::Faulted(fault), text);
     says(&CompactError::Faulted(fault), text);
@@ -199,4 +202,59 @@ fn ids_nodes_and_records_can_be_logged() {
     let record = format!("{:?}", Record::decode(&past.record()).unwrap());
     assert!(record.starts_with("Record { after: LogIndex(4), snapshot: Some("));
     assert!(format!("{:?}", past.start().raft).contains("commit: LogIndex(4)"));
+}
+
+#[test]
+fn failed_read_names_its_cause() {
+    says(&ReadFailure::LeaderChanged, "leader changed");
+    says(&ReadFailure::TimedOut, "timed out");
+    says(&ReadFailure::Witness, "witness");
+}
+
+#[test]
+fn roles_are_printed_in_lower_case_and_can_be_padded() {
+    assert_eq!(format!("{:9}|", Role::Follower), "follower |");
+    assert_eq!(Role::Candidate.to_string(), "candidate");
+    assert_eq!(Role::Leader.to_string(), "leader");
+}
+
+#[test]
+fn ids_are_parsed_as_they_are_printed() {
+    #[track_caller]
+    fn round_trips<T: ToString + std::str::FromStr + PartialEq + std::fmt::Debug>(id: T) {
+        assert_eq!(id.to_string().parse().ok(), Some(id));
+    }
+
+    for number in [0, 10, 0x0123_4567_89ab_cdef, u64::MAX] {
+        let (node, incarnation) = (NodeId::new(number), Incarnation::new(number as u32));
+        round_trips(node);
+        round_trips(incarnation);
+        round_trips(Identity::new(node, incarnation));
+        round_trips(GroupId::new(number));
+        round_trips(LogIndex::new(number));
+        round_trips(Term::new(number as u32));
+        round_trips(session::SessionId::new(number));
+    }
+    assert_eq!("0000BEEF".parse(), Ok(Incarnation::new(0xbeef)));
+}
+
+#[test]
+fn malformed_id_is_refused_with_the_expected_form() {
+    for text in [
+        "",
+        "4660",
+        "000000000001234",
+        "00000000000001234",
+        "+000000000001234",
+        "0x00000000001234",
+        "00000000000012é",
+    ] {
+        says(&text.parse::<GroupId>().unwrap_err(), "16 hexadecimal");
+    }
+    for text in ["", "000beef", "10000beef", "0000beeg"] {
+        says(&text.parse::<Incarnation>().unwrap_err(), "8 hexadecimal");
+    }
+    for text in ["", "2", "2/", "/0000beef", "a/0000beef", "2/0000beef/"] {
+        says(&text.parse::<Identity>().unwrap_err(), "NODE/INCARNATION");
+    }
 }

@@ -1,5 +1,7 @@
 //! Read tickets and their outcomes.
 
+use core::fmt;
+
 use clocks::Instant;
 
 use crate::error::Fault;
@@ -52,6 +54,11 @@ impl ReadOutcome {
 }
 
 /// Why a read failed.
+///
+/// ```
+/// let error: Box<dyn std::error::Error> = raft_core::ReadFailure::TimedOut.into();
+/// assert_eq!(error.to_string(), "the read timed out: retry");
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -67,3 +74,16 @@ pub enum ReadFailure {
     /// The node has stopped permanently.
     Faulted(Fault),
 }
+
+impl fmt::Display for ReadFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ReadFailure::LeaderChanged => f.write_str("the leader changed or was lost: retry"),
+            ReadFailure::TimedOut => f.write_str("the read timed out: retry"),
+            ReadFailure::Witness => f.write_str("a witness has no state to read"),
+            ReadFailure::Faulted(fault) => write!(f, "the node has stopped: {fault}"),
+        }
+    }
+}
+
+impl core::error::Error for ReadFailure {}
