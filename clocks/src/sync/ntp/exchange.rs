@@ -18,8 +18,8 @@ use super::{Header, Leap, Packet, Timestamp};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Assumptions {
-    /// The earliest possible time, which selects the NTP era; see [`Timestamp::wall`]. The default
-    /// is 1 January 2026, which works until 2162.
+    /// The earliest time that a server may report, even a wrong one. It selects the NTP era; see
+    /// [`Timestamp::wall`]. The default is 1 January 1970, which works until February 2106.
     pub pivot: WallTime,
     /// The local oscillator's maximum drift. The default is 15 ppm, the figure of [Mills10 §7.2]
     /// for a common crystal. Cheap or cold crystals need up to 100 ppm.
@@ -36,7 +36,7 @@ pub struct Assumptions {
 impl Default for Assumptions {
     fn default() -> Self {
         Self {
-            pivot: WallTime::from_micros(1_767_225_600_000_000),
+            pivot: WallTime::EPOCH,
             drift: Drift::from_ppb(15_000),
             precision: Duration::from_micros(1),
             path: Path::default(),

@@ -21,9 +21,9 @@ const MICROS_PER_SEC: u64 = 1_000_000;
 /// use clocks::WallTime;
 /// use clocks::sync::ntp::Timestamp;
 ///
-/// let built = WallTime::from_micros(1_767_225_600_000_000); // 1 January 2026, the build date
-/// let after_the_turn = Timestamp::from_bits(5 << 32);
-/// assert_eq!(after_the_turn.wall(built).as_micros(), 2_085_978_501_000_000); // 7 February 2036, 06:28:21
+/// let after_the_wrap = Timestamp::from_bits(5 << 32);
+/// let wall = after_the_wrap.wall(WallTime::EPOCH);
+/// assert_eq!(wall.as_micros(), 2_085_978_501_000_000); // 7 February 2036, 06:28:21
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -62,9 +62,11 @@ impl Timestamp {
 
     /// The first wall time with this timestamp at or after the whole second of `pivot`.
     ///
-    /// The result is rounded down to a microsecond, and saturates at [`WallTime::MAX`]. The
-    /// program's build date is a good pivot: the program can only run later, and timestamps are
-    /// then unambiguous for 136 years.
+    /// The result is rounded down to a microsecond, and saturates at [`WallTime::MAX`].
+    ///
+    /// A time before the pivot is read as 136 years later, and a clock that never steps back does
+    /// not recover from that. So the pivot must also precede the wrong times that a server may
+    /// report, as when it boots in 1970. [`WallTime::EPOCH`] does, and works until February 2106.
     #[must_use]
     pub const fn wall(self, pivot: WallTime) -> WallTime {
         let pivot_secs = pivot.as_micros() / MICROS_PER_SEC;

@@ -363,9 +363,11 @@ fn bad_packets_are_rejected_with_the_right_error() {
 }
 
 #[test]
-fn default_pivot_is_before_any_run() {
+fn default_pivot_covers_1970_to_2106() {
     let pivot = Assumptions::default().pivot;
-    assert!(pivot < WallTime::from_micros(START / 1_000));
-    // 1 January 2026.
-    assert_eq!(pivot.as_micros(), 20_454 * 86_400_000_000);
+    // The last microsecond is on 7 February 2106.
+    for micros in [0, START / 1_000, (1 << 32) * 1_000_000 - 1] {
+        let wall = WallTime::from_micros(micros);
+        assert_eq!(Timestamp::at(wall).wall(pivot), wall);
+    }
 }

@@ -1,6 +1,7 @@
 //! How soon there is a new estimate after a disruption of the local clock or of the servers.
 
 use clocks::bounded::{Clock, Drift, Synchronised};
+use clocks::sync::discipline::Discipline;
 
 use super::*;
 
@@ -53,11 +54,38 @@ fn estimate_after_a_contradiction_is_returned_even_if_less_accurate() {
     assert_eq!(clock.synchronise(*next), Synchronised::First);
 }
 
+/// The only server has no battery and boots in 1970, or is a GPS receiver that is 1,024 weeks
+/// behind. The simulated network knows only the server's time, which is corrected after a while.
+#[test]
+fn disciplined_clock_follows_a_server_that_starts_in_the_past() {
+    const SECOND: u64 = 1_000 * MILLI;
+    for wrong in [0, START - 1_024 * 7 * 86_400 * SECOND] {
+        let mut network = Network::new(Config::default(), way(5)[..1].to_vec(), 1);
+        let mut clock = Discipline::new(Default::default());
+        let mut latest = WallTime::EPOCH;
+        for wall in [wrong, START] {
+            network.wall = wall;
+            for _ in 0..60 {
+                network.run(10);
+                for estimate in network.estimates.drain(..) {
+                    clock.steer(estimate);
+                }
+                let shown = clock.now(network.now()).unwrap_or(WallTime::EPOCH);
+                assert!(shown >= latest, "the clock stepped back");
+                latest = shown;
+            }
+            let error = latest.as_micros().abs_diff(network.wall / 1_000);
+            assert!(error < 1_000_000, "the clock is wrong by {error} us");
+        }
+    }
+}
+
 /// The client and the servers start together, and the servers take a while to synchronise.
 #[test]
 fn servers_that_start_late_are_retried_soon() {
-    let unready: [fn(&mut clocks::sync::ntp::Packet); 2] = [
+    let unready: [fn(&mut clocks::sync::ntp::Packet); 3] = [
         |answer| answer.stratum = 16,
+        |answer| answer.stratum = 0,
         |answer| (answer.stratum, answer.reference_id) = (0, *b"INIT"),
     ];
     for change in unready {
