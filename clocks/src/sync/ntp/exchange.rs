@@ -170,9 +170,13 @@ impl Exchange {
         if !matches!(response.header.version(), 3 | 4) {
             return Err(Refusal::Version(response.header.version()));
         }
-        // Stratum 0 marks a kiss-o'-death packet, whose reference id holds the code.
+        // Stratum 0 marks a kiss-o'-death packet, whose reference id holds the code. But a server
+        // also sends the stratum 16 as 0 [Mills10 §7.3], and may then give no code.
         if response.stratum == 0 {
-            return Err(Refusal::Kiss(Kiss::from(response.reference_id)));
+            return Err(match response.reference_id {
+                [0, 0, 0, 0] => Refusal::Unsynchronised,
+                code => Refusal::Kiss(Kiss::from(code)),
+            });
         }
 
         // Stratum 16 means that the server is not synchronised, and higher ones are reserved.

@@ -199,6 +199,21 @@ fn unsynchronised_server_is_rejected() {
     );
 }
 
+/// A server without a source, such as chronyd, sends its stratum of 16 as 0, and no reference id.
+#[test]
+fn stratum_zero_without_a_kiss_code_means_unsynchronised() {
+    for leap in [Leap::Unsynchronised, Leap::NoWarning] {
+        let verdict = |code: [u8; 4]| {
+            validated(|answer| {
+                answer.header = Header::server(leap);
+                (answer.stratum, answer.reference_id) = (0, code);
+            })
+        };
+        assert_eq!(verdict([0; 4]), Err(Refusal::Unsynchronised));
+        assert_eq!(verdict(*b"RATE"), Err(Refusal::Kiss(Kiss::Rate)));
+    }
+}
+
 #[test]
 fn versions_3_and_4_are_accepted() {
     let version = |version: u8| {
