@@ -53,8 +53,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
     /// # Names
     ///
     /// The name is the host and port as configured in the client, such as `10.0.0.1:11212` or
-    /// `cache.example:11212`. Port 11211 is optional. If a twemproxy server has a name of its own,
-    /// use that.
+    /// `cache.example:11212`. One `:11211` at its end is not hashed, so that port is optional. If
+    /// a twemproxy server has an alias, use that, as [`Ring::twemproxy`] describes.
     ///
     /// # Weights
     ///

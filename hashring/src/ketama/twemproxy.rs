@@ -33,6 +33,26 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Twempro
     /// [`owner`](crate::Placement::owner) of `Key::at(hash::fnv1a64(key) as u32)`. The two agree
     /// for ASCII keys.
     ///
+    /// # Aliases
+    ///
+    /// The name of a server that is configured as `host:port:weight alias` is its alias. twemproxy
+    /// drops the port 11211 only from an address, but this function drops it from any name. So
+    /// **if an alias ends in `:11211`, append `:11211` once more**, or most keys get other owners.
+    ///
+    /// ```
+    /// use hashring::ketama::{Ring, Server, slots};
+    /// use hashring::ring::Point;
+    ///
+    /// let servers = [
+    ///     Server::new(1_u8, b"10.0.0.1:11211", 1),    // 10.0.0.1:11211:1
+    ///     Server::new(2, b"cache2", 1),               // 10.0.0.2:11211:1 cache2
+    ///     Server::new(3, b"10.0.0.3:11211:11211", 1), // 10.0.7.7:11211:1 10.0.0.3:11211
+    /// ];
+    /// let ring = Ring::twemproxy([Point::default(); slots(3)], &servers)?;
+    /// println!("user:42 is on server {}", ring.owner_of(b"user:42"));
+    /// # Ok::<(), hashring::Refused<u8>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// As for [`Ring::memcached`].

@@ -86,6 +86,21 @@ fn twemproxy_takes_bytes_as_signed() {
     ring_agrees("twemproxy", |id| format!("cache{id}"), Ring::twemproxy);
 }
 
+/// The owners are those of twemproxy 0.5.0 with servers like `127.0.0.1:21000:1 10.0.0.1:11211`.
+#[test]
+fn twemproxy_alias_keeps_its_default_port_if_that_is_repeated() {
+    let owners = |suffix: &str| {
+        let names = [1, 2, 3].map(|host| format!("10.0.0.{host}:11211{suffix}"));
+        let servers = [0_u8, 1, 2].map(|id| Server::new(id, names[usize::from(id)].as_bytes(), 1));
+        let ring = Ring::twemproxy(vec![Point::default(); 1_000], &servers).unwrap();
+        let owner = |key| ring.owner_of(format!("key:{key}").as_bytes()).to_string();
+        (0..60).map(owner).collect::<String>()
+    };
+    let recorded = "0".repeat(10) + &"2".repeat(50);
+    assert_eq!(owners(":11211"), recorded);
+    assert_ne!(owners(""), recorded);
+}
+
 #[test]
 fn cassandra_ranges_include_their_end_and_wrap_around() {
     let ring = [(-10, 'a'), (20, 'b')];
