@@ -9,13 +9,13 @@ use crate::hash;
 /// The uniformly distributed 64-bit hash of a key.
 ///
 /// It is a separate type because passing a plain integer instead of a hash would put all small
-/// integers on one node. There are constructors for bytes, for integers and for an existing hash.
+/// integers on one node. There are constructors for bytes, text, integers and an existing hash.
 ///
 /// ```
 /// use hashring::Key;
 ///
 /// let key = Key::of(b"user:42");
-/// assert_eq!(key, Key::of(b"user:42"));
+/// assert_eq!(key, Key::from("user:42"));
 /// assert_ne!(Key::number(42).position(), Key::number(43).position());
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -80,5 +80,13 @@ impl Key {
             0 => self,
             _ => Self(hash::mix64(self.0 ^ hash::mix64(attempt as u64))),
         }
+    }
+}
+
+/// The key of the text's UTF-8 bytes, as by [`Key::of`].
+impl From<&str> for Key {
+    #[inline]
+    fn from(text: &str) -> Self {
+        Self::of(text.as_bytes())
     }
 }

@@ -63,11 +63,13 @@ use table::Table;
 /// use hashring::{Key, Placement, Weighted};
 ///
 /// const POINTS: NonZeroU16 = NonZeroU16::new(320).unwrap();
-/// let mut memory = [Point::new(0, 0_u8); slots(4 * 320)];
+/// // With weights, Rust cannot infer the type of the identifiers, so name it here.
+/// let memory = vec![Point::<u8>::default(); slots(4 * 320)];
 ///
 /// // Node 3 takes twice as much as the others.
-/// let mut ring = Ring::new(&mut memory, POINTS, [(1, 1), (2, 1), (3, 2)].map(|(node, weight)| Weighted::new(node, weight)))?;
-/// let key = Key::of(b"user:42");
+/// let nodes = [Weighted::new(1, 1), Weighted::new(2, 1), Weighted::new(3, 2)];
+/// let mut ring = Ring::new(memory, POINTS, nodes)?;
+/// let key = Key::from("user:42");
 /// let owner = ring.owner(key);
 ///
 /// // Its keys go to the others, and come back with it.
