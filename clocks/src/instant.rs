@@ -90,3 +90,17 @@ impl Instant {
         Duration::from_micros(self.micros.saturating_sub(earlier.micros))
     }
 }
+
+/// The instant that long after the origin. It rounds down to a microsecond, so that no timer fires
+/// early, and saturates at [`Instant::MAX`].
+///
+/// ```
+/// let origin = std::time::Instant::now(); // once, when the process starts
+/// let now = clocks::Instant::from(origin.elapsed());
+/// ```
+impl From<core::time::Duration> for Instant {
+    #[inline]
+    fn from(elapsed: core::time::Duration) -> Self {
+        Self::from_micros(u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX))
+    }
+}

@@ -79,6 +79,7 @@
 //!
 //! - `lamport`, `hybrid`, `vector`, `version`, `itc`, `bounded`, `sync`, `atomic`, `trace`: the
 //!   module of that name.
+//! - `std`: `From<SystemTime>` for [`WallTime`].
 //! - `serde`: `Serialize` and `Deserialize`.
 //! - `defmt`: `defmt::Format`, for logging on microcontrollers.
 //!
@@ -88,6 +89,9 @@
 //! backup must take a new id. A timestamp that was issued from a clock reading far in the future
 //! cannot be taken back, so check wall times with the jump detector, [`hybrid::Watch`]. The README
 //! has the details.
+
+#[cfg(feature = "std")]
+extern crate std;
 
 #[cfg(all(feature = "serde", any(feature = "vector", feature = "sync")))]
 mod array;
@@ -146,6 +150,6 @@ pub use timer::{TimerKey, TimerTable};
 pub use wall::WallTime;
 
 /// Runs the README's examples as doctests.
-#[cfg(all(doctest, feature = "hybrid", feature = "vector"))]
+#[cfg(all(doctest, feature = "hybrid", feature = "std", feature = "vector"))]
 #[doc = include_str!("../README.md")]
 pub struct Readme;

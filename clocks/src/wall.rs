@@ -12,6 +12,8 @@ use crate::{BufferTooSmall, Canonical, DecodeError, Duration};
 /// A wall clock can be set, so it may jump in either direction. Each API that takes a `WallTime`
 /// documents how it handles that.
 ///
+/// With the feature `std`, `WallTime::from(SystemTime::now())` is the current time. Without it:
+///
 /// ```
 /// use std::time::SystemTime;
 ///
@@ -68,6 +70,22 @@ impl WallTime {
     #[must_use]
     pub const fn saturating_since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
+    }
+}
+
+/// The time since 1970 UTC, rounded down to a microsecond. An earlier time becomes
+/// [`WallTime::EPOCH`], and one that is too late [`WallTime::MAX`].
+///
+/// ```
+/// let now = clocks::WallTime::from(std::time::SystemTime::now());
+/// ```
+#[cfg(feature = "std")]
+impl From<std::time::SystemTime> for WallTime {
+    fn from(time: std::time::SystemTime) -> Self {
+        let since_epoch = time
+            .duration_since(std::time::UNIX_EPOCH)
+            .unwrap_or_default();
+        Self(u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX))
     }
 }
 

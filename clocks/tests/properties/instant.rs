@@ -37,6 +37,28 @@ fn longest_standard_duration_saturates() {
     assert_eq!(Duration::from(core::time::Duration::MAX), Duration::MAX);
 }
 
+#[test]
+fn elapsed_time_rounds_down_and_saturates() {
+    let elapsed = core::time::Duration::new(3, 1_999);
+    assert_eq!(Instant::from(elapsed).as_micros(), 3_000_001);
+    assert_eq!(Instant::from(core::time::Duration::MAX), Instant::MAX);
+}
+
+#[cfg(feature = "std")]
+#[test]
+fn system_time_rounds_down_and_saturates() {
+    use clocks::WallTime;
+    use std::time::UNIX_EPOCH;
+
+    let span = core::time::Duration::new(3, 1_900);
+    assert_eq!(WallTime::from(UNIX_EPOCH + span).as_micros(), 3_000_001);
+    assert_eq!(WallTime::from(UNIX_EPOCH - span), WallTime::EPOCH);
+    // Not every system can represent a time in a million years.
+    if let Some(late) = UNIX_EPOCH.checked_add(core::time::Duration::from_secs(1 << 45)) {
+        assert_eq!(WallTime::from(late), WallTime::MAX);
+    }
+}
+
 proptest! {
     #[test]
     fn instants_saturate_at_both_ends(micros in magnitude(), length in magnitude()) {
