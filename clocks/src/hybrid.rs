@@ -44,7 +44,7 @@ pub mod text;
 mod time;
 mod watch;
 
-pub use clock::Clock;
+pub use clock::{Clock, Hlc};
 pub use persisted::{ForeignTicket, Persisted, Refused, Ticket, Write};
 pub use rule::{Limits, ObserveError, TickError};
 pub use run::{Run, RunError};

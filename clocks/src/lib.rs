@@ -62,7 +62,7 @@
 //! | you need | use |
 //! |---|---|
 //! | a total order that respects causality | [`lamport::Clock`] |
-//! | the same, close to wall time (HLC) | [`hybrid::Clock`], [`hybrid::Persisted`] |
+//! | the same, close to wall time (HLC) | [`hybrid::Hlc`], [`hybrid::Persisted`] |
 //! | to decide happens-before | [`vector::Dense`], [`vector::Sparse`], [`itc::Stamp`] |
 //! | conflict detection between replicas | [`version::VersionVector`], [`version::Siblings`] |
 //! | an uncertainty interval and commit wait | [`bounded::Clock`] |

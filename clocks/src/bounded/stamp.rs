@@ -30,7 +30,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 ///     accept_ahead: Duration::from_millis(10),
 ///     mint_ahead: Duration::from_millis(10),
 /// };
-/// let mut clock: hybrid::Clock = hybrid::Clock::new(limits);
+/// let mut clock = hybrid::Hlc::new(limits);
 /// let now = Interval::around(WallTime::from_micros(50_000), Duration::from_micros(2_000));
 /// let reader = Stamp::new(clock.tick(now.earliest())?, now).expect("no peer's clock is ahead");
 ///

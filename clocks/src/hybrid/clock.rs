@@ -17,15 +17,13 @@ use crate::{Duration, WallTime};
 /// It persists nothing, so it can reissue timestamps if the physical clock is behind after a
 /// restart. If timestamps outlive the process, use [`Persisted`](super::Persisted).
 ///
-/// ```
-/// use clocks::{Duration, WallTime, hybrid};
+/// To set other [`Limits`] without naming the number of logical bits, use [`Hlc`].
 ///
-/// let limits = hybrid::Limits {
-///     accept_ahead: Duration::from_millis(500),
-///     mint_ahead: Duration::from_millis(1_000),
-/// };
-/// let mut here: hybrid::Clock = hybrid::Clock::new(limits);
-/// let mut there: hybrid::Clock = hybrid::Clock::new(limits);
+/// ```
+/// use clocks::{WallTime, hybrid};
+///
+/// let mut here = hybrid::Clock::default();
+/// let mut there = hybrid::Clock::default();
 ///
 /// let sent = here.tick(WallTime::from_micros(5_000))?;
 /// // The receiver's clock is 2 ms behind, but its timestamp is still later.
@@ -41,6 +39,27 @@ pub struct Clock<const LOGICAL: u32 = 12> {
     /// The last timestamp issued.
     last: Time<LOGICAL>,
     rule: Rule,
+}
+
+/// A [`Clock`] with the default of 12 logical bits, which needs no type annotation.
+///
+/// ```
+/// use clocks::Duration;
+/// use clocks::hybrid::{Hlc, Limits};
+///
+/// let clock = Hlc::new(Limits {
+///     accept_ahead: Duration::from_secs(5),
+///     ..Limits::default()
+/// });
+/// ```
+pub type Hlc = Clock<12>;
+
+/// A clock with the default [`Limits`]. Only one layout has a default, so that Rust infers it.
+impl Default for Hlc {
+    #[inline]
+    fn default() -> Self {
+        Self::new(Limits::default())
+    }
 }
 
 impl<const LOGICAL: u32> Clock<LOGICAL> {

@@ -36,6 +36,18 @@ pub struct Limits {
     pub mint_ahead: Duration,
 }
 
+/// `mint_ahead` is 500 ms and `accept_ahead` is 1 s. That suits machines whose clocks differ by at
+/// most 500 ms.
+impl Default for Limits {
+    #[inline]
+    fn default() -> Self {
+        Self {
+            accept_ahead: Duration::from_secs(1),
+            mint_ahead: Duration::from_millis(500),
+        }
+    }
+}
+
 /// Why no timestamp was issued. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

@@ -38,7 +38,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 /// ```
 ///
 /// Rust does not apply the default of 12 during type inference. Where no signature or field names
-/// the type, write `<Time>::from_bits` or `let clock: Clock = Clock::new(limits)`.
+/// the type, write `<Time>::from_bits` or `Hlc::new(limits)`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
