@@ -54,6 +54,32 @@ impl<I, const N: usize> Sparse<I, N> {
 }
 
 impl<I: Copy + Ord, const N: usize> Sparse<I, N> {
+    /// Creates a clock from processes and their counters, in any order. It is the inverse of
+    /// [`iter`](Self::iter). A process that is listed twice gets its larger counter.
+    ///
+    /// It takes quadratic time in the number of processes.
+    ///
+    /// ```
+    /// use clocks::vector::{Full, Sparse};
+    ///
+    /// let pairs = [("bob", 2), ("alice", 1), ("bob", 1), ("carol", 0)];
+    /// let clock = Sparse::<_, 2>::from_pairs(pairs)?;
+    /// assert!(clock.iter().eq([("alice", 1), ("bob", 2)]));
+    /// assert_eq!(Sparse::<_, 1>::from_pairs(pairs), Err(Full));
+    /// # Ok::<(), Full>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`Full`] if more than `N` processes have a counter above zero.
+    pub fn from_pairs(pairs: impl IntoIterator<Item = (I, u64)>) -> Result<Self, Full> {
+        let mut clock = Self::new();
+        for (process, counter) in pairs {
+            clock.counters.raise(process, counter)?;
+        }
+        Ok(clock)
+    }
+
     /// The counter of `process`, which is 0 if it has no entry.
     #[inline]
     #[must_use]

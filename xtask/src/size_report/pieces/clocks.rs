@@ -18,6 +18,7 @@ pub(super) const PIECES: &[Piece] = &[
             "saturating_sub",
             "checked_add",
             "saturating_since",
+            "<Instant as From<core::time::Duration>>::from",
             "Duration::from_micros",
             "Duration::from_millis",
             "Duration::from_secs",
@@ -155,6 +156,12 @@ pub(super) const PIECES: &[Piece] = &[
             "causality",
         ],
     ),
+    piece(
+        "clocks",
+        "vector::Sparse<u32, 8>",
+        &["(|pairs| State::from_pairs(pairs.iter().copied())) as fn(&[(u32, u64)]) -> Result<State, vector::Full>"],
+    )
+    .rest(),
     piece(
         "clocks",
         "vector::Matrix<8>",
