@@ -26,6 +26,10 @@ use core::net::SocketAddrV4;
 /// assert_eq!(bytes, [0, 0, 0, 0, 0, 0, 1, 2]);
 /// assert_eq!(WallTime::from_bytes(bytes), Ok(WallTime::from_micros(258)));
 /// ```
+#[diagnostic::on_unimplemented(
+    note = "for a `Vec<u8>` or a `String` as a Paxos command, use `paxos_core::HeapBytes`",
+    note = "`quorum::NodeId` needs the feature `clocks` of `quorum`"
+)]
 pub trait Canonical: Sized {
     /// The maximum length of an encoding, in bytes.
     const LEN_MAX: usize;

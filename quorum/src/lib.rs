@@ -51,6 +51,7 @@
 //!
 //! None is on by default.
 //!
+//! - `clocks`: `clocks::Canonical` for [`NodeId`], so that timestamps with that id can be encoded.
 //! - `serde`: `Serialize` and `Deserialize`.
 //! - `defmt`: `defmt::Format`, for logging on microcontrollers.
 //!
@@ -82,6 +83,8 @@ mod system;
 pub mod systems;
 mod wide;
 
+#[cfg(feature = "clocks")]
+pub use clocks;
 pub use joint::Joint;
 pub use majority::Majority;
 pub use member::Member;

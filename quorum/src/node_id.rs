@@ -71,3 +71,32 @@ impl FromStr for NodeId {
         text.parse().map(Self)
     }
 }
+
+/// The encoding is that of the `u64`. A timestamp or a vector clock of these ids then has one too.
+///
+/// ```
+/// use quorum::NodeId;
+/// use quorum::clocks::{Canonical, hybrid::{Stamp, Time}};
+///
+/// let stamp = Stamp { time: <Time>::from_bits(258), id: NodeId::new(7) };
+/// let mut buffer = [0; Stamp::<NodeId>::LEN_MAX];
+/// let bytes = stamp.to_bytes(&mut buffer)?;
+/// assert_eq!(bytes[8..], [0, 0, 0, 0, 0, 0, 0, 7]);
+/// assert_eq!(Stamp::from_bytes(bytes), Ok(stamp));
+/// # Ok::<(), quorum::clocks::BufferTooSmall>(())
+/// ```
+#[cfg(feature = "clocks")]
+impl clocks::Canonical for NodeId {
+    const LEN_MAX: usize = u64::LEN_MAX;
+
+    #[inline]
+    fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], clocks::BufferTooSmall> {
+        self.0.put(buffer)
+    }
+
+    #[inline]
+    fn take(bytes: &[u8]) -> Result<(Self, &[u8]), clocks::DecodeError> {
+        let (value, rest) = u64::take(bytes)?;
+        Ok((Self(value), rest))
+    }
+}
