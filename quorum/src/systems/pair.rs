@@ -16,9 +16,9 @@
 //! [`ReadWrite`] and [`ElectCommit`] stand for these two guarantees, and can only be built in ways
 //! that ensure them.
 
-use crate::System;
 use crate::expression::Expression;
 use crate::intersection::{IntersectionError, always_meet};
+use crate::{Majority, MemberSet, System};
 
 /// A read and a write quorum system, such that every read quorum intersects every write quorum.
 ///
@@ -97,6 +97,26 @@ impl<R, W> ReadWrite<R, W> {
     #[must_use]
     pub const fn write(&self) -> &W {
         &self.write
+    }
+}
+
+impl ReadWrite<Majority, Majority> {
+    /// Majorities of `members` for both reads and writes, as in classic Paxos.
+    ///
+    /// ```
+    /// use quorum::{MemberSet, systems::ReadWrite};
+    ///
+    /// let rule = ReadWrite::majority(MemberSet::first(5))?;
+    /// assert_eq!((rule.read().size(), rule.write().size()), (3, 3));
+    /// assert!(ReadWrite::majority(MemberSet::EMPTY).is_err());
+    /// # Ok::<(), quorum::intersection::IntersectionError>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`IntersectionError::NoQuorum`] if there are no members.
+    pub fn majority(members: MemberSet) -> Result<Self, IntersectionError> {
+        Self::new(Majority::new(members), Majority::new(members))
     }
 }
 

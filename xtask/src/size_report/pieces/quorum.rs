@@ -153,6 +153,11 @@ pub(super) const PIECES: &[Piece] = &[
     ),
     piece(
         "quorum",
+        "systems::ReadWrite<Majority, Majority>",
+        &["majority"],
+    ),
+    piece(
+        "quorum",
         "systems::ElectCommit<Majority, systems::Threshold>",
         &["new", "elect", "commit"],
     ),
