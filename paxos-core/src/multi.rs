@@ -10,7 +10,7 @@
 //!
 //! The window holds `W` slots. It advances when the application has made its state durable and
 //! calls [`Multi::compact`]. It is an array inside the node, or memory that the caller passes to
-//! [`Recovered::blank_in`].
+//! [`Recovered::blank_in`]. On a server, start with [`ServerLog`].
 //!
 //! # Terms
 //!
@@ -58,6 +58,7 @@ mod phase;
 mod poll;
 mod prepare;
 mod read;
+mod server_log;
 mod stop;
 mod storage;
 mod survey;
@@ -70,4 +71,5 @@ pub use frame::{FrameError, Refused, is_read_query, may_overtake};
 pub use node::{Chosen, Multi, Role};
 pub use poll::Frame;
 pub use read::{ReadState, ReadTicket};
+pub use server_log::{SERVER_WINDOW, ServerLog};
 pub use survey::{Survey, SurveyTicket};

@@ -3,6 +3,7 @@
 //! A *frame* is one encoded message. The *window* holds the uncompacted log slots. An *epoch* is a
 //! period of fixed membership, which a *stop* entry ends. `config.patience` is the timeout.
 
+use core::fmt;
 use core::ops::Range;
 
 use clocks::{Canonical, Instant, Latest};
@@ -20,6 +21,13 @@ use crate::durable::log::{Log, Recovered};
 use crate::elect::{self, Elector};
 
 /// The role of a member.
+///
+/// ```
+/// use paxos_core::multi::Role;
+///
+/// let roles = format!("{}, {}, {}", Role::Follower, Role::Candidate, Role::Leader);
+/// assert_eq!(roles, "follower, candidate, leader");
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -30,6 +38,16 @@ pub enum Role {
     Candidate,
     /// Has completed phase 1, and proposes commands.
     Leader,
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Follower => "follower",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+        })
+    }
 }
 
 /// A chosen entry, borrowed from the window.
@@ -48,7 +66,7 @@ pub struct Chosen<'a, V> {
 ///
 /// `M` is the window's memory. By default that is an array inside the node, which is copied on the
 /// stack several times during a start. For a window of more than about 64 KiB, provide the memory
-/// with [`Recovered::blank_in`].
+/// with [`Recovered::blank_in`]. [`ServerLog`](super::ServerLog) is a short name for such a node.
 ///
 /// - *Inputs*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted),
@@ -60,9 +78,9 @@ pub struct Chosen<'a, V> {
 ///   [`poll_chosen`](Self::poll_chosen).
 /// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
 ///   [`poll_timeout`](Self::poll_timeout).
-/// - *Queries*: [`role`](Self::role), [`leader`](Self::leader), [`chosen`](Self::chosen),
-///   [`read_state`](Self::read_state), [`lagging`](Self::lagging), [`ahead`](Self::ahead),
-///   [`is_stalled`](Self::is_stalled).
+/// - *Queries*: [`role`](Self::role), [`is_leader`](Self::is_leader), [`leader`](Self::leader),
+///   [`chosen`](Self::chosen), [`read_state`](Self::read_state), [`lagging`](Self::lagging),
+///   [`ahead`](Self::ahead), [`is_stalled`](Self::is_stalled).
 ///
 /// ```
 /// use paxos_core::multi::{Entry, Multi, Recovered, Slot};
@@ -78,6 +96,7 @@ pub struct Chosen<'a, V> {
 /// let recovered = Recovered::<u32, 8>::blank();
 /// let mut node = Multi::<_, _, _, 1, 8>::restore(config, recovered, Slot::ZERO, 0, 42, now)?;
 /// assert!(node.campaign(now)); // or wait for the election
+/// assert!(!node.is_leader()); // its promise is not stored yet
 /// for command in 0..2 {
 ///     while let Some(write) = node.poll_persist() {
 ///         // Append write.record(&mut buffer)? to the journal here.
@@ -86,6 +105,7 @@ pub struct Chosen<'a, V> {
 ///     }
 ///     node.propose(command)?;
 /// }
+/// assert!(node.is_leader());
 /// let first = node.poll_chosen().map(|chosen| *chosen.entry);
 /// assert_eq!(first, Some(Entry::Command(0)));
 /// assert_eq!(node.poll_chosen(), None); // the second one is not stored yet
@@ -214,6 +234,14 @@ where
             Phase::Preparing { .. } => Role::Candidate,
             Phase::Leading { .. } => Role::Leader,
         }
+    }
+
+    /// Whether this member's role is [`Role::Leader`]. Another member may have taken over without
+    /// its knowledge, so a linearizable read still needs [`read`](Self::read).
+    #[inline]
+    #[must_use]
+    pub const fn is_leader(&self) -> bool {
+        matches!(self.role(), Role::Leader)
     }
 
     /// The leader or candidate that this member currently recognises, if any.

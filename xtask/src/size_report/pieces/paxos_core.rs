@@ -233,6 +233,7 @@ pub(super) const PIECES: &[Piece] = &[
         "multi::Multi<[u8; 16], quorum::Majority, quorum::Majority, 3, 8>",
         &[
             "role",
+            "is_leader",
             "leader",
             "ballot",
             "window",
