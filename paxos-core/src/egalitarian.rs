@@ -106,10 +106,10 @@
 //!
 //! # The driver's contract
 //!
-//! The rules of the README hold here too: report a write only when it is durable, never start a
-//! member from a lost, older or damaged journal, never run two copies of a member at once, and pass
-//! the true sender. Replay only what is durable. After a kill or a failed sync, the last record may
-//! be in the OS page cache only, so write and sync it again before you start the member.
+//! The [common rules](crate::contract) hold here too: report a write only when it is durable, never
+//! start a member from a lost, older or damaged journal, never run two copies of a member at once,
+//! and pass the true sender. Replay only what is durable. After a kill or a failed sync, the last
+//! record may be in the OS page cache only, so write and sync it again before you start the member.
 //!
 //! After every call, poll writes, then frames, then outcomes. Answer a client only from an
 //! [`Outcome`]; histories are then linearizable, reads included. Even a running member gets

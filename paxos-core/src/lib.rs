@@ -29,12 +29,12 @@
 //!
 //! ```
 //! use paxos_core::clocks::{Duration, Instant};
-//! use paxos_core::quorum::{MemberSet, systems::Sizes};
+//! use paxos_core::quorum::{MemberSet, systems::ReadWrite};
 //! use paxos_core::synod::{Memory, Synod};
 //! use paxos_core::{Config, Epoch};
 //!
 //! let members = MemberSet::first(3);
-//! let rule = Sizes { read: 2, write: 2 }.among(members)?; // the quorums of phases 1 and 2
+//! let rule = ReadWrite::majority(members)?; // the quorums of phases 1 and 2
 //! let mut nodes = Vec::new();
 //! for me in members.iter() {
 //!     let (learners, timeout) = (MemberSet::EMPTY, Duration::from_millis(50));
@@ -84,8 +84,8 @@
 //! Each node takes a [`Config`] with an [`Epoch`], which numbers the configurations, and any quorum
 //! system of the re-exported [`quorum`] crate, including flexible quorums. A node asks for storage
 //! with a [`Write`], and holds back the messages that depend on it until you confirm the write by
-//! returning its [`Ticket`]. Before you write an event loop (a *driver*), read "The driver's
-//! contract" in the README.
+//! returning its [`Ticket`]. Before you write an event loop (a *driver*), read
+//! [the driver's contract](contract).
 //!
 //! # Features
 //!
@@ -133,6 +133,10 @@ pub use config::{Config, ConfigError};
 pub use durable::{ForeignTicket, Ticket, Write};
 pub use enter::EnterError;
 pub use heap_bytes::HeapBytes;
+
+#[cfg(doc)]
+#[doc = include_str!("../CONTRACT.md")]
+pub mod contract {}
 
 /// The examples of the README run as doctests.
 #[cfg(doctest)]
