@@ -77,6 +77,7 @@ impl Progress {
     ///
     /// `heard_at` is the start of a round, so over a long round trip it is always old. A response
     /// in this or the previous heartbeat interval therefore counts too, however late it was.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_silent(&self, cutoff: Instant) -> bool {
         self.last_ack == AckAge::OLDER
             && self.heard_at < cutoff
