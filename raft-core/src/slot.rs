@@ -253,8 +253,8 @@ pub(crate) struct Slot {
     pub(crate) progress: Progress,
     /// Its reported capabilities. `entry_bytes_max` is capped at what this node's frames carry.
     pub(crate) capacity: Capacity,
-    /// On a leader: how many compactions in a row have overtaken the member. The byte fills padding
-    /// here, and would enlarge `progress`.
+    /// On a leader: how many of the member's snapshot transfers in a row were overtaken by a
+    /// compaction. The byte fills padding here, and would enlarge `progress`.
     pub(crate) overtaken: Hint<u8>,
 }
 

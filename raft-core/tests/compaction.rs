@@ -1,7 +1,9 @@
 //! When a snapshot is due, and when compaction waits for members.
 
+use quorum::NodeId;
 use raft_core::LogIndex;
 
+use crate::support::msg::Msg;
 use crate::support::past::Past;
 use crate::support::solo::{Solo, ack, append};
 
@@ -81,6 +83,48 @@ fn dead_member_delays_only_the_first_compaction() {
     solo.raft.compact(first, 300, 0).unwrap();
     let second = snapshot_at(&mut solo, 50);
     assert!(solo.raft.can_compact(second, COMMAND.len()));
+}
+
+/// Commits a command and compacts it away. No time passes, so node 2 does not count as silent.
+fn overtake(solo: &mut Solo) -> LogIndex {
+    commit(solo);
+    let index = solo.raft.delivered();
+    solo.raft.compact(index, 30_000, 0).unwrap();
+    solo.drain();
+    index
+}
+
+/// A leader that has sent node 2 the first chunk of the snapshot at the returned index.
+fn leader_with_a_transfer() -> (Solo, LogIndex) {
+    let mut solo = leader();
+    solo.report_unreachable(2);
+    let index = overtake(&mut solo);
+    (solo, index)
+}
+
+#[test]
+fn member_that_dies_during_rapid_compactions_is_never_reported_as_stranded() {
+    let (mut solo, _) = leader_with_a_transfer();
+    for _ in 0..10 {
+        overtake(&mut solo);
+        assert_eq!(solo.raft.stranded_member(), None);
+    }
+}
+
+#[test]
+fn responding_member_is_stranded_once_three_transfers_were_overtaken() {
+    for compactions_per_response in [1, 4] {
+        let (mut solo, mut sending) = leader_with_a_transfer();
+        for _ in 0..3 {
+            assert_eq!(solo.raft.stranded_member(), None);
+            for _ in 0..compactions_per_response {
+                overtake(&mut solo);
+            }
+            solo.say(2, solo.term(), Msg::chunk_ack(sending.value(), 100, 0));
+            sending = solo.raft.base().index;
+        }
+        assert_eq!(solo.raft.stranded_member(), Some(NodeId::new(2)));
+    }
 }
 
 #[test]

@@ -26,9 +26,9 @@ use crate::types::LogIndex;
 const SNAPSHOT_PERCENT: u8 = 50;
 /// How full the window is when compaction stops waiting for members.
 const WAIT_PERCENT_MAX: u8 = 75;
-/// After this many compactions in a row have overtaken a member, it counts as stranded. Its first
-/// transfer may have begun just before a compaction, and its second with a snapshot that was taken
-/// before the member returned. The third has had all the time that the window can give.
+/// After compactions have overtaken this many of a member's transfers in a row, it counts as
+/// stranded. The first may have begun just before a compaction, and the second with a snapshot that
+/// was taken before the member returned. The third has had all the time that the window can give.
 const STRANDED_AFTER: u8 = 3;
 
 impl Node {
@@ -59,17 +59,20 @@ impl Node {
         self.window.is_filled(percent) || !self.window.has_room_for_proposal(entry_bytes)
     }
 
-    /// Notes which responsive members have not been sent all entries that a compaction up to
-    /// `index` drops.
+    /// Counts the transfers of the current snapshot that a compaction up to `index` overtakes.
+    ///
+    /// A transfer starts again only once the member has responded. So a dead member loses one at
+    /// most, however many compactions pass before it counts as silent.
     pub(super) fn count_overtaken(&mut self, index: LogIndex) {
         let cutoff = self.silence_cutoff();
         for slot in self.slots.iter_mut() {
-            let is_overtaken = slot.progress.next <= index && !slot.progress.is_silent(cutoff);
-            slot.overtaken.0 = if is_overtaken {
-                slot.overtaken.0.saturating_add(1)
-            } else {
-                0
-            };
+            if slot.progress.next > index || slot.progress.is_silent(cutoff) {
+                slot.overtaken.0 = 0;
+            } else if let Flow::Snapshot { index: sending, .. } = slot.progress.flow
+                && sending == self.snapshot.last.index
+            {
+                slot.overtaken.0 = slot.overtaken.0.saturating_add(1);
+            }
         }
     }
 

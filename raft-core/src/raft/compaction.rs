@@ -58,7 +58,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     }
 
     /// On a leader: a member that responds but cannot catch up, because writes fill the log window
-    /// faster than the member receives a snapshot. Three compactions in a row have overtaken it.
+    /// faster than the member receives a snapshot. Compactions have overtaken three of its
+    /// transfers in a row.
     ///
     /// Raise an alarm, because that member adds no fault tolerance. It catches up if you hold back
     /// proposals until this returns `None`. A lasting cure is a larger window, longer frames, or
