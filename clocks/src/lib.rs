@@ -91,7 +91,7 @@
 //! has the details.
 
 #[cfg(feature = "std")]
-extern crate std;
+extern crate std; // style: only the conversion of a `SystemTime` uses it
 
 #[cfg(all(feature = "serde", any(feature = "vector", feature = "sync")))]
 mod array;
