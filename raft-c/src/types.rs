@@ -121,6 +121,8 @@ impl Timers {
     }
 
     /// Puts these timers into the runner's settings. Timers that are all zero keep the defaults.
+    // As a function of its own it absorbs the calls below, which saves flash.
+    #[inline(never)]
     pub(crate) fn apply<'a>(&self, mut settings: Settings<'a>) -> Settings<'a> {
         if self.heartbeat_ms == 0 {
             return settings;
