@@ -1,13 +1,14 @@
 //! When a snapshot is due, and when compaction waits for members.
 
 use quorum::NodeId;
-use raft_core::LogIndex;
+use raft_core::{LogIndex, Standing};
 
 use crate::support::msg::Msg;
-use crate::support::past::Past;
-use crate::support::solo::{Solo, ack, append};
+use crate::support::past::{Past, seats};
+use crate::support::solo::{Solo, ack, append, reject};
 
-const COMMAND: [u8; 100] = [7; 100];
+/// It takes less than one percent of the window, so a test finds each level exactly.
+const COMMAND: [u8; 40] = [7; 40];
 
 fn leader() -> Solo {
     let past = Past::new(1).frame(8 * 1024).window(8 * 1024);
@@ -30,6 +31,48 @@ fn snapshot_at(solo: &mut Solo, percent: u8) -> LogIndex {
     let index = solo.raft.delivered();
     assert_eq!(solo.raft.snapshot_due(COMMAND.len()), Some(index));
     index
+}
+
+/// Lets 120 ms pass in which only node 3 responds, so that node 2 counts as silent.
+fn silence(solo: &mut Solo) {
+    for _ in 0..6 {
+        solo.tick(20);
+        if let [Msg::Append { round, .. }] = solo.drain().to(3)[..] {
+            solo.say(3, solo.term(), ack(solo.last().0, round));
+        }
+    }
+}
+
+#[test]
+fn snapshot_is_due_at_the_last_delivered_entry_if_that_frees_anything() {
+    let mut solo = leader();
+    let base = solo.raft.delivered();
+    solo.raft.compact(base, 300, 0).unwrap();
+    while !solo.raft.is_log_filled(50) {
+        solo.raft.propose(&COMMAND).unwrap();
+    }
+    solo.drain();
+    solo.hear(3, solo.term(), &ack(solo.last().0, 0));
+    assert_eq!(solo.commit(), solo.last().0);
+    assert_eq!(solo.raft.snapshot_due(usize::MAX), None);
+    assert!(solo.raft.poll_committed().is_some());
+    let first = LogIndex::new(base.value() + 1);
+    assert_eq!(solo.raft.snapshot_due(COMMAND.len()), Some(first));
+}
+
+#[test]
+fn compaction_waits_for_a_learner() {
+    let members = seats(&[
+        (1, Standing::Voter),
+        (2, Standing::Learner),
+        (3, Standing::Voter),
+    ]);
+    let mut solo = Past::new(1).members(members).establish();
+    commit(&mut solo);
+    let index = solo.raft.delivered();
+    assert!(!solo.raft.can_compact(index, COMMAND.len()));
+    solo.say(2, solo.term(), ack(index.value(), 0));
+    assert!(solo.raft.can_compact(index, COMMAND.len()));
 }
 
 #[test]
@@ -58,31 +101,37 @@ fn wait_ends_at_three_quarters_of_the_window() {
 fn wait_ends_with_the_leadership() {
     let mut solo = leader();
     let index = snapshot_at(&mut solo, 50);
+    assert!(!solo.raft.can_compact(index, COMMAND.len()));
     solo.say(3, solo.term() + 1, append(solo.last(), 0, 1, &[]));
     assert!(solo.raft.can_compact(index, COMMAND.len()));
 }
 
 #[test]
 fn snapshot_waits_for_a_member_that_needs_the_current_one() {
-    let mut solo = leader();
-    let index = snapshot_at(&mut solo, 50);
-    solo.raft.compact(index, 300, 0).unwrap();
-    snapshot_at(&mut solo, 75);
+    for (missing, percent) in [(1, 75), (0, 50)] {
+        let mut solo = leader();
+        let index = snapshot_at(&mut solo, 50);
+        solo.say(2, solo.term(), ack(index.value() - missing, 0));
+        solo.raft.compact(index, 300, 0).unwrap();
+        snapshot_at(&mut solo, percent);
+    }
 }
 
 #[test]
 fn dead_member_delays_only_the_first_compaction() {
     let mut solo = leader();
-    for round in 1..=20 {
-        solo.tick(50);
-        solo.drain();
-        solo.say(3, solo.term(), ack(solo.last().0, round));
-    }
-    let first = snapshot_at(&mut solo, 50);
+    solo.raft.compact(solo.raft.delivered(), 300, 0).unwrap();
+    silence(&mut solo);
+    // Node 2 has all entries up to the base, and after this compaction it lacks one.
+    commit(&mut solo);
+    let first = solo.raft.delivered();
     assert!(!solo.raft.can_compact(first, COMMAND.len()));
     solo.raft.compact(first, 300, 0).unwrap();
     let second = snapshot_at(&mut solo, 50);
     assert!(solo.raft.can_compact(second, COMMAND.len()));
+    // Once it responds, it counts again.
+    solo.say(2, solo.term(), ack(first.value() - 1, 2));
+    assert!(!solo.raft.can_compact(second, COMMAND.len()));
 }
 
 /// Commits a command and compacts it away. No time passes, so node 2 does not count as silent.
@@ -104,11 +153,15 @@ fn leader_with_a_transfer() -> (Solo, LogIndex) {
 
 #[test]
 fn member_that_dies_during_rapid_compactions_is_never_reported_as_stranded() {
-    let (mut solo, _) = leader_with_a_transfer();
+    let (mut solo, sending) = leader_with_a_transfer();
     for _ in 0..10 {
         overtake(&mut solo);
         assert_eq!(solo.raft.stranded_member(), None);
     }
+    // It has lost one transfer, so two more strand it.
+    solo.say(2, solo.term(), Msg::chunk_ack(sending.value(), 100, 0));
+    (0..2).for_each(|_| restart_transfer(&mut solo));
+    assert_eq!(solo.raft.stranded_member(), Some(NodeId::new(2)));
 }
 
 #[test]
@@ -127,25 +180,93 @@ fn responding_member_is_stranded_once_three_transfers_were_overtaken() {
     }
 }
 
-#[test]
-fn longest_command_gets_room_below_half_of_the_window() {
-    let long = [7; 2_500];
-    let mut solo = leader();
-    while solo.raft.clone().propose(&long).is_ok() {
-        assert_eq!(solo.raft.snapshot_due(long.len()), None);
-        commit(&mut solo);
+/// Compacts during a transfer to node 2, whose late response then starts the next transfer.
+fn restart_transfer(solo: &mut Solo) {
+    let sending = solo.raft.base().index;
+    overtake(solo);
+    solo.say(2, solo.term(), Msg::chunk_ack(sending.value(), 100, 0));
+}
+
+/// Checks that exactly three more overtaken transfers strand node 2.
+#[track_caller]
+fn strand(solo: &mut Solo) {
+    for _ in 0..3 {
+        assert_eq!(solo.raft.stranded_member(), None);
+        restart_transfer(solo);
     }
-    assert!(!solo.raft.is_log_filled(50));
-    let index = solo.raft.snapshot_due(long.len()).unwrap();
-    assert!(solo.raft.can_compact(index, long.len()));
-    solo.raft.compact(index, 300, 0).unwrap();
-    solo.raft.propose(&long).unwrap();
+    assert_eq!(solo.raft.stranded_member(), Some(NodeId::new(2)));
+}
+
+fn leader_with_a_stranded_member() -> Solo {
+    let (mut solo, _) = leader_with_a_transfer();
+    strand(&mut solo);
+    solo
 }
 
 #[test]
-fn no_snapshot_is_due_that_would_free_nothing() {
+fn member_is_stranded_until_it_has_the_snapshot_and_then_counts_from_zero() {
+    let mut solo = leader_with_a_stranded_member();
+    restart_transfer(&mut solo);
+    assert_eq!(solo.raft.stranded_member(), Some(NodeId::new(2)));
+    solo.say(2, solo.term(), ack(solo.last().0, 0));
+    assert_eq!(solo.raft.stranded_member(), None);
+    let index = overtake(&mut solo);
+    solo.say(2, solo.term(), ack(index.value(), 0));
+    solo.report_unreachable(2);
+    overtake(&mut solo);
+    strand(&mut solo);
+}
+
+#[test]
+fn silent_member_is_not_stranded_and_a_compaction_then_resets_its_count() {
+    for compacts in [false, true] {
+        let mut solo = leader_with_a_stranded_member();
+        let sending = solo.raft.base().index.value();
+        silence(&mut solo);
+        assert_eq!(solo.raft.stranded_member(), None);
+        if compacts {
+            overtake(&mut solo);
+        }
+        solo.say(2, solo.term(), Msg::chunk_ack(sending, 100, 7));
+        assert_eq!(solo.raft.stranded_member().is_none(), compacts);
+    }
+}
+
+#[test]
+fn count_of_overtaken_transfers_ends_with_the_leadership() {
+    let mut solo = leader_with_a_stranded_member();
+    solo.say(3, solo.term() + 1, append(solo.last(), 0, 1, &[]));
+    assert_eq!(solo.raft.stranded_member(), None);
+    let prev = solo.last().0;
+    solo.win();
+    let sent = solo.say(2, solo.term(), reject(0, 1, prev, (0, 0))).to(2);
+    assert!(matches!(sent[..], [Msg::Chunk { .. }]), "{sent:?}");
+    strand(&mut solo);
+}
+
+#[test]
+fn both_waits_end_exactly_when_the_longest_command_would_be_refused() {
     let mut solo = leader();
-    solo.raft.compact(solo.raft.delivered(), 300, 0).unwrap();
-    while solo.raft.propose(&COMMAND).is_ok() {}
-    assert_eq!(solo.raft.snapshot_due(usize::MAX), None);
+    overtake(&mut solo);
+    (0..40).for_each(|_| commit(&mut solo));
+    assert!(!solo.raft.is_log_filled(50));
+    let commands = Vec::from_iter((0..4_096).map(|len| vec![7; len]));
+    let refused = commands.partition_point(|it| solo.raft.clone().propose(it).is_ok());
+    let index = solo.raft.delivered();
+    assert_eq!(solo.raft.snapshot_due(refused - 1), None);
+    assert!(!solo.raft.can_compact(index, refused - 1));
+    assert_eq!(solo.raft.snapshot_due(refused), Some(index));
+    assert!(solo.raft.can_compact(index, refused));
+    solo.raft.compact(index, 300, 0).unwrap();
+    solo.raft.propose(&commands[refused]).unwrap();
+}
+
+#[test]
+fn command_that_no_frame_carries_needs_no_room() {
+    let mut solo = Past::new(1).frame(200).window(8 * 1024).establish();
+    while !solo.raft.is_log_filled(50) {
+        assert_eq!(solo.raft.snapshot_due(usize::MAX), None);
+        commit(&mut solo);
+    }
+    assert!(solo.raft.snapshot_due(usize::MAX).is_some());
 }
