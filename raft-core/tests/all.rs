@@ -15,6 +15,7 @@ mod basics;
 mod boundaries;
 mod broadcast;
 mod broadcast_wire;
+mod campaign_timers;
 mod canonical;
 mod canonical_messages;
 #[cfg(feature = "reads")]

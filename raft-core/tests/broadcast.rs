@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use clocks::Duration;
 use quorum::{Member, MemberSet, NodeId};
 use raft_core::wire::{self, Frame};
-use raft_core::{Broadcast, Change, Message, Ready, Standing};
+use raft_core::{Broadcast, Change, Message, Ready, Role, Standing};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, command, encode_entries, seats};
@@ -170,6 +170,7 @@ fn only_a_leader_broadcasts() {
     assert_eq!(broadcasts(&mut follower, Ready::All), []);
     let mut solo = leader();
     solo.raft.propose(b"a").unwrap();
+    assert_eq!(broadcasts(&mut solo.clone(), Ready::All).len(), 1);
     solo.hear(2, 9, &ack(1, 1));
     assert_eq!(broadcasts(&mut solo, Ready::All), []);
 }
@@ -236,19 +237,27 @@ fn unlisted_or_mismatched_follower_is_silent() {
     }
 }
 
-/// If all followers missed one frame, they all campaigned: the next broadcast did not match their
-/// logs, and so did not reset their election timers.
+/// Otherwise all followers would campaign after they have missed the same frame.
 #[test]
 fn mismatched_broadcast_resets_the_election_timer() {
     let beyond = append((4, 1), 3, 2, &[(1, command(5, 1))]);
-    let mut solo = follower();
-    let end = solo.raft.poll_timeout().expect("it waits for its leader");
-    let left = end.as_micros() - solo.now.as_micros();
-    solo.pass(left / 1000 - 1);
-    hears(&mut solo, 1, 1, places(&[1, 2]), &beyond);
-    assert!(solo.drain().is_silent());
-    solo.tick(2);
-    assert_eq!(solo.raft.role(), raft_core::Role::Follower);
+    // Only a broadcast of its own leader in its own term counts.
+    for (from, term, role) in [
+        (1, 1, Role::Follower),
+        (3, 1, Role::PreCandidate),
+        (1, 0, Role::PreCandidate),
+    ] {
+        let mut solo = follower();
+        let mut unheard = solo.clone();
+        while unheard.raft.role() == Role::Follower {
+            unheard.wake();
+        }
+        solo.pass(1);
+        hears(&mut solo, from, term, places(&[1, 2]), &beyond);
+        assert_eq!(solo.drain().sent, []);
+        solo.raft.handle_timeout(unheard.now).unwrap();
+        assert_eq!(solo.raft.role(), role, "from {from} in term {term}");
+    }
 }
 
 /// Positions refer to one configuration. A node with a later one may be at another position.

@@ -124,6 +124,12 @@ fn evidence_of_a_minority_does_not_depose_the_leader() {
         }
         assert_eq!((world.leader(), world.raft(4).term()), (Some(1), term));
     }
+    // That of a majority does.
+    let mut world = group(5);
+    world.cut = vec![(1, 2), (1, 3), (1, 4)];
+    report(&mut world, &[2, 3, 4], 1);
+    run(&mut world, 13);
+    assert_eq!(world.leader(), Some(2));
 }
 
 /// Each follower loses the leader in turn, and hears it again before the other loses it.
@@ -141,6 +147,11 @@ fn heartbeat_undoes_the_evidence_of_a_flapping_follower() {
         }
     }
     assert_eq!((world.leader(), world.raft(2).term()), (Some(1), term));
+    // Without a heartbeat, the evidence starts a campaign in that time.
+    world.isolate(1);
+    report(&mut world, &[3], 1);
+    run(&mut world, 30);
+    assert_eq!(world.role(3), Role::PreCandidate);
 }
 
 /// Node 2 is cut off from the leader, and two others lose it one after the other.
@@ -158,14 +169,21 @@ fn pre_votes_granted_at_different_times_do_not_add_up() {
         assert_eq!(world.raft(2).term(), term);
         assert_eq!(world.raft(id).leader(), Some(NodeId::new(1)));
     }
+    report(&mut world, &[3, 4, 2], 1);
+    world.settle();
+    assert!(world.raft(2).term() > term, "granted together, they do");
 }
 
 #[test]
 fn evidence_against_a_follower_or_a_leader_of_an_older_release_is_ignored() {
     // The driver of `World` sends no waiver by itself.
-    for (mut world, peer) in [(group(3), 3), (World::group(3), 1)] {
+    for (mut world, peer, is_ignored) in [
+        (group(3), 3, true),
+        (World::group(3), 1, true),
+        (group(3), 1, false),
+    ] {
         report(&mut world, &[1, 2, 3], peer);
-        assert_eq!(world.raft(2).leader(), Some(NodeId::new(1)));
+        assert_eq!(world.raft(2).leader(), is_ignored.then_some(NodeId::new(1)));
     }
 }
 

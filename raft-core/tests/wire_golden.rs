@@ -281,7 +281,7 @@ fn every_kind_of_message_is_as_written() {
 }
 
 /// The handshake that a node sends to its new leader.
-fn handshake() -> Vec<u8> {
+pub(crate) fn handshake() -> Vec<u8> {
     let mut solo = Past::new(2)
         .set(|config| config.commands_version(7))
         .start();
