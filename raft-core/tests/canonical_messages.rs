@@ -24,6 +24,8 @@ fn form_of_a_message_has_its_kind_and_its_fields() {
     let check = |msg: Msg, words: &[u64]| assert_eq!(msg.with(2, 4, 50, body_form), words);
     check(Msg::pre_vote((7, 3), 9), &[1, 7, 3, 9]);
     check(Msg::pre_vote_reply(9, true), &[2, 9, 1]);
+    let (attempt, at) = (9, (7, 3));
+    check(Msg::Removed { attempt, at }, &[14, 7, 3, 9, 0]);
     check(Msg::SuccessorVote { last: (7, 3) }, &[3, 7, 3, 1]);
     check(Msg::VoteReply(true), &[4, 1]);
     let entries = [(4, Item::Command(vec![1, 2]))];
@@ -89,12 +91,4 @@ fn form_of_an_entry_omits_its_index() {
     let mut words = Vec::new();
     entry.canonical(&AsTheyAre, &mut |word| words.push(word));
     assert_eq!(words, [3, 0, 9, 1, 2]);
-}
-
-#[test]
-fn removal_notice_differs_from_a_plain_refusal() {
-    let form = |msg: Msg| msg.with(2, 4, 0, body_form);
-    let notice = |at| form(Msg::Removed { attempt: 9, at });
-    assert_ne!(notice((7, 3)), form(Msg::pre_vote_reply(9, false)));
-    assert_ne!(notice((7, 3)), notice((8, 3)));
 }

@@ -11,8 +11,14 @@ use crate::canonical::{AsTheyAre, Detail, Names};
 use crate::flight::Inflights;
 use crate::node::transfer::Transfer;
 use crate::node::{IncomingSnapshot, NonMember, Timer, Votes};
-use crate::slot::{Flow, ForwardedRead, ForwardedStage, QuietSignal, Replies, WantsReply};
-use crate::{ChunkAck, EntryId, Fault, ReadFailure, Reject, Snapshot, Term, compiled};
+use crate::slot::{AckAge, Flow, ForwardedRead, ForwardedStage, QuietSignal, Replies, WantsReply};
+use crate::window::Window;
+use crate::{
+    ChunkAck, EntryId, EntryKind, Fault, ReadFailure, Reject, Snapshot, Standing, Term, compiled,
+};
+
+const OTHER: Identity = Identity::new(NodeId::new(9), Incarnation::new(9));
+const LATER: Round = Round::new(9);
 
 fn form(raft: &TestNode, names: &dyn Names) -> Vec<u64> {
     let mut words = Vec::new();
@@ -23,9 +29,14 @@ fn form(raft: &TestNode, names: &dyn Names) -> Vec<u64> {
 /// Checks that `raft` and the result of each edit of it all have different forms.
 #[track_caller]
 fn all_differ(raft: &TestNode, edits: &[Edit]) {
-    let mut forms = vec![form(raft, &AsTheyAre)];
+    all_differ_with(&AsTheyAre, raft, edits);
+}
+
+#[track_caller]
+fn all_differ_with(names: &dyn Names, raft: &TestNode, edits: &[Edit]) {
+    let mut forms = vec![form(raft, names)];
     for edit in edits {
-        let new = form(&edited(raft, edit), &AsTheyAre);
+        let new = form(&edited(raft, edit), names);
         let equal = forms.iter().position(|earlier| *earlier == new);
         assert_eq!(equal, None, "edit {}, counted from 1", forms.len());
         forms.push(new);
@@ -38,6 +49,114 @@ fn is_ignored(raft: &TestNode, edit: Edit) {
         form(raft, &AsTheyAre),
         form(&edited(raft, edit), &AsTheyAre)
     );
+}
+
+fn receive(node: &mut Node, stored: u64, storing: Option<(Instant, bool)>) {
+    node.incoming = Some(IncomingSnapshot {
+        leader: PEER,
+        snapshot: Snapshot::default(),
+        stored,
+        storing,
+    });
+}
+
+#[test]
+fn each_setting_of_the_protocol_is_in_the_form() {
+    all_differ(
+        &follower(),
+        &[
+            |node| node.config.id = OTHER.node,
+            |node| node.config.election_timeout_min = Duration::ZERO,
+            |node| node.config.election_timeout_max = Duration::ZERO,
+            |node| node.config.heartbeat_interval = Duration::ZERO,
+            |node| node.config.frame_bytes_max = 7,
+            |node| node.config.lease_share = Some(1),
+            |node| node.config.lease_share = Some(2),
+            |node| node.config.in_flight.messages = 7,
+            |node| node.config.in_flight.bytes = 7,
+            |node| node.config.uncommitted_bytes_max = 7,
+            |node| node.config.lends = true,
+            |node| node.config.hold_longest = Duration::from_secs(7),
+            |node| node.config.hold_percent = 7,
+            |node| node.config.priority = 1,
+        ],
+    );
+}
+
+#[test]
+fn state_that_all_roles_share_is_in_the_form() {
+    all_differ(
+        &follower(),
+        &[
+            |node| node.commit = FAR,
+            |node| node.delivered = FAR,
+            |node| node.dirty_since = Some(NOW),
+            |node| node.write.is_stalled = true,
+            |node| node.leader = Some(OTHER.node),
+            |node| node.fault = Some(Fault::WindowDamaged),
+            |node| node.membership.index = FAR,
+            |node| node.membership.was_voter ^= true,
+            |node| node.membership.removal_entry.index = FAR,
+            |node| node.membership.removal_entry.term = Term::MAX,
+            |node| node.membership.stickiness = Duration::ZERO,
+            |node| node.slots[1].identity.node = OTHER.node,
+            |node| node.slots[1].identity.incarnation = OTHER.incarnation,
+            |node| node.slots[1].standing = Standing::Voter,
+            |node| node.snapshot.last.index = FAR,
+            |node| node.snapshot.checksum = 7,
+            |node| node.reads.is_waiting = true,
+            |node| node.reads.request_due = true,
+            |node| _ = node.replies_to(OTHER),
+            |node| node.replies_to(OTHER).unwrap().vote = true,
+            |node| {
+                _ = node.replies_to(Identity {
+                    node: PEER.node,
+                    ..OTHER
+                })
+            },
+        ],
+    );
+    if compiled::QUIESCENCE {
+        all_differ(&follower(), &[|node| node.is_quiet = true]);
+    }
+    let asked = edited(&follower(), |node| {
+        node.slots[1].replies.pre_vote = Some(true);
+        node.slots[1].capacity.version = 2;
+    });
+    all_differ(
+        &asked,
+        &[
+            |node| node.slots[1].replies.attempt = 7,
+            |node| node.slots[1].capacity.commands_version = 7,
+            |node| node.slots[1].capacity.members_max = 7,
+            |node| node.slots[1].capacity.has_witnesses ^= true,
+            |node| node.slots[1].capacity.entry_bytes_max = 7,
+            |node| node.slots[1].capacity.uncommitted_bytes_max = 7,
+        ],
+    );
+}
+
+#[test]
+fn contents_of_the_window_are_in_the_form() {
+    let with = |window_bytes, base_term, [base, staged, command]: [u8; 3]| {
+        let mut raft = edited(&follower(), |node| receive(node, 0, None));
+        raft.memory = vec![0; window_bytes];
+        let (window, memory) = (&mut raft.node.window, &mut raft.memory);
+        *window = Window::new(window_bytes, 3).unwrap();
+        window.reset(EntryId::new(FAR, Term::new(base_term)));
+        window.set_base_configuration(memory, &[base]).unwrap();
+        window.stage_configuration(memory, &[staged]).unwrap();
+        window
+            .append(memory, Term::MAX, EntryKind::Command, &[command])
+            .unwrap();
+        form(&raft, &AsTheyAre)
+    };
+    let plain = with(2048, 1, [0; 3]);
+    assert_ne!(with(4096, 1, [0; 3]), plain);
+    assert_ne!(with(2048, 2, [0; 3]), plain);
+    for bytes in [[1, 0, 0], [0, 1, 0], [0, 0, 1]] {
+        assert_ne!(with(2048, 1, bytes), plain, "{bytes:?}");
+    }
 }
 
 #[test]
@@ -81,34 +200,41 @@ fn settings_storage_and_pending_replies_are_in_the_form() {
 
 #[test]
 fn state_of_a_follower_is_in_the_form() {
-    fn receive(node: &mut Node, stored: u64, storing: Option<(Instant, bool)>) {
-        node.incoming = Some(IncomingSnapshot {
-            leader: PEER,
-            snapshot: Snapshot::default(),
-            stored,
-            storing,
-        });
+    fn reject(node: &mut Node, prev: LogIndex, hint: LogIndex) {
+        let hint = EntryId::new(hint, Term::ZERO);
+        following(node).reject = Some(Reject { prev, hint });
+    }
+    fn acknowledge_chunk(node: &mut Node, index: LogIndex, stored: u64) {
+        following(node).chunk = Some(ChunkAck { index, stored });
     }
     all_differ(
         &follower(),
         &[
             |node| following(node).verified = FAR,
-            |node| {
-                following(node).reject = Some(Reject {
-                    prev: FAR,
-                    hint: EntryId::ZERO,
-                })
-            },
-            |node| {
-                following(node).chunk = Some(ChunkAck {
-                    index: FAR,
-                    stored: 1,
-                })
-            },
+            |node| following(node).leader = OTHER,
+            |node| following(node).verified_sent = FAR,
+            |node| following(node).round = LATER,
+            |node| following(node).round_sent = LATER,
+            |node| following(node).quiet_round = LATER,
+            |node| following(node).resend_ack = true,
+            |node| following(node).room_sent = 7,
+            |node| reject(node, FAR, FAR),
+            |node| reject(node, FAR, LogIndex::ZERO),
+            |node| reject(node, LogIndex::ZERO, FAR),
+            |node| acknowledge_chunk(node, FAR, 0),
+            |node| acknowledge_chunk(node, FAR, 1),
+            |node| acknowledge_chunk(node, LogIndex::ZERO, 0),
             |node| receive(node, 0, None),
             |node| receive(node, 1, None),
             |node| receive(node, 0, Some((NOW, false))),
             |node| receive(node, 0, Some((NOW, true))),
+        ],
+    );
+    all_differ(
+        &edited(&follower(), |node| receive(node, 0, None)),
+        &[
+            |node| node.incoming.as_mut().unwrap().leader = OTHER,
+            |node| node.incoming.as_mut().unwrap().snapshot.size = 7,
         ],
     );
     let running = edited(&follower(), |node| {
@@ -161,7 +287,42 @@ fn campaign_is_in_the_form_unless_the_caller_omits_it() {
 }
 
 #[test]
+fn timers_of_a_campaign_are_in_a_timed_form() {
+    struct Timed;
+    impl Names for Timed {
+        fn is_timed(&self) -> bool {
+            true
+        }
+    }
+    let candidate = edited(&follower(), |node| {
+        node.role = Role::Candidate(Votes::default())
+    });
+    all_differ_with(
+        &Timed,
+        &candidate,
+        &[
+            |node| node.election.started = at(99_999),
+            |node| node.timers.set(Timer::Heartbeat, at(100_001)),
+            |node| node.timers.set(Timer::Heartbeat, at(100_002)),
+            |node| node.sending.vote_request_due = MemberSet::first(1),
+            |node| {
+                node.role = Role::Candidate(Votes {
+                    is_transfer: true,
+                    ..Votes::default()
+                })
+            },
+        ],
+    );
+}
+
+#[test]
 fn state_of_a_leader_is_in_the_form() {
+    fn transfer(node: &mut Node, to: NodeId, sent: bool) {
+        leading(node).transfer = Some(Transfer { to, sent });
+    }
+    fn start_round(node: &mut Node, round: u64, start: Instant) {
+        leading(node).round_starts.record(Round::new(round), start);
+    }
     let configure: Edit = |node| {
         node.config.quiet_after = NonZeroU8::new(10);
         node.config.lease_share = Some(1);
@@ -171,18 +332,20 @@ fn state_of_a_leader_is_in_the_form() {
         &edited(&leader(), configure),
         &[
             |node| leading(node).round_sent_max = leading(node).round,
-            |node| {
-                leading(node).transfer = Some(Transfer {
-                    to: PEER.node,
-                    sent: false,
-                })
-            },
-            |node| {
-                leading(node).transfer = Some(Transfer {
-                    to: PEER.node,
-                    sent: true,
-                })
-            },
+            |node| transfer(node, PEER.node, false),
+            |node| transfer(node, PEER.node, true),
+            |node| transfer(node, OTHER.node, true),
+            |node| leading(node).term_start = FAR,
+            |node| leading(node).round = LATER,
+            |node| leading(node).step_down_round = Some(LATER),
+            |node| leading(node).has_sent_timeout_now = true,
+            |node| start_round(node, 8, NOW),
+            |node| start_round(node, 9, NOW),
+            |node| start_round(node, 9, at(99_999)),
+            |node| node.timers.set(Timer::Heartbeat, NOW),
+            |node| node.timers.set(Timer::Quorum, NOW),
+            |node| node.timers.set(Timer::Transfer, NOW),
+            |node| node.sending.append_due = MemberSet::EMPTY,
             |node| leading(node).first_chunk_at = Some(NOW),
             |node| leading(node).first_chunk_at = Some(at(99_999)),
             |node| leading(node).last_activity = node.activity(),
@@ -190,10 +353,19 @@ fn state_of_a_leader_is_in_the_form() {
             |node| leading(node).is_quiescing = true,
             |node| node.reads.lease_after = at(99_999),
             |node| peer(node).heard_at = at(99_999),
+            |node| peer(node).matched = FAR,
+            |node| peer(node).next = FAR,
+            |node| peer(node).room = 7,
+            |node| peer(node).commit_sent = FAR,
+            |node| peer(node).round_sent = LATER,
+            |node| peer(node).last_ack = AckAge::CURRENT,
+            |node| peer(node).last_ack = AckAge(1),
             |node| peer(node).got_chunks = true,
             |node| peer(node).got_waiver = true,
         ],
     );
+    let answered = edited(&leader(), |node| peer(node).round_acked = Round::new(8));
+    all_differ(&answered, &[|node| peer(node).round_acked = LATER]);
     is_ignored(&leader(), |node| node.slots[0].progress.next = FAR);
     for without_lease in [leader(), edited(&follower(), configure)] {
         is_ignored(&without_lease, |node| node.reads.lease_after = at(99_999));
@@ -209,12 +381,12 @@ fn replication_state_is_in_the_form() {
             overdue,
         };
     }
-    fn snapshot(node: &mut Node, offset: u64, sent: bool) {
+    fn snapshot(node: &mut Node, [index, offset]: [u64; 2], sent: bool, overdue: u32) {
         peer(node).flow = Flow::Snapshot {
-            index: FAR,
+            index: LogIndex::new(index),
             offset,
             sent,
-            overdue: None,
+            overdue: NonZeroU32::new(overdue),
         };
     }
     fn replicate(node: &mut Node, ends: &[u64], bytes: u32) {
@@ -236,9 +408,11 @@ fn replication_state_is_in_the_form() {
             |node| fetch(node, true, 0),
             |node| fetch(node, true, 7),
             |node| fetch(node, true, 8),
-            |node| snapshot(node, 0, false),
-            |node| snapshot(node, 0, true),
-            |node| snapshot(node, 1, true),
+            |node| snapshot(node, [1, 0], false, 0),
+            |node| snapshot(node, [1, 0], true, 0),
+            |node| snapshot(node, [1, 1], true, 0),
+            |node| snapshot(node, [2, 1], true, 0),
+            |node| snapshot(node, [2, 1], true, 7),
             |node| replicate(node, &[1], 20),
             |node| replicate(node, &[2], 20),
             |node| replicate(node, &[1, 2], 10),
