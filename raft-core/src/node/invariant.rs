@@ -9,7 +9,7 @@
 //! - A follower's *verified* index is the last one known to match the leader's log.
 //! - A *slot* is a member's row in the member table.
 
-use super::{Node, Role};
+use super::{Node, Role, Timer};
 use crate::flight::Inflights;
 use crate::read::Stage;
 use crate::slot::{Flow, Progress};
@@ -67,7 +67,37 @@ impl Node {
         )?;
         self.check_reads()?;
         self.check_quiet()?;
-        self.check_role(last.index)
+        self.check_role(last.index)?;
+        self.check_no_state_of_other_roles()
+    }
+
+    /// Checks that timers and pending work have ended with the role that they belong to.
+    fn check_no_state_of_other_roles(&self) -> Result<(), &'static str> {
+        let check =
+            |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
+        let is_set = |timer| self.timers.is_set(timer);
+        if self.is_leader() {
+            check(
+                !is_set(Timer::Election) && self.incoming.is_none(),
+                "a leader must have no election timer and no incoming snapshot",
+            )?;
+        } else {
+            check(
+                !is_set(Timer::Quorum)
+                    && !is_set(Timer::Transfer)
+                    && self.sending.append_due.is_empty(),
+                "only a leader may have a leader's timers or pending appends",
+            )?;
+        }
+        let is_campaigning = matches!(self.role, Role::PreCandidate(_) | Role::Candidate(_));
+        check(
+            is_campaigning || self.sending.vote_request_due.is_empty(),
+            "only a campaigning node may have pending vote requests",
+        )?;
+        check(
+            is_campaigning || self.is_leader() || !is_set(Timer::Heartbeat),
+            "a follower must have no heartbeat timer",
+        )
     }
 
     /// Checks the invariants that need a scan of the log window.

@@ -6,8 +6,10 @@ extern crate std;
 mod backoff;
 mod canonical;
 mod invariants;
+mod progress;
 #[cfg(feature = "reads")]
 mod reads;
+mod roles;
 
 use std::vec;
 use std::vec::Vec;

@@ -101,3 +101,17 @@ fn read_timeout_doubles_while_the_leader_is_heard_and_halves_after_a_quick_reply
         assert_eq!(node.backoff_factor(), factor);
     }
 }
+
+#[test]
+fn heartbeat_that_ends_the_backoff_records_the_start_of_its_round() {
+    let node: &mut Node = &mut leader().node;
+    double(node);
+    node.now = at(100_001);
+    node.on_heartbeat_timeout();
+    assert_eq!(node.backoff_factor(), 1);
+    let leader = leading(node);
+    assert_eq!(
+        leader.round_starts.start_time(leader.round),
+        Some(at(100_001))
+    );
+}

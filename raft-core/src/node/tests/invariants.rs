@@ -1,10 +1,12 @@
 //! The invariants of a node each notice a planted fault.
 
+use quorum::MemberSet;
+
 use super::*;
 use crate::flight::Inflights;
-use crate::node::{Timer, Votes};
+use crate::node::{IncomingSnapshot, Timer, Votes};
 use crate::slot::Flow;
-use crate::{EntryKind, Fault, InFlight, ReadFailure, Term, compiled};
+use crate::{EntryKind, Fault, InFlight, ReadFailure, Snapshot, Term, compiled};
 
 /// Checks that `sound` passes, and that `fault` breaks the invariant whose text has `phrase`.
 #[track_caller]
@@ -51,6 +53,38 @@ fn state_that_contradicts_the_role_is_noticed() {
     if compiled::WITNESSES {
         notices(raft, "witness", |node| node.storage.recovered_witness(true));
     }
+}
+
+#[test]
+fn state_that_outlives_its_role_is_noticed() {
+    let raft = &leader();
+    notices(raft, "election timer", |node| {
+        node.timers.set(Timer::Election, NOW)
+    });
+    notices(raft, "incoming", |node| {
+        node.incoming = Some(IncomingSnapshot {
+            leader: PEER,
+            snapshot: Snapshot::default(),
+            stored: 0,
+            storing: None,
+        });
+    });
+    notices(raft, "vote requests", |node| {
+        node.sending.vote_request_due = MemberSet::first(2)
+    });
+    let raft = &follower();
+    notices(raft, "only a leader", |node| {
+        node.timers.set(Timer::Quorum, NOW)
+    });
+    notices(raft, "only a leader", |node| {
+        node.timers.set(Timer::Transfer, NOW)
+    });
+    notices(raft, "only a leader", |node| {
+        node.sending.append_due = MemberSet::first(2)
+    });
+    notices(raft, "heartbeat timer", |node| {
+        node.timers.set(Timer::Heartbeat, NOW)
+    });
 }
 
 #[test]

@@ -1,0 +1,67 @@
+//! The exact rules by which a leader counts a member as silent or as overtaken.
+
+use super::*;
+use crate::slot::{AckAge, Flow};
+
+/// A leader whose learner has not answered for a whole second.
+fn unanswered() -> TestNode {
+    edited(&leader(), |node| {
+        let progress = peer(node);
+        (progress.heard_at, progress.round_sent) = (at(99_000), Round::new(1));
+    })
+}
+
+#[test]
+fn member_is_silent_only_before_the_cutoff_and_with_an_unanswered_round() {
+    let mut progress = *peer(&mut unanswered().node);
+    assert!(!progress.is_silent(at(99_000)));
+    assert!(progress.is_silent(at(99_001)));
+    progress.round_acked = progress.round_sent;
+    assert!(!progress.is_silent(at(99_001)));
+}
+
+#[test]
+fn late_response_counts_until_the_second_heartbeat() {
+    let node: &mut Node = &mut unanswered().node;
+    (peer(node).last_ack, peer(node).room) = (AckAge::CURRENT, 50);
+    for (is_silent, room) in [(false, 50), (true, 0)] {
+        assert!(!peer(node).is_silent(NOW));
+        node.on_heartbeat_timeout();
+        assert_eq!(
+            (peer(node).is_silent(NOW), peer(node).room),
+            (is_silent, room)
+        );
+    }
+}
+
+#[test]
+fn heartbeat_counts_towards_a_handshake_only_after_a_response() {
+    let node: &mut Node = &mut unanswered().node;
+    node.sending.has_handshakes = true;
+    peer(node).last_ack = AckAge::CURRENT;
+    for is_due in [true, false] {
+        node.slots[1].replies.handshake = None;
+        node.on_heartbeat_timeout();
+        assert_eq!(node.slots[1].replies.handshake.is_some(), is_due);
+        assert_eq!(peer(node).acked_heartbeats, 1);
+    }
+}
+
+#[test]
+fn compaction_overtakes_a_transfer_only_if_it_drops_the_next_entry_of_the_member() {
+    for (next, overtaken) in [(1, 1), (2, 0)] {
+        let mut raft = edited(&leader(), |node| {
+            peer(node).next = LogIndex::new(next);
+            peer(node).flow = Flow::Snapshot {
+                index: node.snapshot.last.index,
+                offset: 0,
+                sent: true,
+                overdue: None,
+            };
+        });
+        while raft.poll_committed().is_some() {}
+        assert_eq!(raft.delivered(), LogIndex::new(2));
+        raft.compact(LogIndex::new(1), 9, 0).unwrap();
+        assert_eq!(raft.node.slots[1].overtaken.0, overtaken);
+    }
+}
