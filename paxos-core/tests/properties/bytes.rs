@@ -7,6 +7,8 @@ use proptest::prelude::*;
 
 use crate::canonical::hash;
 
+type Heap<const L: usize> = HeapBytes<Box<[u8]>, L>;
+
 proptest! {
     #[test]
     fn it_grows_like_a_vector_and_refuses_what_does_not_fit(parts in vec(vec(any::<u8>(), 0..6), 0..6)) {
@@ -40,28 +42,57 @@ fn a_value_of_a_larger_type_is_refused_and_not_cut() {
     assert_eq!(Bytes::<2>::take(&buffer), Err(DecodeError::NotCanonical));
 }
 
-#[test]
-fn heap_bytes_agree_with_bytes_at_every_length() {
-    type Heap = HeapBytes<Box<[u8]>, 40>;
+fn compare_at_every_length<const L: usize>() {
+    assert_eq!(Heap::<L>::LEN_MAX, 2 + L);
     for len in 0..=42 {
         let content = Vec::from_iter(0..len);
         assert_eq!(
-            Heap::new(&content).as_deref(),
-            Bytes::<40>::new(&content).as_deref()
+            Heap::<L>::new(&content).as_deref(),
+            Bytes::<L>::new(&content).as_deref()
         );
 
         let encoded = [&[0, len], &content[..], &[7]].concat();
         for end in 0..=encoded.len() {
-            let heap = Heap::take(&encoded[..end]);
-            let inline = Bytes::<40>::take(&encoded[..end]);
+            let heap = Heap::<L>::take(&encoded[..end]);
+            let inline = Bytes::<L>::take(&encoded[..end]);
             assert_eq!(format!("{heap:?}"), format!("{inline:?}"));
-            if let Ok(heap) = Heap::new(&content) {
+            if let Ok(heap) = Heap::<L>::new(&content) {
                 let expected = encoded[..end].get(..2 + content.len());
                 assert_eq!(heap.to_bytes(&mut vec![0; end]).ok(), expected);
             }
         }
     }
-    assert_ne!(Heap::new(&[1; 40]), Heap::new(&[2; 40]));
+}
+
+#[test]
+fn heap_bytes_agree_with_bytes_for_limits_on_both_sides_of_the_inline_size() {
+    compare_at_every_length::<0>();
+    compare_at_every_length::<29>();
+    compare_at_every_length::<30>();
+    compare_at_every_length::<31>();
+    compare_at_every_length::<40>();
+}
+
+#[test]
+fn heap_bytes_are_inline_up_to_30_bytes() {
+    for (len, is_inline) in [(30, true), (31, false)] {
+        let value = Heap::<40>::new(&vec![7; len]).unwrap();
+        let start = std::ptr::from_ref(&value).addr();
+        let inside = start..start + size_of_val(&value);
+        assert_eq!(inside.contains(&value.as_ptr().addr()), is_inline);
+    }
+}
+
+#[test]
+fn heap_bytes_are_equal_only_with_the_same_contents() {
+    let values = [&[1; 30][..], &[2; 30], &[1; 31], &[2; 31]].map(Heap::<40>::new);
+    for (position, value) in values.iter().enumerate() {
+        assert!(
+            (0..4)
+                .filter(|other| values[*other] == *value)
+                .eq([position])
+        );
+    }
 }
 
 #[test]
@@ -84,10 +115,9 @@ fn debug_escapes_its_content() {
 
 #[test]
 fn defaults_references_and_hashes_are_those_of_the_contents() {
-    type Heap = HeapBytes<Box<[u8]>, 40>;
-    assert!(Bytes::<40>::default().is_empty() && Heap::default().is_empty());
+    assert!(Bytes::<40>::default().is_empty() && Heap::<40>::default().is_empty());
     for content in [&b"short"[..], &[7; 40]] {
-        let heap = Heap::new(content).unwrap();
+        let heap = Heap::<40>::new(content).unwrap();
         assert_eq!(heap, heap.clone());
         assert_eq!(heap.as_ref(), content);
         assert_eq!(hash(&heap), hash(&content));

@@ -1,5 +1,7 @@
 //! `Multi` with its window in the caller's memory. Tests run on threads with the default stack.
 
+use std::hash::{DefaultHasher, Hasher};
+
 use clocks::{Canonical, Instant};
 use paxos_core::multi::{
     Chain, Entry, Link, MemoryTooSmall, Multi, ReadState, Recovered, Slot, SlotVote, Survey,
@@ -91,11 +93,30 @@ fn a_window_of_values_on_the_heap_runs_on_a_default_stack() {
     run_4096_slots(|bytes| HeapBytes::<Box<[u8]>, 4096>::new(bytes).unwrap());
 }
 
+/// The state of a member that has voted in this epoch, in the first four slots.
+fn voted_in(epoch: Epoch) -> Recovered<u32, 8, Vec<SlotVote<u32>>> {
+    let mut node = lead(blank::<u32, 8>(), epoch, Slot::ZERO);
+    assert!((0..4).all(|command| node.propose(command).is_ok()));
+    let mut recovered = blank();
+    recovered.replay(&persist(&mut node)).unwrap();
+    recovered
+}
+
+fn form<M: WindowMemory<u32>>(recovered: &Recovered<u32, 8, M>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    recovered.canonical(&mut hasher);
+    hasher.finish()
+}
+
 #[test]
-fn short_memory_is_refused_and_spare_memory_is_unused() {
-    let mut memory = [SlotVote::EMPTY; 9];
+fn short_memory_is_refused_and_only_the_window_is_cleared_and_used() {
+    let vote = voted_in(Epoch::FIRST).into_memory().swap_remove(0);
+    assert_ne!(vote, SlotVote::EMPTY);
+    let mut memory = vec![vote.clone(); 9];
     let short = Recovered::<u32, 8, _>::blank_in(&mut memory[..7]);
     assert_eq!(short.err(), Some(MemoryTooSmall));
+    let cleared = Recovered::<u32, 8, _>::blank_in(memory.clone()).unwrap();
+    assert_eq!(cleared.into_memory()[..8], [SlotVote::EMPTY; 8]);
 
     let recovered = Recovered::<u32, 8, _>::blank_in(&mut memory[..]).unwrap();
     let mut borrowing = lead(recovered, Epoch::FIRST, Slot::ZERO);
@@ -104,29 +125,42 @@ fn short_memory_is_refused_and_spare_memory_is_unused() {
         assert_eq!(borrowing.propose(command), inline.propose(command));
         assert_eq!(persist(&mut borrowing), persist(&mut inline));
     }
-    assert_eq!(memory[8], SlotVote::EMPTY);
+    assert_eq!(memory[8], vote);
+}
+
+/// The states are compared before `restore`, which would repair a wrong first slot.
+#[test]
+fn every_way_to_enter_an_epoch_gives_the_same_state() {
+    let (next, stop) = (Epoch::FIRST.next().unwrap(), Slot::new(1));
+    let expected = form(&Recovered::blank().enter(next, stop).unwrap());
+    let mut recovered = voted_in(Epoch::FIRST);
+    recovered.enter_in_place(next, stop).unwrap();
+    assert_eq!(form(&recovered), expected);
+
+    let node = lead(blank(), Epoch::FIRST, Slot::ZERO);
+    for memory in [blank(), voted_in(Epoch::FIRST)] {
+        assert_eq!(form(&node.enter_in(next, stop, memory).unwrap()), expected);
+    }
+    let inline = lead(Recovered::blank(), Epoch::FIRST, Slot::ZERO);
+    assert_eq!(form(&inline.enter(next, stop).unwrap()), expected);
 }
 
 #[test]
-fn entering_in_place_drops_only_the_votes_of_an_earlier_epoch() {
-    let mut node = lead(blank::<u32, 8>(), Epoch::FIRST, Slot::ZERO);
-    assert!((0..4).all(|command| node.propose(command).is_ok()));
-    let mut recovered = blank::<u32, 8>();
-    recovered.replay(&persist(&mut node)).unwrap();
+fn no_way_enters_the_current_epoch_or_an_earlier_one() {
+    let (epoch, stop) = (|number| Epoch::new(number).unwrap(), Slot::new(1));
+    let node = lead(blank(), epoch(1), Slot::ZERO);
+    let inline = lead(Recovered::<u32, 8>::blank(), epoch(1), Slot::ZERO);
+    for number in 0..=2 {
+        let error = (number <= 1).then_some(EnterError::Entered);
+        assert_eq!(node.enter_in(epoch(number), stop, blank()).err(), error);
+        assert_eq!(inline.enter(epoch(number), stop).err(), error);
 
-    let stop = Slot::new(1);
-    assert_eq!(
-        recovered.enter_in_place(Epoch::FIRST, stop),
-        Err(EnterError::Entered)
-    );
-    assert!(recovered.vote(Slot::new(3)).is_some());
-    let next = Epoch::FIRST.next().unwrap();
-    recovered.enter_in_place(next, stop).unwrap();
-    assert!(recovered.vote(Slot::new(3)).is_none());
-    assert_eq!(
-        lead(recovered, next, stop.plus(1)).propose(9),
-        Ok(stop.plus(1))
-    );
+        let mut recovered = voted_in(epoch(1));
+        assert_eq!(recovered.enter_in_place(epoch(number), stop).err(), error);
+        assert_eq!(recovered.vote(Slot::new(3)).is_some(), error.is_some());
+    }
+    let entered = node.enter_in(epoch(2), stop, voted_in(epoch(2)));
+    assert_eq!(entered.err(), Some(EnterError::Entered));
 }
 
 #[test]
