@@ -38,6 +38,13 @@ fn abandoning_without_a_write_in_flight_does_nothing() {
     solo.raft.handle_persist_abandoned();
     assert!(solo.raft == before);
     assert!(solo.raft.poll_persist().is_none());
+    solo.raft.rewrite();
+    let _in_flight = solo.take_write().unwrap();
+    solo.raft.handle_persist_abandoned();
+    assert!(
+        solo.raft.poll_persist().is_some(),
+        "a write in flight is repeated"
+    );
 }
 
 /// The lost ticket is returned after all, when the next write has different contents.

@@ -24,6 +24,10 @@ fn duplicate_entries_do_not_start_the_write_timeout() {
         let stalled = world.host(id).events.contains(&Event::DiskStalled);
         assert!(!stalled, "node {id} has nothing to write");
     }
+    world.host(2).disk_works = false;
+    world.propose(b"new");
+    world.run(Duration::from_millis(1500));
+    assert!(world.host(2).events.contains(&Event::DiskStalled));
 }
 
 /// A member that joined had no configuration before the entry that added it. Its snapshots of that
@@ -206,6 +210,9 @@ fn a_timer_from_before_the_removal_does_not_make_a_candidate() {
         (1, Item::Seats(voters(&[1, 2]))),
     ];
     let mut solo = Past::new(3).items(&log).commit(1).start();
+    let mut uninformed = solo.clone();
+    uninformed.tick(5000);
+    assert_eq!(uninformed.raft.role(), Role::PreCandidate);
     solo.say(1, 1, append((2, 1), 2, 1, &[]));
     solo.drain();
     assert_eq!(solo.commit(), 2);

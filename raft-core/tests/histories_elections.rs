@@ -55,6 +55,7 @@ fn vote_in_a_stored_term_is_not_sent_before_it_is_stored() {
     let mut solo = Past::new(2).term(2).start();
     solo.hear(1, 2, &Msg::Vote { last: (0, 0) });
     assert_eq!(solo.sends(), [], "not even a refusal");
+    assert_eq!(solo.clone().drain().to(1), [Msg::VoteReply(true)]);
     solo.crash();
     assert_eq!((solo.term(), solo.vote()), (2, None));
 }
@@ -97,6 +98,9 @@ fn candidate_does_not_lead_before_its_own_vote_is_stored() {
     solo.hear(2, 2, &Msg::VoteReply(true));
     solo.hear(3, 2, &Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Candidate);
+    let mut stored = solo.clone();
+    stored.store();
+    assert_eq!(stored.raft.role(), Role::Leader);
     solo.crash();
     assert_eq!((solo.term(), solo.vote()), (1, None));
 }

@@ -177,4 +177,8 @@ fn node_that_knows_of_its_removal_stays_passive() {
     }
     solo.crash();
     assert!(!solo.raft.is_voter());
+    // It campaigns as long as it does not know that the removal is committed.
+    let mut unsure = Past::new(3).items(&gone).start();
+    unsure.tick(200);
+    assert!(!unsure.drain().sent.is_empty());
 }

@@ -103,6 +103,8 @@ fn refusal_does_not_advance_the_match_index() {
         solo.say(peer, 2, reject(0, 1, 2, (1, 1)));
         assert_eq!((matched(&solo, peer), solo.commit()), (0, 0));
     }
+    solo.say(2, 2, ack(3, 1));
+    assert_eq!((matched(&solo, 2), solo.commit()), (3, 3));
 }
 
 /// C-31: a delayed append truncated entries that a later one had added.
@@ -182,6 +184,10 @@ fn late_refusal_is_not_taken_for_a_lost_log() {
     let outcome = solo.say(2, 2, reject(0, 1, 3, (1, 1)));
     assert_eq!((matched(&solo, 2), solo.raft.fault()), (before, None));
     assert_eq!(outcome.sent, [], "it is known to have this");
+    // The refusal of an entry that it is not known to have is answered.
+    solo.raft.propose(b"x").unwrap();
+    solo.drain();
+    assert_ne!(solo.say(2, 2, reject(4, 2, 5, (4, 2))).to(2), []);
 }
 
 /// C-39: lost bytes in flight were never released, so nothing was sent again.

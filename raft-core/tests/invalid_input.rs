@@ -100,6 +100,7 @@ fn flag_in_a_record_is_zero_or_one() {
     let mut record = Past::new(1).vote(2).record();
     // The flag of the vote follows the version, the group, the identity and the term.
     assert_eq!(record[5], 1);
+    assert!(Record::decode(&record).is_some());
     record[5] = 2;
     assert_eq!(Record::decode(&record), None);
 }

@@ -150,6 +150,9 @@ fn early_timeout_is_a_no_op() {
         assert_eq!(solo.raft.poll_timeout(), Some(when));
         assert!(solo.drain().is_silent());
     }
+    let mut leader = Past::new(1).establish();
+    leader.wake();
+    assert!(!leader.drain().is_silent(), "a timely one is not");
 }
 
 #[test]

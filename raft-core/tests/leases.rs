@@ -241,6 +241,11 @@ fn forwarded_read_is_not_answered_by_lease() {
     assert!(lease(&solo).is_some());
     let is_reply = |msg: &Msg| matches!(msg, Msg::ReadReply { .. });
     assert!(!outcome.to(2).iter().any(is_reply));
+    let [Msg::Append { round, .. }] = outcome.to(3)[..] else {
+        panic!("no round was started: {outcome:?}")
+    };
+    let confirmed = solo.say(3, solo.term(), ack(solo.last().0, round));
+    assert!(confirmed.to(2).iter().any(is_reply));
 }
 
 #[test]

@@ -214,6 +214,7 @@ fn chunk_that_cannot_be_sent_changes_nothing() {
         assert_eq!(frame, None, "case {case}");
         assert!(leader.raft == before, "case {case}");
     }
+    assert!(chunk(&mut leader.clone(), good, 0, 5).is_some());
     leader.say(3, 3, Msg::VoteReply(false));
     assert_eq!(chunk(&mut leader, good, 0, 5), None, "it has stepped down");
 

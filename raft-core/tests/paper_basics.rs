@@ -34,6 +34,8 @@ fn follower_is_passive() {
         solo.tick(10);
         assert!(solo.drain().is_silent(), "nothing until the timeout");
     }
+    solo.tick(110);
+    assert!(!solo.drain().sent.is_empty());
 }
 
 /// 5.1: a follower responds to requests, and only to their sender.

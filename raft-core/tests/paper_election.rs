@@ -49,6 +49,8 @@ fn refusing_a_vote_does_not_restart_the_timeout() {
     let before = solo.raft.poll_timeout();
     solo.say(1, 4, Msg::Vote { last: (0, 0) });
     assert_eq!(solo.raft.poll_timeout(), before);
+    solo.say(3, 4, Msg::Vote { last: (1, 3) });
+    assert!(solo.raft.poll_timeout() > before, "granting one does");
 }
 
 /// 5.2: a leader sends heartbeats, appends without entries, to every follower periodically.

@@ -21,6 +21,7 @@ fn answer(own: &[u32], candidate: (u64, u32)) -> bool {
 fn voter_denies_an_outdated_candidate() {
     assert!(!answer(&[1, 2], (1, 1)));
     assert!(!answer(&[1, 2], (0, 0)));
+    assert!(answer(&[1, 2], (2, 2)));
 }
 
 /// 5.4.1: the later last term is the more up to date, however long the logs are.

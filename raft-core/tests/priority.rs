@@ -99,7 +99,9 @@ fn priority_does_not_delay_check_quorum() {
         for other in others {
             world.crash(other);
         }
-        run(&mut world, 201);
+        run(&mut world, 199);
+        assert!(world.raft(1).is_leader());
+        run(&mut world, 2);
         assert!(!world.raft(1).is_leader());
     }
     let mut world = group([0, 0, 0]);

@@ -82,6 +82,8 @@ fn group_with_work_stays_awake() {
         world.settle();
         assert_eq!(quiet(&mut world), []);
     }
+    run(&mut world, 1000);
+    assert_eq!(quiet(&mut world), [1, 2, 3]);
 }
 
 #[slow]

@@ -83,6 +83,8 @@ fn agreement_of_a_non_member_does_not_count() {
     let outcome = solo.say(9, solo.term(), Msg::Agree { round });
     assert_eq!(outcome.dropped(), Some(raft_core::DropReason::Stranger));
     assert!(!solo.raft.is_quiet());
+    solo.say(3, solo.term(), Msg::Agree { round });
+    assert!(solo.raft.is_quiet());
 }
 
 /// An entry was proposed and committed between the request and the last agreement.
@@ -116,6 +118,12 @@ fn agreement_is_no_acknowledgement() {
         solo.say(peer, solo.term(), Msg::Agree { round });
     }
     assert!(solo.ended().is_empty(), "{ticket:?} {later:?}");
+    solo.tick(20);
+    let [Msg::Append { round, .. }] = solo.drain().to(2)[..] else {
+        panic!("no heartbeat")
+    };
+    solo.say(2, solo.term(), ack(2, round));
+    assert!(!solo.ended().is_empty());
     let mut solo = quiet_leader();
     solo.pass(101);
     let _ = solo.raft.read(solo.now).expect("it leads");
@@ -349,6 +357,9 @@ fn non_member_sends_no_wake_notice() {
     let mut solo = Past::new(4).log(&[1]).quiet(IDLE).restart();
     solo.raft.wake(solo.now).expect("alive");
     assert_eq!(solo.drain().sent, []);
+    let mut member = Past::new(3).log(&[1]).quiet(IDLE).restart();
+    member.raft.wake(member.now).expect("alive");
+    assert_ne!(member.drain().sent, []);
 }
 
 /// The nodes that it notifies of being awake. Nothing is persisted meanwhile.

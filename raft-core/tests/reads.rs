@@ -357,6 +357,10 @@ fn request_from_an_earlier_term_is_not_answered() {
             assert_eq!(replies(&sent), []);
         }
     }
+    let term = solo.term();
+    let sent = solo.say(2, term, Msg::ReadRequest { nonce, number }).sent;
+    let sent = solo.say(3, term, ack(last, round(&sent))).sent;
+    assert_eq!(replies(&sent), [(2, 0, last)], "one of this term is");
 }
 
 /// A reply is still pending when the leader steps down.
@@ -366,6 +370,7 @@ fn leader_that_stepped_down_answers_no_request() {
     let (nonce, number, term) = (5, 0, solo.term());
     let sent = solo.say(2, term, Msg::ReadRequest { nonce, number }).sent;
     solo.hear(3, term, &ack(2, round(&sent)));
+    assert_eq!(replies(&solo.clone().sends()), [(2, 0, 2)]);
     solo.hear(2, term + 1, &Msg::VoteReply(false));
     assert_eq!(solo.raft.role(), Role::Follower);
     let sent = solo.say(2, term + 1, Msg::Vote { last: (2, 2) }).sent;

@@ -154,6 +154,11 @@ fn restored_node_behaves_as_if_a_leader_had_just_been_heard() {
     assert!(solo.say(3, 4, Msg::Vote { last }).is_silent());
     solo.tick(99);
     assert_eq!(solo.raft.role(), Role::Follower);
+    solo.pass(1);
+    assert_eq!(
+        solo.say(3, 4, Msg::Vote { last }).to(3),
+        [Msg::VoteReply(true)]
+    );
 }
 
 #[test]

@@ -134,6 +134,9 @@ fn last_term_has_no_election() {
     let outcome = solo.drain();
     assert_eq!(outcome.events, [Event::TermsExhausted]);
     assert_eq!((outcome.sent, solo.raft.role()), (vec![], Role::Follower));
+    let mut solo = Past::new(1).term(u32::MAX - 2).start();
+    solo.raft.campaign(solo.now).unwrap();
+    assert_eq!(solo.raft.role(), Role::PreCandidate);
 }
 
 #[test]

@@ -33,6 +33,7 @@ fn refused_run_changes_nothing() {
         assert_eq!(solo.raft.propose_run(&run(terms)), None, "{terms:?}");
         assert_eq!(solo.raft, before);
     }
+    assert!(past().establish().raft.propose_run(&run(&[2, 2])).is_some());
 }
 
 #[test]

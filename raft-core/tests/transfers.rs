@@ -176,6 +176,10 @@ fn timeout_now_from_a_non_leader_is_ignored() {
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     solo.say(1, 1, Msg::TimeoutNow);
     assert_eq!((solo.raft.role(), solo.term()), (Role::Follower, 1));
+    let mut voter = Past::new(3).log(&[1]).start();
+    voter.say(1, 1, append((1, 1), 1, 1, &[]));
+    voter.say(1, 1, Msg::TimeoutNow);
+    assert_eq!((voter.raft.role(), voter.term()), (Role::Candidate, 2));
 }
 
 #[test]

@@ -53,6 +53,8 @@ fn witness_never_knows_more_than_the_last_full_member() {
     solo.sends();
     solo.store();
     assert!(!is_told(&solo.sends(), 3));
+    let sent = solo.say(2, solo.term(), ack(solo.last().0, 0)).sent;
+    assert!(is_told(&sent, 3));
 }
 
 /// The terms of compacted entries were not checked, so the log's last term decreased.

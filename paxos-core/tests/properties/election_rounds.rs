@@ -83,6 +83,7 @@ fn overtaken_leader_waits_one_round_for_the_rival_and_does_not_defer() {
 
 #[test]
 fn campaign_fails_after_the_last_ballot() {
+    assert!(node(Some(ballot((1 << 40) - 2, 1)), 0).campaign());
     let mut node = node(Some(ballot((1 << 40) - 1, 1)), 0);
     assert!(!node.campaign());
     assert_eq!(node.leader(), None);

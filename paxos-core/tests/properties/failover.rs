@@ -102,6 +102,12 @@ fn proposal_undoes_the_evidence_of_a_flapping_follower() {
         cluster.nodes[0].propose(7).expect("it leads");
         cluster.settle();
     }
+    // Without a proposal in between, the evidence of both adds up.
+    cluster.down.insert(member(0));
+    report(&mut cluster, &[1], waived);
+    assert_eq!(pass(&mut cluster, 20), []);
+    report(&mut cluster, &[2], waived);
+    assert_ne!(pass(&mut cluster, 20), []);
 }
 
 #[test]

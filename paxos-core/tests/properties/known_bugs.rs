@@ -175,6 +175,11 @@ fn the_promise_survives_compaction_and_a_restart() {
             .iter()
             .all(|applied| !applied.contains(&Entry::Command(99)))
     );
+    cluster.lead(1);
+    assert!(
+        cluster.chooses(100),
+        "a current leader's proposal is accepted"
+    );
 }
 
 #[test]

@@ -281,12 +281,15 @@ fn a_lease_ends_when_its_leader_steps_down() {
 /// The node is outside the group, so the others would drop its proposals.
 #[test]
 fn a_non_member_does_not_campaign() {
-    let (config, blank) = (
-        config(3, 3, Epoch::FIRST),
-        Recovered::<u32, WINDOW>::blank(),
-    );
-    let node = Multi::<_, _, _, 4, WINDOW>::restore(config, blank, Slot::ZERO, 0, 1, Instant::ZERO);
-    let mut node = node.expect("there is room");
-    assert!(!node.campaign(Instant::ZERO));
-    assert_eq!(node.role(), Role::Follower);
+    for (count, is_member) in [(3, false), (4, true)] {
+        let (config, blank) = (
+            config(3, count, Epoch::FIRST),
+            Recovered::<u32, WINDOW>::blank(),
+        );
+        let node =
+            Multi::<_, _, _, 4, WINDOW>::restore(config, blank, Slot::ZERO, 0, 1, Instant::ZERO);
+        let mut node = node.expect("there is room");
+        assert_eq!(node.campaign(Instant::ZERO), is_member);
+        assert_eq!(node.role() != Role::Follower, is_member);
+    }
 }

@@ -59,19 +59,25 @@ fn a_candidate_that_cannot_store_its_ballot_does_not_block_the_election() {
 
 #[test]
 fn a_follower_whose_write_is_late_does_not_campaign() {
-    let mut cluster = Cluster::led_by(3, 0);
-    cluster.full.insert(member(1));
-    assert!(cluster.chooses(1));
-    cluster.down.insert(member(0));
-    // The third member knows of no leader, and never campaigns because its timers do not run.
-    cluster.restart(2);
-    for _ in 0..2_000 {
-        cluster.now = cluster.now.saturating_add(Duration::from_millis(1));
-        cluster.nodes[1].handle_timeout(cluster.now);
-        cluster.settle();
-        assert_eq!(cluster.nodes[1].role(), Role::Follower);
+    for is_late in [true, false] {
+        let mut cluster = Cluster::led_by(3, 0);
+        if is_late {
+            cluster.full.insert(member(1));
+        }
+        assert!(cluster.chooses(1));
+        cluster.down.insert(member(0));
+        // The third member knows of no leader, and never campaigns because its timers do not run.
+        cluster.restart(2);
+        let mut has_campaigned = false;
+        for _ in 0..2_000 {
+            cluster.now = cluster.now.saturating_add(Duration::from_millis(1));
+            cluster.nodes[1].handle_timeout(cluster.now);
+            cluster.settle();
+            has_campaigned |= cluster.nodes[1].role() != Role::Follower;
+        }
+        assert_eq!(has_campaigned, !is_late);
+        assert!(!cluster.nodes[1].is_stalled());
     }
-    assert!(!cluster.nodes[1].is_stalled());
 }
 
 #[test]
@@ -183,4 +189,6 @@ fn the_wait_for_a_snapshot_is_not_charged_to_the_next_write() {
     cluster.nodes[0].propose(100).expect("there is room");
     cluster.pass(800);
     assert!(!cluster.nodes[0].is_stalled());
+    cluster.pass(500);
+    assert!(cluster.nodes[0].is_stalled());
 }

@@ -121,6 +121,7 @@ fn a_window_that_was_full_before_a_restart_is_still_full() {
     group.restart(0);
     assert_eq!(group.try_propose(0, |id| Op::write(0, id)), None);
     group.settle();
+    assert!(group.try_propose(0, |id| Op::write(0, id)).is_some());
 }
 
 #[test]
@@ -273,6 +274,8 @@ fn early_timeout_is_a_no_op() {
     let before = (node.fingerprint(), node.poll_timeout());
     node.handle_timeout(at(99));
     assert_eq!((node.fingerprint(), node.poll_timeout()), before);
+    node.handle_timeout(at(100));
+    assert_ne!((node.fingerprint(), node.poll_timeout()), before);
 }
 
 #[test]

@@ -234,6 +234,12 @@ fn a_member_that_has_forgotten_an_instance_does_not_vote_in_it() {
     finish(&mut group, C, x, &[B]);
     assert_eq!(group.hosts[C].machine.decision(x), None);
     group.settle();
+    // Without the second command, it has not forgotten the first.
+    let mut group = Group::new((3, 1));
+    let x = group.commit(A, 0, &[B]);
+    group.recover(C, x);
+    finish(&mut group, C, x, &[B]);
+    assert!(group.hosts[C].machine.decision(x).is_some());
 }
 
 #[test]
