@@ -31,6 +31,19 @@ fn caught_up_target_gets_timeout_now_at_once() {
 }
 
 #[test]
+fn target_gets_timeout_now_only_after_the_joint_configuration() {
+    let mut solo = Past::new(1).voters(&[1, 2, 3, 4, 5]).establish();
+    solo.raft
+        .reconfigure(&[Change::Remove(NodeId::new(5))])
+        .unwrap();
+    transfer(&mut solo, 3).unwrap();
+    solo.drain();
+    assert_eq!(told(&solo.say(3, 1, ack(2, 1)).sent), []);
+    assert_eq!(told(&solo.say(2, 1, ack(2, 1)).sent), []);
+    assert_eq!(told(&solo.say(3, 1, ack(3, 1)).sent), [3]);
+}
+
+#[test]
 fn target_catches_up_first() {
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.raft.propose(b"x").unwrap();

@@ -417,6 +417,13 @@ fn replication_state_is_in_the_form() {
             |node| replicate(node, &[2], 20),
             |node| replicate(node, &[1, 2], 10),
             |node| replicate(node, &[1, 2], 11),
+            // Two older appends up to index 2, where `&[2]` has one.
+            |node| {
+                replicate(node, &[1, 2, 2], 10);
+                if let Flow::Replicate(flight) = &mut peer(node).flow {
+                    flight.on_acked(LogIndex::new(1), LogIndex::new(2), Some(20));
+                }
+            },
         ],
     );
 
@@ -471,7 +478,10 @@ fn stages_of_reads_are_in_the_form() {
     );
 
     let set_timer: Edit = |node| node.timers.set(Timer::Read, at(100_007));
-    all_differ(&edited(&leader(), |node| confirm(node, None)), &[set_timer]);
+    all_differ(
+        &edited(&leader(), |node| confirm(node, None)),
+        &[set_timer, |node| node.timers.set(Timer::Read, NOW)],
+    );
     is_ignored(&leader(), set_timer);
     is_ignored(&edited(&follower(), |node| confirm(node, None)), set_timer);
 }
