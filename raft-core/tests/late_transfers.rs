@@ -74,6 +74,11 @@ fn late_timeout_now_to_a_removed_member_does_not_depose_the_leader() {
         assert_eq!(world.leader(), Some(1), "cut off: {is_cut_off}");
         assert_eq!(world.raft(1).term(), term);
     }
+    // A member that is not removed obeys the same frame.
+    let (mut world, order) = late_timeout_now();
+    world.deliver(&order);
+    world.settle();
+    assert_eq!(world.leader(), Some(4));
 }
 
 /// A voter that does not know of the removal yet would enter the term, and depose the leader with
@@ -182,21 +187,23 @@ fn removed_member_is_told_once_by_the_leader_that_commits() {
 /// still sent, the new one would take it for its own.
 #[test]
 fn new_incarnation_gets_no_removal_notice_of_the_old_one() {
-    let mut solo = Past::new(1).voters(&[1, 2, 3]).log(&[1]).establish();
-    let (term, node) = (solo.term(), NodeId::new(3));
-    let reborn = Identity::new(node, Incarnation::new(33));
-    // Nothing is sent between the two changes.
-    for change in [Change::Remove(node), Change::AddLearner(reborn)] {
-        solo.raft.reconfigure(&[change]).unwrap();
-        while solo.commit() < solo.last().0 {
-            solo.drain();
-            solo.hear(2, term, &ack(solo.last().0, 1));
+    for (joiner, is_notified) in [(3, false), (4, true)] {
+        let mut solo = Past::new(1).voters(&[1, 2, 3]).log(&[1]).establish();
+        let (term, node) = (solo.term(), NodeId::new(3));
+        let joiner = Identity::new(NodeId::new(joiner), Incarnation::new(33));
+        // Nothing is sent between the two changes.
+        for change in [Change::Remove(node), Change::AddLearner(joiner)] {
+            solo.raft.reconfigure(&[change]).unwrap();
+            while solo.commit() < solo.last().0 {
+                solo.drain();
+                solo.hear(2, term, &ack(solo.last().0, 1));
+            }
         }
+        assert!(solo.raft.members().any(|seat| seat.identity == joiner));
+        let sent = solo.drain().to(3);
+        let is_notice = |msg: &Msg| matches!(msg, Msg::Removed { .. });
+        assert_eq!(sent.iter().any(is_notice), is_notified, "{sent:?}");
     }
-    assert!(solo.raft.members().any(|seat| seat.identity == reborn));
-    let sent = solo.drain().to(3);
-    let is_notice = |msg: &Msg| matches!(msg, Msg::Removed { .. });
-    assert!(!sent.iter().any(is_notice), "{sent:?}");
 }
 
 // ----- transfer targets -----

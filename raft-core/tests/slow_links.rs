@@ -119,4 +119,15 @@ fn follower_ignores_the_calls_for_a_leader() {
         None
     );
     assert_eq!(solo.raft, before);
+    let mut leader = Past::new(1).establish();
+    leader.tick(20);
+    let before = leader.raft.clone();
+    leader.raft.handle_contacts(&[(SECOND, leader.now)]);
+    assert_ne!(leader.raft, before);
+    assert!(
+        leader
+            .raft
+            .poll_overtaking_heartbeat(SECOND, &mut [0; 40])
+            .is_some()
+    );
 }

@@ -239,6 +239,15 @@ fn a_proposer_retries_if_its_own_vote_is_replaced_before_it_is_stored() {
 /// changes.
 #[test]
 fn a_change_that_may_have_been_deleted_is_not_made_again() {
+    assert!(gets_a_second_turn(None));
+    assert!(
+        !gets_a_second_turn(Some(DELETED)),
+        "the change would be applied twice"
+    );
+}
+
+/// Whether a preempted change is offered again, after the node has accepted a state of this kind.
+fn gets_a_second_turn(kind: Option<u8>) -> bool {
     let mut now = Instant::ZERO;
     let mut node = Shared::restore(trio(2), Memory::BLANK, 1);
     let store = |node: &mut Shared, now| {
@@ -261,16 +270,18 @@ fn a_change_that_may_have_been_deleted_is_not_made_again() {
         if rival.round() == 1 {
             node.poll_turn(now).expect("a quorum").write(9);
             store(&mut node, now);
-            // Another member found the write and deleted it, and the register was later recreated.
+            // Another member may have found and deleted the write, and recreated the register.
             let later = ballot
                 .next(member(1))
                 .expect("another round")
                 .next(member(1));
             let later = later.expect("another round");
-            let deleted = Message::Accept(state(later, 2, [DELETED, 0]));
-            node.handle_message(now, member(1), deleted)
-                .expect("a later ballot");
-            store(&mut node, now);
+            if let Some(kind) = kind {
+                let deleted = Message::Accept(state(later, 2, [kind, 0]));
+                node.handle_message(now, member(1), deleted)
+                    .expect("a later ballot");
+                store(&mut node, now);
+            }
             rival = later.next(member(1)).expect("another round");
             let refused = Message::Refused { promised: rival };
             node.handle_message(now, member(1), refused)
@@ -279,10 +290,7 @@ fn a_change_that_may_have_been_deleted_is_not_made_again() {
             node.handle_timeout(now);
         }
     }
-    assert!(
-        node.poll_turn(now).is_none(),
-        "the change would be applied twice"
-    );
+    node.poll_turn(now).is_some()
 }
 
 /// A value may have been accepted between the two ballots.
