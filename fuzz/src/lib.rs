@@ -217,6 +217,7 @@ fn operate(world: &mut World, operation: u8, bytes: &mut Bytes<'_>) {
         // In places that older inputs hardly use, so that those go on meaning what they mean.
         167 | 191 => return world.read(bytes),
         215 => return world.transfer(bytes),
+        209 | 233 => return world.compact_as_advised(bytes),
         _ => {}
     }
     match operation % 24 {
@@ -254,5 +255,13 @@ mod tests {
         assert!(world.answered >= 10, "{}", world.answered);
         let world = play(&harness::corpus::committed("raft_messages")["transfer"]);
         assert!(world.handovers >= 3, "{}", world.handovers);
+    }
+
+    #[test]
+    fn voters_that_follow_the_advice_compact_again_and_again() {
+        // The leader proposes 60 bytes, the group settles, and each voter follows the advice.
+        let round = [15, 0, 60, 0, 7, 20, 233, 0, 60, 233, 1, 60, 233, 2, 60];
+        let compactions = play(&round.repeat(40)).advised_compactions;
+        assert!(compactions >= 6, "{compactions}");
     }
 }

@@ -42,9 +42,12 @@ pub struct World {
     is_deceived: bool,
     leaders: BTreeMap<Term, u64>,
     chosen: BTreeMap<LogIndex, (Term, Vec<u8>)>,
-    /// Reads that were answered, and handovers that began: so that one sees whether an input gets there.
+    /// For each host, the index of a snapshot that waits for `can_compact`.
+    next_snapshots: [Option<LogIndex>; HOSTS],
+    /// These counters show whether an input gets as far as a read, a handover or a compaction.
     pub(crate) answered: u32,
     pub(crate) handovers: u32,
+    pub(crate) advised_compactions: u32,
 }
 
 impl World {
@@ -68,8 +71,10 @@ impl World {
             is_deceived: false,
             leaders: BTreeMap::new(),
             chosen: BTreeMap::new(),
+            next_snapshots: [None; HOSTS],
             answered: 0,
             handovers: 0,
+            advised_compactions: 0,
         };
         world.timeout(0);
         world.settle();

@@ -1,7 +1,7 @@
 //! What an application, an operator or a transport may ask of a node at any time.
 
 use quorum::NodeId;
-use raft_core::error::CampaignError;
+use raft_core::error::{CampaignError, ProposeError};
 use raft_core::{Change, Identity, Incarnation, LogIndex};
 
 use super::{HOSTS, World};
@@ -59,6 +59,30 @@ impl World {
         let before = host.raft.clone();
         if host.raft.compact(index, size, checksum).is_err() {
             assert!(before == host.raft, "an error changed something");
+        }
+        host.check();
+    }
+
+    /// Takes a snapshot if one is due, and compacts up to it once the node agrees.
+    pub fn compact_as_advised(&mut self, bytes: &mut Bytes<'_>) {
+        let place = self.pick(bytes);
+        let (host, next) = (&mut self.hosts[place], &mut self.next_snapshots[place]);
+        let command = vec![0; usize::from(bytes.u8())];
+        let (base, delivered) = (host.raft.base().index, host.raft.delivered());
+        // A restart or a leader's snapshot may have made it useless.
+        next.take_if(|index| *index <= base || *index > delivered);
+        *next = next.or(host.raft.snapshot_due(command.len()));
+        let Some(index) = *next else {
+            return;
+        };
+        if host.raft.can_compact(index, command.len()) {
+            let compacted = host.raft.compact(index, 300, 0);
+            assert_eq!(compacted, Ok(()), "the advice is refused");
+            self.advised_compactions += 1;
+        } else {
+            let proposed = host.raft.clone().propose(&command);
+            let is_full = proposed == Err(ProposeError::Full);
+            assert!(host.raft.is_leader() && !is_full, "the wait stops writes");
         }
         host.check();
     }
