@@ -11,10 +11,18 @@ type Member = Driven<Applied>;
 #[slow]
 #[test]
 fn drivers_keep_their_invariants_in_simulation() {
-    for seed in 1..=50 {
+    // About one run in sixty has a leader with a bare loop whose compaction waits for a member.
+    let mut has_waited = false;
+    for seed in 1..=1_000 {
         let history = run::<Member, Laws>(seed, Options::default());
         assert_eq!(history.breach, None, "seed {seed}");
+        let mut met = history.court.met().iter();
+        has_waited |= met.any(|(case, _)| *case == "turns in which a compaction waits");
+        if seed >= 50 && has_waited {
+            return;
+        }
     }
+    panic!("no compaction has waited");
 }
 
 #[slow]

@@ -6,7 +6,7 @@ use proof_kit::Out;
 use quorum::NodeId;
 use raft_core::error::{FrameError, HandleError, ProposeError};
 use raft_core::{
-    Committed, EntryId, GroupId, RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, Ticket,
+    Committed, EntryId, GroupId, RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, Snapshot, Ticket,
 };
 use raft_driver::{Disk, Failure, Outcome, Part, State as _, Stored, Why, load};
 
@@ -23,6 +23,10 @@ pub(super) struct Bare<S> {
     pub(super) disk: Slow,
     writing: Option<Ticket>,
     waiting: Vec<(EntryId, u32)>,
+    /// The snapshot that waits until the members have the entries that it covers.
+    pub(super) next_snapshot: Option<Snapshot>,
+    /// The length of the longest command that this node was asked to propose.
+    command_bytes_max: usize,
 }
 
 impl<S: Asked> Bare<S> {
@@ -56,6 +60,8 @@ impl<S: Asked> Bare<S> {
             disk,
             writing: None,
             waiting: Vec::new(),
+            next_snapshot: None,
+            command_bytes_max: 0,
         })
     }
 
@@ -76,6 +82,7 @@ impl<S: Asked> Bare<S> {
     }
 
     pub(super) fn execute(&mut self, command: &[u8], out: &mut Out<Fact>) -> Result<(), Stop> {
+        self.command_bytes_max = self.command_bytes_max.max(command.len());
         let why = match self.raft.propose(command) {
             Ok(id) => {
                 self.waiting.push((id, client(command)));
@@ -141,18 +148,30 @@ impl<S: Asked> Bare<S> {
         Ok(())
     }
 
+    /// Takes snapshots and compacts the log when `raft-core` advises it.
     fn compact(&mut self) -> Result<(), Stop> {
-        let last = self.raft.entry(self.raft.delivered()).map(|entry| entry.id);
-        if let Some(last) = last.filter(|_| self.raft.is_log_filled(50)) {
+        let base = self.raft.base().index;
+        // A leader's snapshot may have replaced the log meanwhile.
+        self.next_snapshot.take_if(|name| name.last.index <= base);
+        if self.next_snapshot.is_none()
+            && let Some(index) = self.raft.snapshot_due(self.command_bytes_max)
+        {
+            let last = self.raft.entry(index).expect("it is in the window").id;
             let store: &mut Store<S> = &mut self.disk;
             let saved = match store.save(&self.state, last).map_err(Failure::Disk)? {
                 Stored::Later => store.poll_save().map_err(Failure::Disk)?,
                 saved @ (Stored::Done(_) | Stored::Full) => saved,
             };
             if let Stored::Done(name) = saved {
-                let compacted = self.raft.compact(last.index, name.size, name.checksum);
-                compacted.expect("the entry is applied and in the window, and nothing holds it");
+                self.next_snapshot = Some(name);
             }
+        }
+        if let Some(name) = self.next_snapshot
+            && (self.raft).can_compact(name.last.index, self.command_bytes_max)
+        {
+            let compacted = self.raft.compact(name.last.index, name.size, name.checksum);
+            compacted.expect("the entry is applied and in the window, and nothing holds it");
+            self.next_snapshot = None;
         }
         Ok(())
     }

@@ -187,6 +187,11 @@ impl<S: Asked, P: Drivable> Driven<S, P> {
         }
     }
 
+    /// Whether it has a bare loop, and a snapshot that waits for other members.
+    pub(super) fn is_waiting_to_compact(&self) -> bool {
+        matches!(&self.runs, Some(Loop::Bare(bare)) if bare.next_snapshot.is_some())
+    }
+
     /// Whether its disk holds the beginning of a log.
     pub(super) fn has_stored(&self) -> bool {
         self.raft().is_some_and(|machine| {

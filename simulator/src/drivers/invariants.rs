@@ -223,6 +223,9 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
             Event::Crashed(me) => self.unanswered.retain(|_, member| member != me),
             Event::Served(me) => {
                 let member = group.member(*me);
+                if member.is_some_and(Driven::is_waiting_to_compact) {
+                    court.meet("turns in which a compaction waits", 1);
+                }
                 // A bootstrap counts only once it is stored, since a crash before that undoes it.
                 if let Some(raft) = member.filter(|it| it.has_stored()).and_then(Driven::raft) {
                     let (own, first) = (raft.group(), *self.group.get_or_insert(raft.group()));
