@@ -18,8 +18,8 @@ use super::{Header, Leap, Packet, Timestamp};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Assumptions {
-    /// The earliest possible time, which selects the NTP era; see [`Timestamp::wall`]. The default
-    /// is 1 January 2026, which works until 2162.
+    /// The earliest time that a server may report, even a wrong one. It selects the NTP era; see
+    /// [`Timestamp::wall`]. The default is 1 January 1970, which works until February 2106.
     pub pivot: WallTime,
     /// The local oscillator's maximum drift. The default is 15 ppm, the figure of [Mills10 §7.2]
     /// for a common crystal. Cheap or cold crystals need up to 100 ppm.
@@ -36,7 +36,7 @@ pub struct Assumptions {
 impl Default for Assumptions {
     fn default() -> Self {
         Self {
-            pivot: WallTime::from_micros(1_767_225_600_000_000),
+            pivot: WallTime::EPOCH,
             drift: Drift::from_ppb(15_000),
             precision: Duration::from_micros(1),
             path: Path::default(),
@@ -170,9 +170,13 @@ impl Exchange {
         if !matches!(response.header.version(), 3 | 4) {
             return Err(Refusal::Version(response.header.version()));
         }
-        // Stratum 0 marks a kiss-o'-death packet, whose reference id holds the code.
+        // Stratum 0 marks a kiss-o'-death packet, whose reference id holds the code. But a server
+        // also sends the stratum 16 as 0 [Mills10 §7.3], and may then give no code.
         if response.stratum == 0 {
-            return Err(Refusal::Kiss(Kiss::from(response.reference_id)));
+            return Err(match response.reference_id {
+                [0, 0, 0, 0] => Refusal::Unsynchronised,
+                code => Refusal::Kiss(Kiss::from(code)),
+            });
         }
 
         // Stratum 16 means that the server is not synchronised, and higher ones are reserved.
