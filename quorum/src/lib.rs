@@ -87,7 +87,7 @@ mod wide;
 pub use clocks;
 pub use joint::Joint;
 pub use majority::Majority;
-pub use member::Member;
+pub use member::{Member, ParseMemberError};
 pub use node_id::NodeId;
 pub use outcome::Outcome;
 pub use set::{MemberSet, Members};

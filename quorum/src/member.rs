@@ -5,6 +5,7 @@
 //! a message; send the [`NodeId`](crate::NodeId).
 
 use core::fmt;
+use core::str::FromStr;
 
 /// The index of a member in a configuration, from 0 to 63.
 ///
@@ -14,6 +15,8 @@ use core::fmt;
 /// let third = Member::new(2).unwrap();
 /// assert_eq!(third.index(), 2);
 /// assert_eq!(Member::new(Member::COUNT_MAX), None);
+/// assert_eq!(third.to_string().parse(), Ok(third));
+/// assert!("64".parse::<Member>().is_err());
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -77,5 +80,29 @@ impl Member {
 impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.0, f)
+    }
+}
+
+/// The text is not the index of a [`Member`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub struct ParseMemberError;
+
+impl fmt::Display for ParseMemberError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a member is a number from 0 to 63")
+    }
+}
+
+impl core::error::Error for ParseMemberError {}
+
+impl FromStr for Member {
+    type Err = ParseMemberError;
+
+    #[inline]
+    fn from_str(text: &str) -> Result<Self, ParseMemberError> {
+        let index = text.parse().ok();
+        index.and_then(Self::new).ok_or(ParseMemberError)
     }
 }
