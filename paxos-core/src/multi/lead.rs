@@ -2,9 +2,9 @@
 //!
 //! An acknowledgement names the first slot that its sender lacks, and which of the next 64 it has.
 //! The leader sends the holes between them again at once, like TCP with selective acknowledgements.
-//! It does so once for each slot, so reordered frames cause a bounded number of duplicates. Other
-//! losses are repaired after a heartbeat interval without progress: that of a retransmission, of
-//! the last frame of a burst, or of more than 64 slots in a row.
+//! It does so once for each slot and heartbeat, so reordered frames cause a bounded number of
+//! duplicates. Other losses are repaired after a heartbeat interval without progress: that of the
+//! last frame of a burst, or of more than 64 slots in a row.
 //!
 //! The *window* holds the uncompacted log slots. An *epoch* is a period of fixed membership, which
 //! a *stop* entry ends. `config.patience` is the timeout, which is also the heartbeat interval, and
@@ -16,7 +16,7 @@ use clocks::{Canonical, Instant};
 use quorum::{Member, MemberSet, System};
 
 use super::node::Multi;
-use super::peer::Peer;
+use super::peer::{Activity, Peer};
 use super::phase::{Gap, Phase};
 use super::{Slot, WindowMemory};
 use crate::Ballot;
@@ -53,10 +53,14 @@ where
         }
         for peer in &mut self.peers {
             // No progress since the last heartbeat: the entries or their acknowledgement were lost.
-            if matches!(self.phase, Phase::Leading { .. }) && peer.made_no_progress {
+            if matches!(self.phase, Phase::Leading { .. }) && peer.activity == Activity::Stall {
                 peer.next = peer.acked_end.max(self.log.base()).min(peer.next);
             }
-            peer.made_no_progress = true;
+            // Acknowledgements behind a hole count as progress, so the holes are retried apart.
+            if peer.activity != Activity::Backlog {
+                peer.retransmitted_len = 0;
+            }
+            peer.activity = Activity::Stall;
             peer.asks_for_reply = true;
         }
         self.request_due = self.others;
@@ -70,7 +74,7 @@ where
     /// heartbeat does not retransmit its unacknowledged values.
     pub fn handle_backlog(&mut self, to: Member) {
         if let Some(peer) = self.peer(to) {
-            peer.made_no_progress = false;
+            peer.activity = Activity::Backlog;
         }
     }
 

@@ -2,6 +2,18 @@
 
 use super::Slot;
 
+/// What has happened at a peer since the last heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(super) enum Activity {
+    /// It has acknowledged a new slot.
+    #[default]
+    Progress,
+    /// The transport has reported that frames for it are still queued.
+    Backlog,
+    Stall,
+}
+
 /// The replication progress of one member, like etcd's `Progress`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -22,8 +34,7 @@ pub(super) struct Peer {
     pub(super) has_replied: bool,
     /// Whether the next frame asks the peer to reply, even if it has made no progress.
     pub(super) asks_for_reply: bool,
-    /// Whether the peer has reported no progress since the last heartbeat.
-    pub(super) made_no_progress: bool,
+    pub(super) activity: Activity,
 }
 
 impl Peer {
@@ -88,7 +99,10 @@ impl Peer {
             (self.acked_end, self.ack_bitmap) = (acked_end, ack_bitmap);
             self.next = self.next.max(acked_end);
         }
-        (self.has_replied, self.made_no_progress) = (true, self.made_no_progress && !is_progress);
+        self.has_replied = true;
+        if is_progress && self.activity == Activity::Stall {
+            self.activity = Activity::Progress;
+        }
         is_progress
     }
 }
@@ -125,10 +139,10 @@ mod tests {
             ((1, 0), false, (2, 0b11)),
             ((5, 0), true, (5, 0)),
         ] {
-            peer.made_no_progress = true;
+            peer.activity = Activity::Stall;
             assert_eq!(peer.record_ack(Slot::new(end), bitmap), is_progress);
             assert_eq!((peer.acked_end.number(), peer.ack_bitmap), kept);
-            assert_eq!(peer.made_no_progress, !is_progress);
+            assert_eq!(peer.activity == Activity::Progress, is_progress);
             assert_eq!(peer.next, peer.acked_end);
         }
     }

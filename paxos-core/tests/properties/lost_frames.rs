@@ -158,3 +158,34 @@ fn heartbeat_repairs_a_lost_retransmission() {
     assert_eq!(group.nodes[0].chosen(), end);
     assert_eq!(group.long_frames, 2 * 12);
 }
+
+#[test]
+fn later_writes_do_not_put_off_the_repair_of_a_lost_retransmission() {
+    let mut group = Group::new(1);
+    group.lose(&[0, 2]);
+    assert_eq!(group.propose(2), 2);
+    let end = group.nodes[0].window().end;
+    for step in 1..=2 * HEARTBEAT_MS + 2 * ROUND_TRIP_MS {
+        group.step();
+        assert!(step > 10 * ROUND_TRIP_MS || group.nodes[0].chosen() < end);
+        if step % (HEARTBEAT_MS / 4) == 0 {
+            assert_eq!(group.propose(1), 1);
+        }
+    }
+    assert!(group.nodes[0].chosen() >= end);
+}
+
+#[test]
+fn hole_is_not_sent_again_while_the_transport_has_a_backlog() {
+    let mut group = Group::new(1);
+    group.lose(&[0, 2]);
+    assert_eq!(group.propose(2), 2);
+    for _ in 0..3 * HEARTBEAT_MS {
+        group.nodes[0].handle_backlog(member(1));
+        group.nodes[0].handle_backlog(member(2));
+        group.step();
+    }
+    assert_eq!(group.long_frames, 2 * 3);
+    (0..2 * HEARTBEAT_MS).for_each(|_| group.step());
+    assert_eq!(group.long_frames, 2 * 4);
+}
