@@ -45,11 +45,11 @@ pub(crate) enum Output<'a, S: StateMachine> {
     Send(SocketAddr, Packet),
     /// This proposal is chosen and applied, so give its client the answer.
     Applied(Id, S::Answer),
-    /// This node has lost the leadership, and the proposal may or may not take effect. Retry it
-    /// only if the state machine ignores a repetition.
+    /// This node has lost the leadership or its majority, and the proposal may or may not take
+    /// effect. Retry it only if the state machine ignores a repetition.
     Unknown(Id),
     /// A state with every write that was acknowledged before the read began, or `None` if this node
-    /// has lost the leadership.
+    /// has lost the leadership or its majority.
     Read(Id, Option<&'a S>),
     /// Log it.
     Event(Event),
@@ -71,6 +71,8 @@ pub(crate) enum Event {
 pub(crate) enum Refusal {
     /// Retry at the leader, if one is known.
     NotLeader(Option<SocketAddr>),
+    /// This member hears no majority. Retry at another, or start the members that are down.
+    CutOff,
     /// The window is full, or the members or the leader are changing. Retry shortly.
     Busy,
     /// The command is longer than `COMMAND_BYTES_MAX`.

@@ -56,6 +56,10 @@ pub(crate) struct Node<S> {
     fetch: Option<Fetch>,
     /// The nodes that respond, including those that are about to join or have left.
     heard: BTreeMap<Identity, Heard>,
+    /// Until this time a silent member does not count as down, because the epoch is new here.
+    grace_until: Instant,
+    /// The members that respond, with this one, are no majority.
+    is_cut_off: bool,
     /// This node's proposals that have no outcome yet, oldest first.
     proposals: VecDeque<(Id, Ballot, Slot)>,
     reads: Vec<(Id, ReadTicket)>,
@@ -91,6 +95,8 @@ impl<S: StateMachine> Node<S> {
             history,
             fetch: None,
             heard: BTreeMap::new(),
+            grace_until: now,
+            is_cut_off: false,
             proposals: VecDeque::new(),
             reads: Vec::new(),
             next_id: 0,
@@ -112,6 +118,7 @@ impl<S: StateMachine> Node<S> {
     fn open_log(&mut self, disk: &impl Storage, now: Instant) -> Result {
         self.epoch = self.state.epoch()?;
         self.members = self.state.members.clone();
+        self.grace_until = now.saturating_add(SILENCE_MAX);
         self.log = None;
         let me = self.member(self.me);
         self.events.push(Event::EpochBegan {
@@ -149,8 +156,12 @@ impl<S: StateMachine> Node<S> {
         self.members.get(leader.index()).copied()
     }
 
-    /// The log and its ballot, if this node leads.
+    /// The log and its ballot, if this node leads and hears a majority. `Multi` goes on leading
+    /// without one, and its clients would wait until the others return.
     pub(crate) fn leading(&mut self) -> Result<(&mut Log, Ballot), Refusal> {
+        if self.is_cut_off {
+            return Err(Refusal::CutOff);
+        }
         let other = self.leader().filter(|leader| *leader != self.me);
         let log = self.log.as_mut().filter(|log| log.role() == Role::Leader);
         let leading = log.and_then(|log| log.ballot().map(|ballot| (log, ballot)));
@@ -237,11 +248,15 @@ impl<S: StateMachine> Node<S> {
         if !(1..=MEMBERS_MAX).contains(&members.len()) {
             return Err(Refusal::MemberCount);
         }
-        let responds = |it: &&Identity| **it == self.me || self.heard.contains_key(it);
-        if members.iter().filter(responds).count() <= members.len() / 2 {
+        if !self.hears_majority(members) {
             return Err(Refusal::NoMajority);
         }
         Ok(())
+    }
+
+    fn hears_majority(&self, members: &[Identity]) -> bool {
+        let responds = |it: &&Identity| **it == self.me || self.heard.contains_key(it);
+        members.iter().filter(responds).count() > members.len() / 2
     }
 
     /// Proposes to end the epoch. The stop names the next members, with their addresses.
@@ -335,6 +350,8 @@ impl<S: StateMachine> Node<S> {
             self.send_status();
             self.retry_request();
         }
+        self.is_cut_off =
+            self.log.is_some() && now >= self.grace_until && !self.hears_majority(&self.members);
         if let Some(log) = &mut self.log {
             log.handle_timeout(now);
         }
@@ -413,9 +430,11 @@ impl<S: StateMachine> Node<S> {
     fn report(&mut self, output: &mut impl FnMut(Output<'_, S>)) {
         self.reads.retain(|(id, ticket)| {
             match self.log.as_ref().map(|log| log.read_state(ticket)) {
-                Some(ReadState::Pending) => return true,
+                Some(ReadState::Pending) if !self.is_cut_off => return true,
                 Some(ReadState::Ready) => output(Output::Read(*id, Some(&self.state.machine))),
-                Some(ReadState::Lost) | None => output(Output::Read(*id, None)),
+                Some(ReadState::Pending | ReadState::Lost) | None => {
+                    output(Output::Read(*id, None))
+                }
             }
             false
         });

@@ -115,7 +115,8 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
 pub(crate) enum Failure {
     /// Nothing has changed.
     Refused(Refusal),
-    /// The leader has changed or this member has stopped. A write may or may not take effect.
+    /// This member has stopped, or lost the leadership or its majority. A write may or may not take
+    /// effect.
     Unknown,
 }
 
@@ -127,6 +128,9 @@ impl fmt::Display for Failure {
         match refusal {
             Refusal::NotLeader(Some(leader)) => write!(f, "ask the leader, {leader}"),
             Refusal::NotLeader(None) => f.write_str("no leader is known"),
+            Refusal::CutOff => {
+                f.write_str("no majority of the members responds: check that they run")
+            }
             Refusal::Busy => f.write_str("the leader is busy: retry shortly"),
             Refusal::TooLarge => write!(f, "it exceeds the limit of {COMMAND_BYTES_MAX} bytes"),
             Refusal::NoMajority => f.write_str("no majority of the next members responds"),
@@ -314,7 +318,9 @@ impl<S: StateMachine> Member<S> {
             Ok(true) => Reply::Done(group),
             Ok(false) | Err(Refusal::Busy) => Reply::InProgress,
             Err(Refusal::NotLeader(leader)) => Reply::NotLeader(leader),
-            Err(it @ Refusal::NoMajority) => Reply::Blocked(Failure::Refused(it).to_string()),
+            Err(it @ (Refusal::CutOff | Refusal::NoMajority)) => {
+                Reply::Blocked(Failure::Refused(it).to_string())
+            }
             Err(it @ (Refusal::TooLarge | Refusal::AddressTaken | Refusal::MemberCount)) => {
                 Reply::Refused(Failure::Refused(it).to_string())
             }

@@ -253,6 +253,39 @@ fn a_deposed_leader_answers_no_write_and_no_read() {
 }
 
 #[test]
+fn a_leader_without_a_majority_ends_its_calls_and_refuses_new_ones() {
+    let mut group = Observed::new(0, 0, 1);
+    group.run(600);
+    let leader = group.leader();
+    let others = FIRST_MEMBERS.difference(MemberSet::single(leader));
+    group.cluster.crash(others);
+    let read = group.cluster.nodes.get_mut(&leader).unwrap().read();
+    // No state passes the check of this read.
+    group
+        .cluster
+        .waiting
+        .insert((leader, read.unwrap()), u64::MAX);
+    group.run(100);
+    assert!(
+        group.cluster.waiting.len() > 50,
+        "a short silence ends nothing"
+    );
+
+    group.run(600);
+    assert_eq!(group.cluster.waiting.len(), 0);
+    assert!(group.cluster.outcomes_unknown > 50);
+    let node = group.cluster.nodes.get_mut(&leader).unwrap();
+    assert_eq!(node.read().err(), Some(Refusal::CutOff));
+    assert_eq!(
+        node.propose(group.cluster.now, b"").err(),
+        Some(Refusal::CutOff)
+    );
+
+    group.cluster.start(others).unwrap();
+    group.catch_up();
+}
+
+#[test]
 fn a_node_that_has_lost_its_disk_votes_only_after_it_is_replaced() {
     let mut group = Observed::new(0, 0, 1);
     let blank = group.cluster.disks[NODES - 1].clone();
