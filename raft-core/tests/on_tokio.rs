@@ -38,6 +38,17 @@ impl Group {
         }
     }
 
+    /// Three members, of which the first has bootstrapped.
+    fn of_three() -> Self {
+        let group = Self::new();
+        group.start(0, &["--bootstrap"]);
+        for node in [1, 2] {
+            group.join(node, 0);
+            group.await_log(node, "has joined");
+        }
+        group
+    }
+
     fn start_with(&self, node: usize, arguments: &[&str]) {
         let mut command = Command::new(env::current_exe().unwrap());
         command.args(["--exact", MEMBER_TEST, "--nocapture", "--quiet"]);
@@ -216,11 +227,30 @@ fn mistakes_are_reported() {
     group.start_with(0, &[&group.address(1), directory.to_str().unwrap()]);
     group.expect_refusal(0, "start it at that address");
 
-    // An operator bootstraps a second group at the address of a member.
+    // An operator bootstraps a second group at the address of a member, while the other is down.
     group.start(0, &[]);
     group.join(1, 0);
     group.await_log(1, "has joined");
     group.wipe(1);
+    group.nodes[0].kill();
     group.start(1, &["--bootstrap"]);
+    group.ask_any("set colour blue");
+    group.start(0, &[]);
     group.await_log(1, &format!("from {}: WrongGroup", group.address(0)));
+}
+
+#[slow]
+#[test]
+fn a_wiped_member_refuses_to_bootstrap_a_second_group() {
+    let group = Group::of_three();
+    group.wipe(0);
+    // The others have no leader at first, and then have elected one.
+    for _ in 0..2 {
+        group.start(0, &["--bootstrap"]);
+        group.expect_refusal(0, "join instead of bootstrapping");
+        group.ask_any("set colour red");
+    }
+    group.remove(0, 1);
+    group.join(0, 1);
+    group.await_log(0, "has joined");
 }

@@ -27,10 +27,12 @@ const BATCH_MAX: usize = 256;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Long enough to hear a member that runs, even if it is slow.
+const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy)]
 pub(crate) enum Start {
-    /// Creates a group. It is refused if the directory has one.
+    /// Creates a group. It is refused if the directory has one, or if one sends to this address.
     Bootstrap,
     /// Restarts a member. Any other node asks this one to add it to its group.
     Join(SocketAddr),
@@ -71,7 +73,10 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
             return Err(format!("the directory's node is {old}: start it at that address").into());
         }
         (Some(me), _) => me,
-        (None, Start::Bootstrap) => new(random()?)?,
+        (None, Start::Bootstrap) => {
+            expect_no_group(&socket).await?;
+            new(random()?)?
+        }
         (None, Start::Join(contact)) => new(ask(contact, Request::Group(address)).await?)?,
         (None, Start::Restart) => {
             let cure = "join a group, or bootstrap one if none exists yet";
@@ -108,6 +113,26 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     };
     let running = async { tokio::try_join!(member.run(), join).map(|_| ()) };
     Ok((Handle(sender), running))
+}
+
+/// Listens before a bootstrap. The other members keep sending to one that has lost its disk.
+async fn expect_no_group(socket: &UdpSocket) -> Result {
+    eprintln!("listening for an existing group for {BOOTSTRAP_DELAY:?}");
+    let member = async {
+        let mut buffer = [0; DATAGRAM_BYTES_MAX];
+        loop {
+            if let Ok((len, from)) = socket.recv_from(&mut buffer).await
+                && let Ok(Datagram::Packet(..)) = postcard::from_bytes(&buffer[..len])
+            {
+                return from;
+            }
+        }
+    };
+    let Ok(member) = timeout(BOOTSTRAP_DELAY, member).await else {
+        return Ok(());
+    };
+    let cure = "remove this address there, and join instead of bootstrapping";
+    Err(format!("{member} has a group with a member at this address: {cure}").into())
 }
 
 /// Why a client's call has no result.

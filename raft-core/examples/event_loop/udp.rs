@@ -30,10 +30,12 @@ const BATCH_MAX: usize = 256;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longer than the longest pause between two campaigns of a member that has lost its leader.
+const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy)]
 pub(crate) enum Start {
-    /// Creates a group. It is refused if the directory has one.
+    /// Creates a group. It is refused if the directory has one, or if one sends to this address.
     Bootstrap,
     /// Restarts a voter. Any other node asks this member to add it to its group.
     Join(SocketAddrV4),
@@ -63,11 +65,14 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
         let folder = folder.clone();
         spawn_blocking(move || Node::start(id, origin, folder, node_io::random()?, Instant::ZERO))
     };
-    let origin = match start {
-        Start::Bootstrap => Origin::Bootstrap,
-        Start::Join(_) | Start::Restart => Origin::Restart,
-    };
-    let node: Node<S, _> = match (open(origin).await?, start) {
+    let node: Node<S, _> = match (open(Origin::Restart).await?, start) {
+        (Ok(_), Start::Bootstrap) => {
+            return Err("the storage has a group: restart the node without bootstrapping".into());
+        }
+        (Err(error), Start::Bootstrap) if error.is::<EmptyStorage>() => {
+            expect_no_group(&socket).await?;
+            open(Origin::Bootstrap).await??
+        }
         (Err(error), Start::Join(contact)) if error.is::<EmptyStorage>() => {
             open(Origin::Join(ask(contact, Request::Group(id)).await?)).await??
         }
@@ -100,6 +105,26 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     };
     let running = async { tokio::try_join!(member.run(), join).map(|_| ()) };
     Ok((Handle(sender), running))
+}
+
+/// Listens before a bootstrap. The other members keep sending to one that has lost its disk.
+async fn expect_no_group(socket: &UdpSocket) -> Result {
+    eprintln!("listening for an existing group for {BOOTSTRAP_DELAY:?}");
+    let member = async {
+        let mut buffer = [0; DATAGRAM_BYTES_MAX];
+        loop {
+            if let Ok((len, from)) = socket.recv_from(&mut buffer).await
+                && let Ok(Datagram::Frame(_)) = postcard::from_bytes(&buffer[..len])
+            {
+                return from;
+            }
+        }
+    };
+    let Ok(member) = timeout(BOOTSTRAP_DELAY, member).await else {
+        return Ok(());
+    };
+    let cure = "remove this address there, and join instead of bootstrapping";
+    Err(format!("{member} has a group with a member at this address: {cure}").into())
 }
 
 /// Why a client's call has no result.
