@@ -254,3 +254,13 @@ fn a_wiped_member_refuses_to_bootstrap_a_second_group() {
     group.join(0, 1);
     group.await_log(0, "has joined");
 }
+
+#[slow]
+#[test]
+fn a_join_says_that_its_contact_knows_no_leader() {
+    let group = Group::of_three();
+    (0..3).for_each(|node| group.nodes[node].kill());
+    group.start(0, &[]);
+    group.join(3, 0);
+    group.await_log(3, "it knows no leader");
+}

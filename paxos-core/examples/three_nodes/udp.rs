@@ -2,7 +2,7 @@
 //!
 //! Nothing authenticates a datagram, and any sender can change the members. Use a trusted network.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -387,7 +387,7 @@ async fn ask(contact: SocketAddr, request: Request) -> Result<u64> {
     };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.writable().await?;
-    let (mut contacts, mut logged) = (VecDeque::from([contact]), String::new());
+    let (mut contacts, mut logged) = (VecDeque::from([contact]), HashSet::new());
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
         let to = contacts[0];
@@ -398,6 +398,12 @@ async fn ask(contact: SocketAddr, request: Request) -> Result<u64> {
             Ok(Datagram::Reply(reply)) => reply,
             _ => Reply::Blocked("it does not answer".into()),
         };
+        let mut wait = |reason: &str| {
+            if logged.insert((to, reason.to_owned())) {
+                eprintln!("waiting for {to}: {reason}");
+            }
+            contacts.rotate_left(1);
+        };
         match reply {
             Reply::Done(group) => return Ok(group),
             Reply::Refused(reason) => return Err(format!("{to} refuses: {reason}").into()),
@@ -406,14 +412,8 @@ async fn ask(contact: SocketAddr, request: Request) -> Result<u64> {
                 contacts.retain(|it| *it != leader);
                 contacts.push_front(leader);
             }
-            Reply::NotLeader(None) => contacts.rotate_left(1),
-            Reply::Blocked(reason) => {
-                if reason != logged {
-                    eprintln!("waiting for {to}: {reason}");
-                    logged = reason;
-                }
-                contacts.rotate_left(1);
-            }
+            Reply::NotLeader(None) => wait("it knows no leader"),
+            Reply::Blocked(reason) => wait(&reason),
         }
         sleep(RETRY_INTERVAL).await;
     }

@@ -13,9 +13,11 @@ use std::time::Duration;
 use std::{env, fs, io};
 
 use loopback::{Cluster, Wait};
+use node_io::Folder;
 use node_io::testing::{Fault, SimulatedDirectory};
+use paxos_core::Epoch;
 use program::interface::Storage;
-use program::state::{Identity, Result};
+use program::state::{Identity, Result, encode};
 use program::storage::Files;
 use tempfile::TempDir;
 
@@ -299,4 +301,23 @@ fn a_wiped_member_refuses_to_bootstrap_a_second_group() {
     group.remove(0, 1);
     group.join(0, 1);
     group.await_log(0, "has joined");
+}
+
+/// The contact is no member yet, because its own contact is down.
+#[slow]
+#[test]
+fn a_join_says_that_its_contact_knows_no_leader() {
+    let group = Group::new();
+    let me = Identity {
+        group: 1,
+        address: group.addresses[0],
+        incarnation: 1,
+    };
+    let folder = Folder::open(group.nodes.directory(0)).unwrap();
+    // No members, slot 0, the first epoch and an empty map.
+    let snapshot = encode(&(0_u8, 0_u8, Epoch::FIRST.number(), 0_u8)).unwrap();
+    Files::open(folder).unwrap().create(me, &snapshot).unwrap();
+    group.join(0, 2);
+    group.join(1, 0);
+    group.await_log(1, "it knows no leader");
 }

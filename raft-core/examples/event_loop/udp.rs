@@ -5,7 +5,7 @@
 //!
 //! Nothing authenticates a datagram, and any sender can change the members. Use a trusted network.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -357,7 +357,7 @@ enum Reply {
 async fn ask(contact: SocketAddrV4, request: Request) -> Result<GroupId> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
     socket.writable().await?;
-    let (mut contacts, mut logged) = (VecDeque::from([contact]), String::new());
+    let (mut contacts, mut logged) = (VecDeque::from([contact]), HashSet::new());
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
         let to = contacts[0];
@@ -368,6 +368,12 @@ async fn ask(contact: SocketAddrV4, request: Request) -> Result<GroupId> {
             Ok(Datagram::Reply(reply)) => reply,
             _ => Reply::Blocked("it does not answer".into()),
         };
+        let mut wait = |reason: &str| {
+            if logged.insert((to, reason.to_owned())) {
+                eprintln!("waiting for {to}: {reason}");
+            }
+            contacts.rotate_left(1);
+        };
         match reply {
             Reply::Done(group) => return Ok(group),
             Reply::Refused(reason) => return Err(format!("{to} refuses: {reason}").into()),
@@ -376,14 +382,8 @@ async fn ask(contact: SocketAddrV4, request: Request) -> Result<GroupId> {
                 contacts.retain(|it| *it != address_of(leader));
                 contacts.push_front(address_of(leader));
             }
-            Reply::NotLeader(None) => contacts.rotate_left(1),
-            Reply::Blocked(reason) => {
-                if reason != logged {
-                    eprintln!("waiting for {to}: {reason}");
-                    logged = reason;
-                }
-                contacts.rotate_left(1);
-            }
+            Reply::NotLeader(None) => wait("it knows no leader"),
+            Reply::Blocked(reason) => wait(&reason),
         }
         sleep(RETRY_INTERVAL).await;
     }
