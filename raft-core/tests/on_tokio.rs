@@ -264,3 +264,19 @@ fn a_join_says_that_its_contact_knows_no_leader() {
     group.join(3, 0);
     group.await_log(3, "it knows no leader");
 }
+
+#[slow]
+#[test]
+fn a_removed_node_joins_again_with_its_old_directory() {
+    let group = Group::of_three();
+    group.nodes[2].kill();
+    group.remove(2, 0);
+    group.join(2, 0);
+    group.await_log(2, "has joined");
+
+    // It is part of the majority, and restarts with the same flag although its contact is down.
+    group.nodes[0].kill();
+    group.join(2, 0);
+    group.await_log(2, "has joined");
+    group.ask_any("set colour red");
+}

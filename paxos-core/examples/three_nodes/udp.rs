@@ -34,7 +34,7 @@ const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 pub(crate) enum Start {
     /// Creates a group. It is refused if the directory has one, or if one sends to this address.
     Bootstrap,
-    /// Restarts a member. Any other node asks this one to add it to its group.
+    /// Asks this member to add the node to its group. That changes nothing if it is a member.
     Join(SocketAddr),
     /// It is refused if the directory is empty.
     Restart,
@@ -77,7 +77,7 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
             expect_no_group(&socket).await?;
             new(random()?)?
         }
-        (None, Start::Join(contact)) => new(ask(contact, Request::Group(address)).await?)?,
+        (None, Start::Join(contact)) => new(ask([contact], Request::Group(address)).await?)?,
         (None, Start::Restart) => {
             let cure = "join a group, or bootstrap one if none exists yet";
             return Err(format!("the storage is empty: {cure}").into());
@@ -92,10 +92,12 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     };
     let (node, files) = spawn_blocking(open).await??;
 
-    let is_member = node.log.is_some();
+    // A member asks too, because its state may lack its removal. It can find the leader by itself,
+    // in case the contact is gone.
+    let own = node.log.is_some().then_some(address);
     let join = async move {
-        if let (Start::Join(contact), false) = (start, is_member) {
-            ask(contact, Request::Add(me)).await?;
+        if let Start::Join(contact) = start {
+            ask(iter::once(contact).chain(own), Request::Add(me)).await?;
             eprintln!("this node has joined as a member");
         }
         Ok(())
@@ -220,7 +222,7 @@ impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
         });
         let (contact, request) = found.await?;
         let request = request.ok_or(format!("{address} is no member"))?;
-        let done = timeout(REMOVAL_TIMEOUT, ask(contact, request)).await;
+        let done = timeout(REMOVAL_TIMEOUT, ask([contact], request)).await;
         done.map_err(|_| "the removal is not confirmed: check that a majority runs, and retry")??;
         Ok(())
     }
@@ -380,14 +382,14 @@ enum Reply {
 }
 
 /// Repeats a request until the leader has done or refused it, and logs why it waits.
-async fn ask(contact: SocketAddr, request: Request) -> Result<u64> {
-    let any = match contact {
+async fn ask(contacts: impl IntoIterator<Item = SocketAddr>, request: Request) -> Result<u64> {
+    let (mut contacts, mut logged) = (VecDeque::from_iter(contacts), HashSet::new());
+    let any = match contacts[0] {
         SocketAddr::V4(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
         SocketAddr::V6(_) => IpAddr::from(Ipv6Addr::UNSPECIFIED),
     };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.writable().await?;
-    let (mut contacts, mut logged) = (VecDeque::from([contact]), HashSet::new());
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
         let to = contacts[0];

@@ -37,7 +37,7 @@ const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 pub(crate) enum Start {
     /// Creates a group. It is refused if the directory has one, or if one sends to this address.
     Bootstrap,
-    /// Restarts a voter. Any other node asks this member to add it to its group.
+    /// Asks this member to add the node to its group. That changes nothing if it is a voter.
     Join(SocketAddrV4),
     /// It is refused if the directory is empty.
     Restart,
@@ -74,7 +74,7 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
             open(Origin::Bootstrap).await??
         }
         (Err(error), Start::Join(contact)) if error.is::<EmptyStorage>() => {
-            open(Origin::Join(ask(contact, Request::Group(id)).await?)).await??
+            open(Origin::Join(ask([contact], Request::Group(id)).await?)).await??
         }
         (Err(error), _) if error.downcast_ref() == Some(&RestoreError::ForeignRecord) => {
             return Err(
@@ -85,10 +85,12 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     };
 
     let request = Request::Add(node.raft.group(), node.raft.identity());
-    let is_voter = node.raft.is_voter();
+    // A voter asks too, because its log may lack its removal. It can find the leader by itself, in
+    // case the contact is gone.
+    let own = node.raft.is_voter().then_some(address);
     let join = async move {
-        if let (Start::Join(contact), false) = (start, is_voter) {
-            ask(contact, request).await?;
+        if let Start::Join(contact) = start {
+            ask(iter::once(contact).chain(own), request).await?;
             eprintln!("this node has joined as a voter");
         }
         Ok(())
@@ -203,7 +205,7 @@ impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
         });
         let (contact, request) = found.await?;
         let request = request.ok_or(format!("{address} is no member"))?;
-        let done = timeout(REMOVAL_TIMEOUT, ask(contact, request)).await;
+        let done = timeout(REMOVAL_TIMEOUT, ask([contact], request)).await;
         done.map_err(|_| "the removal is not confirmed: check that a majority runs, and retry")??;
         Ok(())
     }
@@ -354,10 +356,13 @@ enum Reply {
 }
 
 /// Repeats a request until the leader has done or refused it, and logs why it waits.
-async fn ask(contact: SocketAddrV4, request: Request) -> Result<GroupId> {
+async fn ask(
+    contacts: impl IntoIterator<Item = SocketAddrV4>,
+    request: Request,
+) -> Result<GroupId> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
     socket.writable().await?;
-    let (mut contacts, mut logged) = (VecDeque::from([contact]), HashSet::new());
+    let (mut contacts, mut logged) = (VecDeque::from_iter(contacts), HashSet::new());
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
         let to = contacts[0];
