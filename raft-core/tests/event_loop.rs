@@ -408,7 +408,8 @@ fn check_notices_a_repeated_command() {
             .get_mut(&id)
             .unwrap()
             .state
-            .apply(&[0; 8]);
+            .apply(&[0; 8])
+            .unwrap();
         assert_eq!(group.cluster.verify().unwrap_err().to_string(), expected);
     }
 }

@@ -13,6 +13,8 @@ use std::time::Duration;
 use std::{env, fs, io};
 
 use loopback::{Cluster, Wait};
+use program::node::{Result, StateMachine};
+use program::udp::{self, Start};
 use tempfile::TempDir;
 
 const ARGUMENTS: &str = "EXAMPLE_ARGUMENTS";
@@ -139,11 +141,54 @@ impl Group {
     }
 }
 
+/// A later version of the example. The example can read its snapshot only before the first command.
+#[derive(Default)]
+struct Newer {
+    has_applied: bool,
+}
+
+impl StateMachine for Newer {
+    type Answer = ();
+
+    fn apply(&mut self, _: &[u8]) -> Result {
+        self.has_applied = true;
+        Ok(())
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        vec![u8::from(self.has_applied)]
+    }
+
+    fn restore(_: &[u8]) -> Result<Self> {
+        Ok(Self::default())
+    }
+}
+
+/// Bootstraps a group, and writes commands that have more than a key and a value.
+#[tokio::main(flavor = "current_thread")]
+async fn run_newer(address: &str, directory: &str, count: usize) {
+    let started = udp::start::<Newer>(address.parse().unwrap(), directory.into(), Start::Bootstrap);
+    let (member, running) = started.await.unwrap();
+    tokio::spawn(running);
+    for _ in 0..count {
+        while member.write(vec![0; 200]).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
+
 #[slow]
 #[test]
 fn members_keep_every_write_through_kills_and_replacements() {
     if let Ok(arguments) = env::var(ARGUMENTS) {
-        let code = program::run(&Vec::from_iter(arguments.lines().map(String::from)));
+        let arguments = Vec::from_iter(arguments.lines().map(String::from));
+        if let [address, directory, flag, count] = &arguments[..]
+            && flag == "--newer"
+        {
+            run_newer(address, directory, count.parse().unwrap());
+            process::exit(0);
+        }
+        let code = program::run(&arguments);
         process::exit(i32::from(code != ExitCode::SUCCESS));
     }
 
@@ -279,4 +324,14 @@ fn a_removed_node_joins_again_with_its_old_directory() {
     group.join(2, 0);
     group.await_log(2, "has joined");
     group.ask_any("set colour red");
+}
+
+#[slow]
+#[test]
+fn a_member_stops_at_a_command_that_it_cannot_read() {
+    let group = Group::new();
+    group.start(0, &["--newer", "1"]);
+    assert!(group.nodes[0].expect_exit().success());
+    group.start(0, &[]);
+    group.expect_refusal(0, "cannot apply a command");
 }

@@ -27,16 +27,16 @@ pub(crate) struct Map {
 
 impl StateMachine for Map {
     /// The number of the write.
-    type Answer = Option<u64>;
+    type Answer = u64;
 
-    fn apply(&mut self, command: &[u8]) -> Option<u64> {
-        let (sequence, key, value) = postcard::from_bytes(command).ok()?;
+    fn apply(&mut self, command: &[u8]) -> Result<u64> {
+        let (sequence, key, value) = postcard::from_bytes(command)?;
         // A write can be chosen twice, or without the one before it.
         if sequence == self.next_sequence {
             self.values.insert(key, value);
             self.next_sequence += 1;
         }
-        Some(sequence)
+        Ok(sequence)
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -239,7 +239,9 @@ impl Cluster {
         };
         let mut output = |output: Output<'_, Map>| match output {
             Output::Send(to, packet) => self.network.push((me, machine_at(to), packet)),
-            Output::Applied(id, sequence) => assert_eq!(self.waiting.remove(&(me, id)), sequence),
+            Output::Applied(id, sequence) => {
+                assert_eq!(self.waiting.remove(&(me, id)), Some(sequence))
+            }
             Output::Unknown(id) => {
                 self.waiting.remove(&(me, id));
                 self.outcomes_unknown += 1;

@@ -8,7 +8,7 @@ pub(crate) mod interface;
 mod node;
 pub(crate) mod state;
 pub(crate) mod storage;
-mod udp;
+pub(crate) mod udp;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -27,9 +27,11 @@ impl StateMachine for Map {
     /// The key's previous value.
     type Answer = Option<String>;
 
-    fn apply(&mut self, command: &[u8]) -> Option<String> {
-        let (key, value) = postcard::from_bytes(command).ok()?;
-        self.0.insert(key, value)
+    fn apply(&mut self, command: &[u8]) -> Result<Option<String>> {
+        let ((key, value), []) = postcard::take_from_bytes(command)? else {
+            return Err("it has more than a key and a value".into());
+        };
+        Ok(self.0.insert(key, value))
     }
 
     fn snapshot(&self) -> Vec<u8> {

@@ -15,10 +15,12 @@ pub(crate) type Value = HeapBytes<Box<[u8]>, COMMAND_BYTES_MAX>;
 
 /// The same commands must lead to the same state on every member.
 pub(crate) trait StateMachine: Default {
-    /// What the client of a command is told. A command that is invalid gets an answer too.
+    /// What the client of a command is told. A command that your rules reject gets an answer too.
     type Answer;
 
-    fn apply(&mut self, command: &[u8]) -> Self::Answer;
+    /// An error stops this member. Return one for a command that this program cannot read: a newer
+    /// program may apply it, so to skip it would let the states diverge.
+    fn apply(&mut self, command: &[u8]) -> Result<Self::Answer>;
     fn snapshot(&self) -> Vec<u8>;
     fn restore(snapshot: &[u8]) -> Result<Self>;
 }
@@ -102,7 +104,12 @@ impl<S: StateMachine> State<S> {
         self.applied += 1;
         match decision {
             Decision::Noop => {}
-            Decision::Command(command) => return Ok(Some(self.machine.apply(command))),
+            Decision::Command(command) => {
+                let answer = self.machine.apply(command).map_err(|error| {
+                    format!("cannot apply a command, so upgrade this program: {error}")
+                })?;
+                return Ok(Some(answer));
+            }
             Decision::Stop(members) => {
                 self.members = postcard::from_bytes(members)?;
                 self.epoch += 1;

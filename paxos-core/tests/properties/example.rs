@@ -11,7 +11,7 @@ use crate::three_nodes::catch_up::{Reply, Request};
 use crate::three_nodes::cluster::{Cluster, DiskWrite, KEYS, Map, NODES, machine_at, members};
 use crate::three_nodes::interface::{Event, Output, Packet, Refusal, Storage};
 use crate::three_nodes::node::WINDOW;
-use crate::three_nodes::state::Result;
+use crate::three_nodes::state::{Result, encode};
 
 const FIRST_MEMBERS: MemberSet = MemberSet::first(3);
 
@@ -196,7 +196,7 @@ fn a_write_waits_for_one_sync() {
                 node.handle(&mut disk, now, from, packet).unwrap();
             }
             if me == leader && round >= 0 {
-                node.propose(now, b"").unwrap();
+                node.propose(now, &encode(&(0, 0, "")).unwrap()).unwrap();
             }
             let turn = node.turn(&mut disk, now, &mut |output| match output {
                 Output::Send(to, packet) => packets.push((me, machine_at(to), packet, syncs.get())),

@@ -21,12 +21,12 @@ pub(crate) struct History(Vec<[u8; NUMBER_BYTES]>);
 
 impl StateMachine for History {
     /// The number of the command.
-    type Answer = Option<u64>;
+    type Answer = u64;
 
-    fn apply(&mut self, command: &[u8]) -> Option<u64> {
-        let number = *command.first_chunk()?;
+    fn apply(&mut self, command: &[u8]) -> Result<u64> {
+        let number = *command.first_chunk().ok_or("it has no number")?;
         self.0.push(number);
-        Some(u64::from_le_bytes(number))
+        Ok(u64::from_le_bytes(number))
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -155,8 +155,8 @@ impl<D: Directory> Cluster<D> {
                     bytes: bytes.to_vec(),
                 }),
                 Output::Applied(entry, number) => {
-                    assert_eq!(self.waiting.remove(&(id, entry)), number);
-                    self.acknowledged.extend(number);
+                    assert_eq!(self.waiting.remove(&(id, entry)), Some(number));
+                    self.acknowledged.push(number);
                 }
                 Output::Read(ticket, state) => {
                     if let (Some(writes), Ok(state)) = (self.reads.remove(&(id, ticket)), state) {

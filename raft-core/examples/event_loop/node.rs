@@ -31,10 +31,12 @@ const SLEEP_MAX: Duration = Duration::from_millis(1_000);
 
 /// The replicated state. The same commands must lead to the same state on every member.
 pub(crate) trait StateMachine: Default {
-    /// What the client of a command is told. A command that is invalid gets an answer too.
+    /// What the client of a command is told. A command that your rules reject gets an answer too.
     type Answer;
 
-    fn apply(&mut self, command: &[u8]) -> Self::Answer;
+    /// An error stops this member. Return one for a command that this program cannot read: a newer
+    /// program may apply it, so to skip it would let the states diverge.
+    fn apply(&mut self, command: &[u8]) -> Result<Self::Answer>;
     fn snapshot(&self) -> Vec<u8>;
     fn restore(snapshot: &[u8]) -> Result<Self>;
 }
@@ -239,7 +241,9 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
             match committed {
                 Committed::Snapshot(_) => self.state = S::restore(&self.snapshot)?,
                 Committed::Command(entry) => {
-                    let answer = self.state.apply(entry.payload);
+                    let answer = self.state.apply(entry.payload).map_err(|error| {
+                        format!("cannot apply a command, so upgrade this program: {error}")
+                    })?;
                     // The id includes the term, because another leader may have reused the index.
                     if let Some(id) = self.proposals.pop_front_if(|id| *id == entry.id) {
                         output(Output::Applied(id, answer));

@@ -3,9 +3,9 @@
 //! The crate's README has the commands. For a service of your own, copy this file as `main.rs`,
 //! with `node.rs`, `storage.rs` and `udp.rs`, and replace `Map` and `execute`.
 
-mod node;
+pub(crate) mod node;
 mod storage;
-mod udp;
+pub(crate) mod udp;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
@@ -24,9 +24,11 @@ impl StateMachine for Map {
     /// The key's previous value.
     type Answer = Option<String>;
 
-    fn apply(&mut self, command: &[u8]) -> Option<String> {
-        let (key, value) = postcard::from_bytes(command).ok()?;
-        self.0.insert(key, value)
+    fn apply(&mut self, command: &[u8]) -> Result<Option<String>> {
+        let ((key, value), []) = postcard::take_from_bytes(command)? else {
+            return Err("it has more than a key and a value".into());
+        };
+        Ok(self.0.insert(key, value))
     }
 
     fn snapshot(&self) -> Vec<u8> {
