@@ -97,6 +97,11 @@ impl History {
         }
     }
 
+    /// Frees the snapshots that were kept for nodes that are down.
+    pub(crate) fn retain_transfers(&mut self, responds: impl Fn(&Identity) -> bool) {
+        self.transfers.retain(|node, _| responds(node));
+    }
+
     pub(crate) fn answer(&mut self, from: Identity, request: Request) -> Reply {
         match (request, self.transfers.get(&from)) {
             (Request::Entries { first }, _) if first >= self.first => {

@@ -347,6 +347,8 @@ impl<S: StateMachine> Node<S> {
             self.next_tick = now.saturating_add(TIMEOUT);
             self.heard
                 .retain(|_, it| now.saturating_since(it.at) < SILENCE_MAX);
+            self.history
+                .retain_transfers(|it| self.heard.contains_key(it));
             self.send_status();
             self.retry_request();
         }

@@ -419,6 +419,31 @@ fn a_transfer_begins_again_if_its_source_restarts() {
     group.catch_up();
 }
 
+#[test]
+fn a_source_forgets_a_transfer_whose_receiver_has_died() {
+    let mut group = Observed::new(20_000, 0, 1);
+    group.keep_follower_away(2_500);
+    let request = |cluster: &Cluster| {
+        let mut packets = cluster.network.iter();
+        packets
+            .find(|(.., packet)| matches!(packet, Packet::Request(Request::Chunk { .. })))
+            .cloned()
+    };
+    group.run_until(|cluster| request(cluster).is_some());
+    let request = request(&group.cluster).unwrap();
+    group.cluster.crash(MemberSet::single(request.0));
+
+    for (silence, is_forgotten) in [(100, false), (600, true)] {
+        group.run(silence);
+        group.cluster.network.push(request.clone());
+        group.step();
+        let mut packets = group.cluster.network.iter();
+        let begins_again = packets
+            .any(|(.., packet)| matches!(packet, Packet::Reply(_, Reply::Chunk { offset: 0, .. })));
+        assert_eq!(begins_again, is_forgotten);
+    }
+}
+
 /// The client never repeats an acknowledged write, and a state applies no write after a missing one.
 /// So `catch_up` fails if one is lost.
 #[slow]
