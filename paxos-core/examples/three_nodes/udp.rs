@@ -56,7 +56,9 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     // `try_send_to` fails until the runtime has seen this once.
     socket.writable().await?;
 
-    let mut files = spawn_blocking(|| Files::open(Folder::open(directory)?)).await??;
+    let path = directory.display().to_string();
+    let files = spawn_blocking(|| Files::open(Folder::open(directory)?)).await?;
+    let mut files = files.map_err(|error| format!("{path}: {error}"))?;
     let new = |group| {
         random().map(|incarnation| Identity {
             group,
@@ -80,7 +82,7 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
         (None, Start::Join(contact)) => new(ask([contact], Request::Group(address)).await?)?,
         (None, Start::Restart) => {
             let cure = "join a group, or bootstrap one if none exists yet";
-            return Err(format!("the storage is empty: {cure}").into());
+            return Err(format!("{path}: the storage is empty: {cure}").into());
         }
     };
     let open = move || -> Result<_> {

@@ -391,3 +391,16 @@ fn a_member_stops_at_a_command_that_it_cannot_read() {
     group.start(0, &[]);
     group.expect_refusal(0, "cannot apply a command");
 }
+
+#[slow]
+#[test]
+fn the_error_of_a_mistyped_directory_names_it() {
+    let group = Group::new();
+    let parent = tempfile::tempdir().unwrap();
+    fs::write(parent.path().join("file"), "").unwrap();
+    for name in ["missing", "file/below"] {
+        let path = parent.path().join(name).display().to_string();
+        group.start_with(0, &[&group.address(0), &path]);
+        group.expect_refusal(0, &path);
+    }
+}

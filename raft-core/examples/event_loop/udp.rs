@@ -60,7 +60,9 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     socket.writable().await?;
 
     let id = id_of(address);
-    let folder = spawn_blocking(|| Folder::open(directory)).await??;
+    let path = directory.display().to_string();
+    let folder = spawn_blocking(|| Folder::open(directory)).await?;
+    let folder = folder.map_err(|error| format!("{path}: {error}"))?;
     let open = |origin| {
         let folder = folder.clone();
         spawn_blocking(move || Node::start(id, origin, folder, node_io::random()?, Instant::ZERO))
@@ -81,7 +83,7 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
                 "the directory's node has another address: start it at that address".into(),
             );
         }
-        (opened, _) => opened?,
+        (opened, _) => opened.map_err(|error| format!("{path}: {error}"))?,
     };
 
     let request = Request::Add(node.raft.group(), node.raft.identity());
