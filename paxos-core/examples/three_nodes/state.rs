@@ -1,5 +1,6 @@
 //! The replicated state: your state machine, and the position and members of the log.
 
+use std::fmt::Display;
 use std::net::SocketAddr;
 
 use paxos_core::multi::Entry;
@@ -86,9 +87,11 @@ impl<S: StateMachine> State<S> {
     }
 
     pub(crate) fn restore(snapshot: &[u8]) -> Result<Self> {
-        let ((members, applied, epoch), rest) = postcard::take_from_bytes(snapshot)?;
+        let explain = |error: &dyn Display| format!("cannot restore the snapshot: {error}");
+        let ((members, applied, epoch), rest) =
+            postcard::take_from_bytes(snapshot).map_err(|error| explain(&error))?;
         Ok(Self {
-            machine: S::restore(rest)?,
+            machine: S::restore(rest).map_err(|error| explain(&error))?,
             members,
             applied,
             epoch,

@@ -239,7 +239,10 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
     fn apply(&mut self, output: &mut impl FnMut(Output<'_, S>)) -> Result {
         while let Some(committed) = self.raft.poll_committed() {
             match committed {
-                Committed::Snapshot(_) => self.state = S::restore(&self.snapshot)?,
+                Committed::Snapshot(_) => {
+                    self.state = S::restore(&self.snapshot)
+                        .map_err(|error| format!("cannot restore the snapshot: {error}"))?;
+                }
                 Committed::Command(entry) => {
                     let answer = self.state.apply(entry.payload).map_err(|error| {
                         format!("cannot apply a command, so upgrade this program: {error}")
