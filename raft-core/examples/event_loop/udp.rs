@@ -290,7 +290,10 @@ impl<S: StateMachine> Member<S> {
             }
             Output::Event(event) if self.last_event.replace(event) != Some(event) => log(event),
             Output::Event(_) => {}
-            Output::Stranded(id) => eprintln!("{} cannot catch up: write less", address_of(id)),
+            Output::Stranded(id) => eprintln!(
+                "{} cannot catch up: write less, or raise WINDOW_BYTES",
+                address_of(id)
+            ),
         })
     }
 
