@@ -94,9 +94,9 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     };
     let (node, files) = spawn_blocking(open).await??;
 
-    // A member asks too, because its state may lack its removal. It can find the leader by itself,
-    // in case the contact is gone.
-    let own = node.log.is_some().then_some(address);
+    // A member asks too, because its state may lack its removal. A node that knows members can find
+    // the leader by itself, in case the contact is gone.
+    let own = node.state.members.first().map(|_| address);
     let join = async move {
         if let Start::Join(contact) = start {
             ask(iter::once(contact).chain(own), Request::Add(me)).await?;

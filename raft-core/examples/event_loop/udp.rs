@@ -87,9 +87,9 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     };
 
     let request = Request::Add(node.raft.group(), node.raft.identity());
-    // A voter asks too, because its log may lack its removal. It can find the leader by itself, in
-    // case the contact is gone.
-    let own = node.raft.is_voter().then_some(address);
+    // A voter asks too, because its log may lack its removal. A node that knows members can find
+    // the leader by itself, in case the contact is gone.
+    let own = node.raft.members().next().map(|_| address);
     let join = async move {
         if let Start::Join(contact) = start {
             ask(iter::once(contact).chain(own), request).await?;
