@@ -13,6 +13,8 @@ use std::time::Duration;
 use std::{env, fs, io};
 
 use loopback::{Cluster, Wait};
+use program::node::{Result, StateMachine};
+use program::udp::{self, Start};
 use tempfile::TempDir;
 
 const ARGUMENTS: &str = "EXAMPLE_ARGUMENTS";
@@ -36,6 +38,17 @@ impl Group {
             addresses,
             written: 0,
         }
+    }
+
+    /// Three members, of which the first has bootstrapped.
+    fn of_three() -> Self {
+        let group = Self::new();
+        group.start(0, &["--bootstrap"]);
+        for node in [1, 2] {
+            group.join(node, 0);
+            group.await_log(node, "has joined");
+        }
+        group
     }
 
     fn start_with(&self, node: usize, arguments: &[&str]) {
@@ -128,11 +141,54 @@ impl Group {
     }
 }
 
+/// A later version of the example. The example can read its snapshot only before the first command.
+#[derive(Default)]
+struct Newer {
+    has_applied: bool,
+}
+
+impl StateMachine for Newer {
+    type Answer = ();
+
+    fn apply(&mut self, _: &[u8]) -> Result {
+        self.has_applied = true;
+        Ok(())
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        vec![u8::from(self.has_applied)]
+    }
+
+    fn restore(_: &[u8]) -> Result<Self> {
+        Ok(Self::default())
+    }
+}
+
+/// Bootstraps a group, and writes commands that have more than a key and a value.
+#[tokio::main(flavor = "current_thread")]
+async fn run_newer(address: &str, directory: &str, count: usize) {
+    let started = udp::start::<Newer>(address.parse().unwrap(), directory.into(), Start::Bootstrap);
+    let (member, running) = started.await.unwrap();
+    tokio::spawn(running);
+    for _ in 0..count {
+        while member.write(vec![0; 200]).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
+
 #[slow]
 #[test]
 fn members_keep_every_write_through_kills_and_replacements() {
     if let Ok(arguments) = env::var(ARGUMENTS) {
-        let code = program::run(&Vec::from_iter(arguments.lines().map(String::from)));
+        let arguments = Vec::from_iter(arguments.lines().map(String::from));
+        if let [address, directory, flag, count] = &arguments[..]
+            && flag == "--newer"
+        {
+            run_newer(address, directory, count.parse().unwrap());
+            process::exit(0);
+        }
+        let code = program::run(&arguments);
         process::exit(i32::from(code != ExitCode::SUCCESS));
     }
 
@@ -216,11 +272,89 @@ fn mistakes_are_reported() {
     group.start_with(0, &[&group.address(1), directory.to_str().unwrap()]);
     group.expect_refusal(0, "start it at that address");
 
-    // An operator bootstraps a second group at the address of a member.
+    // An operator bootstraps a second group at the address of a member, while the other is down.
     group.start(0, &[]);
     group.join(1, 0);
     group.await_log(1, "has joined");
     group.wipe(1);
+    group.nodes[0].kill();
     group.start(1, &["--bootstrap"]);
+    group.ask_any("set colour blue");
+    group.start(0, &[]);
     group.await_log(1, &format!("from {}: WrongGroup", group.address(0)));
+}
+
+#[slow]
+#[test]
+fn a_wiped_member_refuses_to_bootstrap_a_second_group() {
+    let group = Group::of_three();
+    group.wipe(0);
+    // The others have no leader at first, and then have elected one.
+    for _ in 0..2 {
+        group.start(0, &["--bootstrap"]);
+        group.expect_refusal(0, "join instead of bootstrapping");
+        group.ask_any("set colour red");
+    }
+    group.remove(0, 1);
+    group.join(0, 1);
+    group.await_log(0, "has joined");
+}
+
+#[slow]
+#[test]
+fn a_join_says_that_its_contact_knows_no_leader() {
+    let group = Group::of_three();
+    (0..3).for_each(|node| group.nodes[node].kill());
+    group.start(0, &[]);
+    group.join(3, 0);
+    group.await_log(3, "it knows no leader");
+}
+
+#[slow]
+#[test]
+fn a_removed_node_joins_again_with_its_old_directory() {
+    let group = Group::of_three();
+    group.nodes[2].kill();
+    group.remove(2, 0);
+    group.join(2, 0);
+    group.await_log(2, "has joined");
+
+    // It is part of the majority, and restarts with the same flag although its contact is down.
+    group.nodes[0].kill();
+    group.join(2, 0);
+    group.await_log(2, "has joined");
+    group.ask_any("set colour red");
+}
+
+#[slow]
+#[test]
+fn a_member_stops_at_a_command_that_it_cannot_read() {
+    let group = Group::new();
+    group.start(0, &["--newer", "1"]);
+    assert!(group.nodes[0].expect_exit().success());
+    group.start(0, &[]);
+    group.expect_refusal(0, "cannot apply a command");
+}
+
+#[slow]
+#[test]
+fn the_error_of_a_mistyped_directory_names_it() {
+    let group = Group::new();
+    let parent = tempfile::tempdir().unwrap();
+    fs::write(parent.path().join("file"), "").unwrap();
+    for name in ["missing", "file/below"] {
+        let path = parent.path().join(name).display().to_string();
+        group.start_with(0, &[&group.address(0), &path]);
+        group.expect_refusal(0, &path);
+    }
+}
+
+#[slow]
+#[test]
+fn the_error_of_an_unreadable_snapshot_names_it() {
+    let group = Group::new();
+    group.start(0, &["--newer", "300"]);
+    assert!(group.nodes[0].expect_exit().success());
+    group.start(0, &[]);
+    group.expect_refusal(0, "cannot restore the snapshot");
 }

@@ -1,5 +1,6 @@
 //! The replicated state: your state machine, and the position and members of the log.
 
+use std::fmt::Display;
 use std::net::SocketAddr;
 
 use paxos_core::multi::Entry;
@@ -15,10 +16,12 @@ pub(crate) type Value = HeapBytes<Box<[u8]>, COMMAND_BYTES_MAX>;
 
 /// The same commands must lead to the same state on every member.
 pub(crate) trait StateMachine: Default {
-    /// What the client of a command is told. A command that is invalid gets an answer too.
+    /// What the client of a command is told. A command that your rules reject gets an answer too.
     type Answer;
 
-    fn apply(&mut self, command: &[u8]) -> Self::Answer;
+    /// An error stops this member. Return one for a command that this program cannot read: a newer
+    /// program may apply it, so to skip it would let the states diverge.
+    fn apply(&mut self, command: &[u8]) -> Result<Self::Answer>;
     fn snapshot(&self) -> Vec<u8>;
     fn restore(snapshot: &[u8]) -> Result<Self>;
 }
@@ -84,9 +87,11 @@ impl<S: StateMachine> State<S> {
     }
 
     pub(crate) fn restore(snapshot: &[u8]) -> Result<Self> {
-        let ((members, applied, epoch), rest) = postcard::take_from_bytes(snapshot)?;
+        let explain = |error: &dyn Display| format!("cannot restore the snapshot: {error}");
+        let ((members, applied, epoch), rest) =
+            postcard::take_from_bytes(snapshot).map_err(|error| explain(&error))?;
         Ok(Self {
-            machine: S::restore(rest)?,
+            machine: S::restore(rest).map_err(|error| explain(&error))?,
             members,
             applied,
             epoch,
@@ -102,7 +107,12 @@ impl<S: StateMachine> State<S> {
         self.applied += 1;
         match decision {
             Decision::Noop => {}
-            Decision::Command(command) => return Ok(Some(self.machine.apply(command))),
+            Decision::Command(command) => {
+                let answer = self.machine.apply(command).map_err(|error| {
+                    format!("cannot apply a command, so upgrade this program: {error}")
+                })?;
+                return Ok(Some(answer));
+            }
             Decision::Stop(members) => {
                 self.members = postcard::from_bytes(members)?;
                 self.epoch += 1;

@@ -2,7 +2,7 @@
 //!
 //! Nothing authenticates a datagram, and any sender can change the members. Use a trusted network.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -27,12 +27,14 @@ const BATCH_MAX: usize = 256;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Long enough to hear a member that runs, even if it is slow.
+const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy)]
 pub(crate) enum Start {
-    /// Creates a group. It is refused if the directory has one.
+    /// Creates a group. It is refused if the directory has one, or if one sends to this address.
     Bootstrap,
-    /// Restarts a member. Any other node asks this one to add it to its group.
+    /// Asks this member to add the node to its group. That changes nothing if it is a member.
     Join(SocketAddr),
     /// It is refused if the directory is empty.
     Restart,
@@ -54,7 +56,9 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     // `try_send_to` fails until the runtime has seen this once.
     socket.writable().await?;
 
-    let mut files = spawn_blocking(|| Files::open(Folder::open(directory)?)).await??;
+    let path = directory.display().to_string();
+    let files = spawn_blocking(|| Files::open(Folder::open(directory)?)).await?;
+    let mut files = files.map_err(|error| format!("{path}: {error}"))?;
     let new = |group| {
         random().map(|incarnation| Identity {
             group,
@@ -71,11 +75,14 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
             return Err(format!("the directory's node is {old}: start it at that address").into());
         }
         (Some(me), _) => me,
-        (None, Start::Bootstrap) => new(random()?)?,
-        (None, Start::Join(contact)) => new(ask(contact, Request::Group(address)).await?)?,
+        (None, Start::Bootstrap) => {
+            expect_no_group(&socket).await?;
+            new(random()?)?
+        }
+        (None, Start::Join(contact)) => new(ask([contact], Request::Group(address)).await?)?,
         (None, Start::Restart) => {
             let cure = "join a group, or bootstrap one if none exists yet";
-            return Err(format!("the storage is empty: {cure}").into());
+            return Err(format!("{path}: the storage is empty: {cure}").into());
         }
     };
     let open = move || -> Result<_> {
@@ -87,10 +94,12 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     };
     let (node, files) = spawn_blocking(open).await??;
 
-    let is_member = node.log.is_some();
+    // A member asks too, because its state may lack its removal. A node that knows members can find
+    // the leader by itself, in case the contact is gone.
+    let own = node.state.members.first().map(|_| address);
     let join = async move {
-        if let (Start::Join(contact), false) = (start, is_member) {
-            ask(contact, Request::Add(me)).await?;
+        if let Start::Join(contact) = start {
+            ask(iter::once(contact).chain(own), Request::Add(me)).await?;
             eprintln!("this node has joined as a member");
         }
         Ok(())
@@ -110,12 +119,33 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     Ok((Handle(sender), running))
 }
 
+/// Listens before a bootstrap. The other members keep sending to one that has lost its disk.
+async fn expect_no_group(socket: &UdpSocket) -> Result {
+    eprintln!("listening for an existing group for {BOOTSTRAP_DELAY:?}");
+    let member = async {
+        let mut buffer = [0; DATAGRAM_BYTES_MAX];
+        loop {
+            if let Ok((len, from)) = socket.recv_from(&mut buffer).await
+                && let Ok(Datagram::Packet(..)) = postcard::from_bytes(&buffer[..len])
+            {
+                return from;
+            }
+        }
+    };
+    let Ok(member) = timeout(BOOTSTRAP_DELAY, member).await else {
+        return Ok(());
+    };
+    let cure = "remove this address there, and join instead of bootstrapping";
+    Err(format!("{member} has a group with a member at this address: {cure}").into())
+}
+
 /// Why a client's call has no result.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// Nothing has changed.
     Refused(Refusal),
-    /// The leader has changed or this member has stopped. A write may or may not take effect.
+    /// This member has stopped, or lost the leadership or its majority. A write may or may not take
+    /// effect.
     Unknown,
 }
 
@@ -127,6 +157,9 @@ impl fmt::Display for Failure {
         match refusal {
             Refusal::NotLeader(Some(leader)) => write!(f, "ask the leader, {leader}"),
             Refusal::NotLeader(None) => f.write_str("no leader is known"),
+            Refusal::CutOff => {
+                f.write_str("no majority of the members responds: check that they run")
+            }
             Refusal::Busy => f.write_str("the leader is busy: retry shortly"),
             Refusal::TooLarge => write!(f, "it exceeds the limit of {COMMAND_BYTES_MAX} bytes"),
             Refusal::NoMajority => f.write_str("no majority of the next members responds"),
@@ -191,7 +224,7 @@ impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
         });
         let (contact, request) = found.await?;
         let request = request.ok_or(format!("{address} is no member"))?;
-        let done = timeout(REMOVAL_TIMEOUT, ask(contact, request)).await;
+        let done = timeout(REMOVAL_TIMEOUT, ask([contact], request)).await;
         done.map_err(|_| "the removal is not confirmed: check that a majority runs, and retry")??;
         Ok(())
     }
@@ -314,7 +347,9 @@ impl<S: StateMachine> Member<S> {
             Ok(true) => Reply::Done(group),
             Ok(false) | Err(Refusal::Busy) => Reply::InProgress,
             Err(Refusal::NotLeader(leader)) => Reply::NotLeader(leader),
-            Err(it @ Refusal::NoMajority) => Reply::Blocked(Failure::Refused(it).to_string()),
+            Err(it @ (Refusal::CutOff | Refusal::NoMajority)) => {
+                Reply::Blocked(Failure::Refused(it).to_string())
+            }
             Err(it @ (Refusal::TooLarge | Refusal::AddressTaken | Refusal::MemberCount)) => {
                 Reply::Refused(Failure::Refused(it).to_string())
             }
@@ -349,14 +384,14 @@ enum Reply {
 }
 
 /// Repeats a request until the leader has done or refused it, and logs why it waits.
-async fn ask(contact: SocketAddr, request: Request) -> Result<u64> {
-    let any = match contact {
+async fn ask(contacts: impl IntoIterator<Item = SocketAddr>, request: Request) -> Result<u64> {
+    let (mut contacts, mut logged) = (VecDeque::from_iter(contacts), HashSet::new());
+    let any = match contacts[0] {
         SocketAddr::V4(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
         SocketAddr::V6(_) => IpAddr::from(Ipv6Addr::UNSPECIFIED),
     };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.writable().await?;
-    let (mut contacts, mut logged) = (VecDeque::from([contact]), String::new());
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
         let to = contacts[0];
@@ -367,6 +402,12 @@ async fn ask(contact: SocketAddr, request: Request) -> Result<u64> {
             Ok(Datagram::Reply(reply)) => reply,
             _ => Reply::Blocked("it does not answer".into()),
         };
+        let mut wait = |reason: &str| {
+            if logged.insert((to, reason.to_owned())) {
+                eprintln!("waiting for {to}: {reason}");
+            }
+            contacts.rotate_left(1);
+        };
         match reply {
             Reply::Done(group) => return Ok(group),
             Reply::Refused(reason) => return Err(format!("{to} refuses: {reason}").into()),
@@ -375,14 +416,8 @@ async fn ask(contact: SocketAddr, request: Request) -> Result<u64> {
                 contacts.retain(|it| *it != leader);
                 contacts.push_front(leader);
             }
-            Reply::NotLeader(None) => contacts.rotate_left(1),
-            Reply::Blocked(reason) => {
-                if reason != logged {
-                    eprintln!("waiting for {to}: {reason}");
-                    logged = reason;
-                }
-                contacts.rotate_left(1);
-            }
+            Reply::NotLeader(None) => wait("it knows no leader"),
+            Reply::Blocked(reason) => wait(&reason),
         }
         sleep(RETRY_INTERVAL).await;
     }

@@ -11,7 +11,7 @@ use crate::three_nodes::catch_up::{Reply, Request};
 use crate::three_nodes::cluster::{Cluster, DiskWrite, KEYS, Map, NODES, machine_at, members};
 use crate::three_nodes::interface::{Event, Output, Packet, Refusal, Storage};
 use crate::three_nodes::node::WINDOW;
-use crate::three_nodes::state::Result;
+use crate::three_nodes::state::{Result, encode};
 
 const FIRST_MEMBERS: MemberSet = MemberSet::first(3);
 
@@ -196,7 +196,7 @@ fn a_write_waits_for_one_sync() {
                 node.handle(&mut disk, now, from, packet).unwrap();
             }
             if me == leader && round >= 0 {
-                node.propose(now, b"").unwrap();
+                node.propose(now, &encode(&(0, 0, "")).unwrap()).unwrap();
             }
             let turn = node.turn(&mut disk, now, &mut |output| match output {
                 Output::Send(to, packet) => packets.push((me, machine_at(to), packet, syncs.get())),
@@ -250,6 +250,39 @@ fn a_deposed_leader_answers_no_write_and_no_read() {
             .keys()
             .all(|(member, _)| *member != old)
     );
+}
+
+#[test]
+fn a_leader_without_a_majority_ends_its_calls_and_refuses_new_ones() {
+    let mut group = Observed::new(0, 0, 1);
+    group.run(600);
+    let leader = group.leader();
+    let others = FIRST_MEMBERS.difference(MemberSet::single(leader));
+    group.cluster.crash(others);
+    let read = group.cluster.nodes.get_mut(&leader).unwrap().read();
+    // No state passes the check of this read.
+    group
+        .cluster
+        .waiting
+        .insert((leader, read.unwrap()), u64::MAX);
+    group.run(100);
+    assert!(
+        group.cluster.waiting.len() > 50,
+        "a short silence ends nothing"
+    );
+
+    group.run(600);
+    assert_eq!(group.cluster.waiting.len(), 0);
+    assert!(group.cluster.outcomes_unknown > 50);
+    let node = group.cluster.nodes.get_mut(&leader).unwrap();
+    assert_eq!(node.read().err(), Some(Refusal::CutOff));
+    assert_eq!(
+        node.propose(group.cluster.now, b"").err(),
+        Some(Refusal::CutOff)
+    );
+
+    group.cluster.start(others).unwrap();
+    group.catch_up();
 }
 
 #[test]
@@ -384,6 +417,31 @@ fn a_transfer_begins_again_if_its_source_restarts() {
         Packet::Reply(Request::Chunk { .. }, Reply::Chunk { offset: 0, .. })
     )));
     group.catch_up();
+}
+
+#[test]
+fn a_source_forgets_a_transfer_whose_receiver_has_died() {
+    let mut group = Observed::new(20_000, 0, 1);
+    group.keep_follower_away(2_500);
+    let request = |cluster: &Cluster| {
+        let mut packets = cluster.network.iter();
+        packets
+            .find(|(.., packet)| matches!(packet, Packet::Request(Request::Chunk { .. })))
+            .cloned()
+    };
+    group.run_until(|cluster| request(cluster).is_some());
+    let request = request(&group.cluster).unwrap();
+    group.cluster.crash(MemberSet::single(request.0));
+
+    for (silence, is_forgotten) in [(100, false), (600, true)] {
+        group.run(silence);
+        group.cluster.network.push(request.clone());
+        group.step();
+        let mut packets = group.cluster.network.iter();
+        let begins_again = packets
+            .any(|(.., packet)| matches!(packet, Packet::Reply(_, Reply::Chunk { offset: 0, .. })));
+        assert_eq!(begins_again, is_forgotten);
+    }
 }
 
 /// The client never repeats an acknowledged write, and a state applies no write after a missing one.

@@ -5,7 +5,7 @@
 //!
 //! Nothing authenticates a datagram, and any sender can change the members. Use a trusted network.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -30,12 +30,14 @@ const BATCH_MAX: usize = 256;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longer than the longest pause between two campaigns of a member that has lost its leader.
+const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy)]
 pub(crate) enum Start {
-    /// Creates a group. It is refused if the directory has one.
+    /// Creates a group. It is refused if the directory has one, or if one sends to this address.
     Bootstrap,
-    /// Restarts a voter. Any other node asks this member to add it to its group.
+    /// Asks this member to add the node to its group. That changes nothing if it is a voter.
     Join(SocketAddrV4),
     /// It is refused if the directory is empty.
     Restart,
@@ -58,32 +60,39 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     socket.writable().await?;
 
     let id = id_of(address);
-    let folder = spawn_blocking(|| Folder::open(directory)).await??;
+    let path = directory.display().to_string();
+    let folder = spawn_blocking(|| Folder::open(directory)).await?;
+    let folder = folder.map_err(|error| format!("{path}: {error}"))?;
     let open = |origin| {
         let folder = folder.clone();
         spawn_blocking(move || Node::start(id, origin, folder, node_io::random()?, Instant::ZERO))
     };
-    let origin = match start {
-        Start::Bootstrap => Origin::Bootstrap,
-        Start::Join(_) | Start::Restart => Origin::Restart,
-    };
-    let node: Node<S, _> = match (open(origin).await?, start) {
+    let node: Node<S, _> = match (open(Origin::Restart).await?, start) {
+        (Ok(_), Start::Bootstrap) => {
+            return Err("the storage has a group: restart the node without bootstrapping".into());
+        }
+        (Err(error), Start::Bootstrap) if error.is::<EmptyStorage>() => {
+            expect_no_group(&socket).await?;
+            open(Origin::Bootstrap).await??
+        }
         (Err(error), Start::Join(contact)) if error.is::<EmptyStorage>() => {
-            open(Origin::Join(ask(contact, Request::Group(id)).await?)).await??
+            open(Origin::Join(ask([contact], Request::Group(id)).await?)).await??
         }
         (Err(error), _) if error.downcast_ref() == Some(&RestoreError::ForeignRecord) => {
             return Err(
                 "the directory's node has another address: start it at that address".into(),
             );
         }
-        (opened, _) => opened?,
+        (opened, _) => opened.map_err(|error| format!("{path}: {error}"))?,
     };
 
     let request = Request::Add(node.raft.group(), node.raft.identity());
-    let is_voter = node.raft.is_voter();
+    // A voter asks too, because its log may lack its removal. A node that knows members can find
+    // the leader by itself, in case the contact is gone.
+    let own = node.raft.members().next().map(|_| address);
     let join = async move {
-        if let (Start::Join(contact), false) = (start, is_voter) {
-            ask(contact, request).await?;
+        if let Start::Join(contact) = start {
+            ask(iter::once(contact).chain(own), request).await?;
             eprintln!("this node has joined as a voter");
         }
         Ok(())
@@ -100,6 +109,26 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     };
     let running = async { tokio::try_join!(member.run(), join).map(|_| ()) };
     Ok((Handle(sender), running))
+}
+
+/// Listens before a bootstrap. The other members keep sending to one that has lost its disk.
+async fn expect_no_group(socket: &UdpSocket) -> Result {
+    eprintln!("listening for an existing group for {BOOTSTRAP_DELAY:?}");
+    let member = async {
+        let mut buffer = [0; DATAGRAM_BYTES_MAX];
+        loop {
+            if let Ok((len, from)) = socket.recv_from(&mut buffer).await
+                && let Ok(Datagram::Frame(_)) = postcard::from_bytes(&buffer[..len])
+            {
+                return from;
+            }
+        }
+    };
+    let Ok(member) = timeout(BOOTSTRAP_DELAY, member).await else {
+        return Ok(());
+    };
+    let cure = "remove this address there, and join instead of bootstrapping";
+    Err(format!("{member} has a group with a member at this address: {cure}").into())
 }
 
 /// Why a client's call has no result.
@@ -178,7 +207,7 @@ impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
         });
         let (contact, request) = found.await?;
         let request = request.ok_or(format!("{address} is no member"))?;
-        let done = timeout(REMOVAL_TIMEOUT, ask(contact, request)).await;
+        let done = timeout(REMOVAL_TIMEOUT, ask([contact], request)).await;
         done.map_err(|_| "the removal is not confirmed: check that a majority runs, and retry")??;
         Ok(())
     }
@@ -261,7 +290,10 @@ impl<S: StateMachine> Member<S> {
             }
             Output::Event(event) if self.last_event.replace(event) != Some(event) => log(event),
             Output::Event(_) => {}
-            Output::Stranded(id) => eprintln!("{} cannot catch up: write less", address_of(id)),
+            Output::Stranded(id) => eprintln!(
+                "{} cannot catch up: write less, or raise WINDOW_BYTES",
+                address_of(id)
+            ),
         })
     }
 
@@ -329,10 +361,13 @@ enum Reply {
 }
 
 /// Repeats a request until the leader has done or refused it, and logs why it waits.
-async fn ask(contact: SocketAddrV4, request: Request) -> Result<GroupId> {
+async fn ask(
+    contacts: impl IntoIterator<Item = SocketAddrV4>,
+    request: Request,
+) -> Result<GroupId> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
     socket.writable().await?;
-    let (mut contacts, mut logged) = (VecDeque::from([contact]), String::new());
+    let (mut contacts, mut logged) = (VecDeque::from_iter(contacts), HashSet::new());
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
         let to = contacts[0];
@@ -343,6 +378,12 @@ async fn ask(contact: SocketAddrV4, request: Request) -> Result<GroupId> {
             Ok(Datagram::Reply(reply)) => reply,
             _ => Reply::Blocked("it does not answer".into()),
         };
+        let mut wait = |reason: &str| {
+            if logged.insert((to, reason.to_owned())) {
+                eprintln!("waiting for {to}: {reason}");
+            }
+            contacts.rotate_left(1);
+        };
         match reply {
             Reply::Done(group) => return Ok(group),
             Reply::Refused(reason) => return Err(format!("{to} refuses: {reason}").into()),
@@ -351,14 +392,8 @@ async fn ask(contact: SocketAddrV4, request: Request) -> Result<GroupId> {
                 contacts.retain(|it| *it != address_of(leader));
                 contacts.push_front(address_of(leader));
             }
-            Reply::NotLeader(None) => contacts.rotate_left(1),
-            Reply::Blocked(reason) => {
-                if reason != logged {
-                    eprintln!("waiting for {to}: {reason}");
-                    logged = reason;
-                }
-                contacts.rotate_left(1);
-            }
+            Reply::NotLeader(None) => wait("it knows no leader"),
+            Reply::Blocked(reason) => wait(&reason),
         }
         sleep(RETRY_INTERVAL).await;
     }
