@@ -5,6 +5,8 @@
 //! `deserialize_ignored_any`. Such a field is reported unless its value is empty. Tagged, untagged
 //! and flattened types decode from a buffer of serde's own, so their fields cannot be seen.
 //!
+//! Every command passes through here twice, so the wrappers are small and always inlined.
+//!
 //! The crate `serde_ignored` does not fit here: it does not show the ignored value, allocates for
 //! each key, and puts the keys of maps, which are the application's data, into its reports.
 
@@ -32,7 +34,7 @@ pub(super) struct Findings {
     unknown: Cell<Option<Box<Field>>>,
 }
 
-#[inline]
+#[inline(always)]
 pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     from: D,
     findings: &Findings,
@@ -40,10 +42,16 @@ pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     let scope = Scope {
         findings,
         depth: 0,
-        owner: "",
-        fields: None,
+        owner: None,
     };
     T::deserialize(scope.wrap(from))
+}
+
+/// The struct or the enum that is being decoded.
+struct Owner {
+    name: &'static str,
+    /// The fields of the struct or of the enum's variant, with their aliases.
+    fields: Option<Names>,
 }
 
 /// The position in the value that is being decoded.
@@ -51,31 +59,39 @@ pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 struct Scope<'a> {
     findings: &'a Findings,
     depth: usize,
-    /// The name of the innermost struct or enum.
-    owner: &'static str,
-    /// At a struct and at its keys: the fields that it has, with their aliases.
-    fields: Option<Names>,
+    /// It is set at an enum, at a struct and at the struct's keys, and not inside their values.
+    owner: Option<&'a Owner>,
 }
 
 impl<'a> Scope<'a> {
-    #[inline]
+    #[inline(always)]
     const fn wrap<T>(self, inner: T) -> Watched<'a, T> {
         Watched { inner, scope: self }
     }
 
     /// The scope of an element, or of the value of a field or a variant.
-    #[inline]
+    #[inline(always)]
     const fn inside(mut self) -> Self {
         self.depth += 1;
-        self.fields = None;
+        self.owner = None;
+        self
+    }
+
+    #[inline(always)]
+    const fn owned_by(mut self, owner: &'a Owner) -> Self {
+        self.owner = Some(owner);
         self
     }
 
     /// Notes a text. At a struct it is a key.
-    #[inline]
+    #[inline(always)]
     fn note_text(&self, text: &str) {
-        if let Some(fields) = self.fields {
-            let unknown = (!fields.contains(&text)).then(|| Box::new(Field::new(self.owner, text)));
+        if let Some(Owner {
+            name,
+            fields: Some(fields),
+        }) = self.owner
+        {
+            let unknown = (!fields.contains(&text)).then(|| Box::new(Field::new(name, text)));
             self.findings.unknown.set(unknown);
         }
     }
@@ -90,7 +106,7 @@ struct Watched<'a, T> {
 /// Implements the methods of `Deserializer` for values that contain no struct.
 macro_rules! deserialize_leaves {
     ($($method:ident)*) => {$(
-        #[inline]
+        #[inline(always)]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
             self.inner.$method(visitor)
         }
@@ -100,7 +116,7 @@ macro_rules! deserialize_leaves {
 /// Implements the methods of `Deserializer` that only have to wrap the visitor.
 macro_rules! deserialize_watched {
     ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
-        #[inline]
+        #[inline(always)]
         fn $method<V: Visitor<'de>>(
             self,
             $($argument: $type,)*
@@ -133,28 +149,30 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         deserialize_tuple_struct(name: &'static str, len: usize)
     }
 
-    #[inline]
+    #[inline(always)]
     fn deserialize_struct<V: Visitor<'de>>(
-        mut self,
+        self,
         name: &'static str,
         fields: Names,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.scope.owner = name;
-        self.scope.fields = Some(fields);
-        let visitor = self.scope.wrap(visitor);
+        let owner = Owner {
+            name,
+            fields: Some(fields),
+        };
+        let visitor = self.scope.owned_by(&owner).wrap(visitor);
         self.inner.deserialize_struct(name, fields, visitor)
     }
 
-    #[inline]
+    #[inline(always)]
     fn deserialize_enum<V: Visitor<'de>>(
-        mut self,
+        self,
         name: &'static str,
         variants: Names,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.scope.owner = name;
-        let visitor = self.scope.wrap(visitor);
+        let owner = Owner { name, fields: None };
+        let visitor = self.scope.owned_by(&owner).wrap(visitor);
         self.inner.deserialize_enum(name, variants, visitor)
     }
 
@@ -178,7 +196,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
 /// Implements the methods of `Visitor` that pass their argument on.
 macro_rules! visit_leaves {
     ($($method:ident($($value:ident: $type:ty)?))*) => {$(
-        #[inline]
+        #[inline(always)]
         fn $method<E: Error>(self, $($value: $type)?) -> Result<V::Value, E> {
             self.inner.$method($($value)?)
         }
@@ -200,39 +218,39 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
         visit_bytes(value: &[u8]) visit_borrowed_bytes(value: &'de [u8])
     }
 
-    #[inline]
+    #[inline(always)]
     fn visit_str<E: Error>(self, text: &str) -> Result<V::Value, E> {
         self.scope.note_text(text);
         self.inner.visit_str(text)
     }
 
-    #[inline]
+    #[inline(always)]
     fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<V::Value, E> {
         self.scope.note_text(text);
         self.inner.visit_borrowed_str(text)
     }
 
-    #[inline]
+    #[inline(always)]
     fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<V::Value, D::Error> {
         self.inner.visit_some(self.scope.wrap(from))
     }
 
-    #[inline]
+    #[inline(always)]
     fn visit_newtype_struct<D: Deserializer<'de>>(self, from: D) -> Result<V::Value, D::Error> {
         self.inner.visit_newtype_struct(self.scope.wrap(from))
     }
 
-    #[inline]
+    #[inline(always)]
     fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<V::Value, A::Error> {
         self.inner.visit_seq(self.scope.wrap(items))
     }
 
-    #[inline]
+    #[inline(always)]
     fn visit_map<A: MapAccess<'de>>(self, entries: A) -> Result<V::Value, A::Error> {
         self.inner.visit_map(self.scope.wrap(entries))
     }
 
-    #[inline]
+    #[inline(always)]
     fn visit_enum<A: EnumAccess<'de>>(self, variant: A) -> Result<V::Value, A::Error> {
         self.inner.visit_enum(self.scope.wrap(variant))
     }
@@ -248,7 +266,7 @@ fn too_deep<E: Error>() -> E {
 impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
     type Value = S::Value;
 
-    #[inline]
+    #[inline(always)]
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<S::Value, D::Error> {
         if self.scope.depth <= WATCHED_DEPTH_MAX {
             self.inner.deserialize(self.scope.wrap(from))
@@ -263,7 +281,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
 impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Watched<'_, A> {
     type Error = A::Error;
 
-    #[inline]
+    #[inline(always)]
     fn next_element_seed<S: DeserializeSeed<'de>>(
         &mut self,
         seed: S,
@@ -279,17 +297,17 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Watched<'_, A> {
 impl<'de, A: MapAccess<'de>> MapAccess<'de> for Watched<'_, A> {
     type Error = A::Error;
 
-    #[inline]
+    #[inline(always)]
     fn next_key_seed<S: DeserializeSeed<'de>>(
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
         let mut scope = self.scope.inside();
-        scope.fields = self.scope.fields;
+        scope.owner = self.scope.owner;
         self.inner.next_key_seed(scope.wrap(seed))
     }
 
-    #[inline]
+    #[inline(always)]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         self.inner.next_value_seed(self.scope.inside().wrap(seed))
     }
@@ -303,7 +321,7 @@ impl<'a, 'de, A: EnumAccess<'de>> EnumAccess<'de> for Watched<'a, A> {
     type Error = A::Error;
     type Variant = Watched<'a, A::Variant>;
 
-    #[inline]
+    #[inline(always)]
     fn variant_seed<S: DeserializeSeed<'de>>(
         self,
         seed: S,
@@ -316,29 +334,33 @@ impl<'a, 'de, A: EnumAccess<'de>> EnumAccess<'de> for Watched<'a, A> {
 impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
     type Error = A::Error;
 
-    #[inline]
+    #[inline(always)]
     fn unit_variant(self) -> Result<(), A::Error> {
         self.inner.unit_variant()
     }
 
-    #[inline]
+    #[inline(always)]
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
         let seed = self.scope.inside().wrap(seed);
         self.inner.newtype_variant_seed(seed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
         self.inner.tuple_variant(len, self.scope.wrap(visitor))
     }
 
-    #[inline]
+    #[inline(always)]
     fn struct_variant<V: Visitor<'de>>(
-        mut self,
+        self,
         fields: Names,
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        self.scope.fields = Some(fields);
-        self.inner.struct_variant(fields, self.scope.wrap(visitor))
+        let owner = Owner {
+            name: self.scope.owner.map_or("", |owner| owner.name),
+            fields: Some(fields),
+        };
+        let visitor = self.scope.owned_by(&owner).wrap(visitor);
+        self.inner.struct_variant(fields, visitor)
     }
 }

@@ -67,6 +67,12 @@ fn a_burst_waits_for_a_slow_shard_and_arrives_whole() {
 fn messages_survive_the_failure_of_either_shards_leader(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut shards = shards(root.path(), protocol, &[]);
+    // Until a shard has learned of the other's new members, it can reach only their first node.
+    let nodes = shards.as_flattened();
+    wait_until("all nodes to know each other", || {
+        let known = |node: &Node| node.connect().call(&["CLUSTER", "NODES"]).lines().count();
+        nodes.iter().all(|node| known(node) == nodes.len())
+    });
     wait_for("a round without a disconnect", || {
         let leaders = [leader(&shards[0])?, leader(&shards[1])?];
         let [a, b] = &mut shards;
