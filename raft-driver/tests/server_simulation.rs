@@ -343,8 +343,8 @@ fn a_seed_gives_the_same_run_twice() {
 }
 
 /// Asserts that the run of this seed keeps all invariants, and reaches this case.
-fn assert_passes_through(seed: u64, case: &str) {
-    let coverage = run::run(seed, &Options::default());
+fn assert_passes_through(seed: u64, options: &Options, case: &str) {
+    let coverage = run::run(seed, options);
     assert!(coverage.0.get(case) > Some(&0), "find a seed for: {case}");
 }
 
@@ -353,20 +353,30 @@ fn assert_passes_through(seed: u64, case: &str) {
 #[test]
 fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
     let case = by_protocol!("acknowledged", "recovered an unloaded snapshot");
-    assert_passes_through(100_001_434, case);
+    let options = Options {
+        operations: Some(vec![
+            Operation::Origins,
+            Operation::Rebuild,
+            Operation::Hang,
+        ]),
+        ..Options::default()
+    };
+    assert_passes_through(640, &options, case);
 }
 
 raft_only! {
     #[slow]
     #[test]
     fn a_joiner_that_knows_no_voters_is_not_taken_for_cut_off() {
-        assert_passes_through(100_000_611, "linked without knowing a voter");
+        let case = "linked without knowing a voter";
+        assert_passes_through(100_000_611, &Options::default(), case);
     }
 
     #[slow]
     #[test]
     fn a_stop_right_after_a_healed_cut_is_a_new_fault() {
-        assert_passes_through(100_001_800, "fault right after a healed cut");
+        let case = "fault right after a healed cut";
+        assert_passes_through(100_001_800, &Options::default(), case);
     }
 }
 
