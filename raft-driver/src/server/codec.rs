@@ -7,7 +7,7 @@
 //! - A `Some` whose content is encoded as nil is read back as `None`. [`encoder`] names it.
 //!
 //! A snapshot is written and read by the application's own code, through `Frozen`, which has no way
-//! to return such a finding. So [`write`] and [`read`] leave it with their thread, for [`watch`].
+//! to return such a finding. So `write` and `read` leave it with their thread, for [`watch`].
 
 mod decoder;
 mod encoder;
@@ -81,7 +81,7 @@ std::thread_local! {
     static LOSSES: RefCell<Losses> = RefCell::default();
 }
 
-/// Calls `run`, and also returns what [`write`] and [`read`] have lost on this thread meanwhile.
+/// Calls `run`, and also returns what `write` and `read` have lost on this thread meanwhile.
 pub(crate) fn watch<T>(run: impl FnOnce() -> T) -> (T, Losses) {
     let outer = LOSSES.take();
     let result = run();
