@@ -150,8 +150,8 @@ impl Settings {
     }
 
     /// A snapshot of up to this size is read back before the log is dropped for it. There is no
-    /// limit by default. Reading takes as long as it does at a start, on a background thread, and
-    /// needs the memory for a second state.
+    /// limit by default. A background thread verifies the file's checksums, and then loads it as
+    /// a start would, which needs the memory for a second state.
     ///
     /// Set a limit only where that memory is lacking. **If serde writes a value into a larger
     /// snapshot that it cannot read, no member can start again.**
