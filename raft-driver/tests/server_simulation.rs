@@ -349,11 +349,8 @@ fn assert_passes_through(seed: u64, options: &Options, case: &str) {
     assert!(coverage.0.get(case) > Some(&0), "find a seed for: {case}");
 }
 
-/// This seed reaches the case only with Paxos.
-#[slow]
-#[test]
-fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
-    let case = by_protocol!("acknowledged", "recovered an unloaded snapshot");
+/// Asserts that a run with a restore or a recovery passes, and that with Paxos it reaches this case.
+fn assert_rebuilds_through(seed: u64, case: &str) {
     let options = Options {
         operations: Some(vec![
             Operation::Origins,
@@ -362,7 +359,32 @@ fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
         ]),
         ..Options::default()
     };
-    assert_passes_through(640, &options, case);
+    let cases = ["acknowledged", case];
+    assert_passes_through(seed, &options, cases[by_protocol!(0, 1)]);
+}
+
+#[slow]
+#[test]
+fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
+    assert_rebuilds_through(640, "recovered an unloaded snapshot");
+}
+
+#[slow]
+#[test]
+fn a_recovery_that_needs_a_larger_window_names_the_setting() {
+    assert_rebuilds_through(62, "settings refused");
+}
+
+#[slow]
+#[test]
+fn a_survivor_whose_disk_was_full_has_room_when_that_fault_has_ended() {
+    assert_rebuilds_through(326, "restarted survivor");
+}
+
+#[slow]
+#[test]
+fn a_restore_that_has_stored_no_record_is_repeated_with_its_own_list() {
+    assert_rebuilds_through(4914, "restored with a list");
 }
 
 raft_only! {

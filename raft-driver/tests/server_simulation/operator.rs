@@ -396,7 +396,9 @@ impl Operator {
             self.nodes.get_mut(&id).expect("a known node"),
             world.cluster.elapsed(),
         );
-        node.full_until.take_if(|until| *until <= now);
+        if node.full_until.take_if(|until| *until <= now).is_some() {
+            world.cluster.directory(id).set_capacity(None);
+        }
         match self.starts.start(world, id, self.backups.latest()) {
             Ok(()) => {
                 let handle = world.cluster.handle(id);

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use raft_driver::Standing;
 use raft_driver::server::{Call, Settings, Stop, Waiting};
 use raft_driver::testing::Cluster;
 
@@ -316,4 +317,33 @@ fn a_learner_is_promoted_only_once_it_has_the_configuration() {
 #[test]
 fn a_recovery_keeps_what_a_sole_voter_applied_after_its_restart() {
     super::run::run(100_001_331, &super::Options::default());
+}
+
+#[test]
+fn an_initial_member_that_restarts_with_another_list_is_still_promoted() {
+    let (oracle, settings) = (Oracle::default(), Settings::new());
+    let shared = oracle.clone();
+    let mut cluster = Cluster::unstarted(2, settings.clone(), 1, move |id| shared.open(id));
+    cluster.set_time_limit(60 * SECOND);
+    let start = |cluster: &mut Cluster<Ledger>, id, list: &[u64]| {
+        let state: Ledger = oracle.open(id);
+        let list = Vec::from_iter(list.iter().map(|id| (*id, format!("node-{id}"))));
+        cluster.start(id, &settings, &list, (None, None), state)
+    };
+    let _handles = [1, 2].map(|id| start(&mut cluster, id, &[1, 2]).unwrap());
+    cluster.run_until(|it| it.raft(1).is_some_and(|raft| raft.members().count() == 2));
+    cluster.kill(2);
+    cluster.run_for(SECOND / 10);
+    let mut members = cluster.raft(1).unwrap().members();
+    assert!(members.any(|seat| seat.standing == Standing::Learner));
+    drop(members);
+
+    let _handle = start(&mut cluster, 2, &[2]).unwrap();
+    cluster.run_until(|it| it.raft(2).is_some_and(|raft| raft.is_voter()));
+    let mut scene = Scene {
+        cluster,
+        oracle,
+        commands: 0,
+    };
+    scene.assert_serves(2);
 }

@@ -84,7 +84,8 @@ impl World {
             let since = seen.ready_since.or(Some(self.cluster.elapsed()));
             seen.ready_since = since.filter(|_| is_ready && watch.is_connected && watch.is_quick);
             seen.common_version = status.common_version;
-            if status.applied_index > 0 {
+            // A node that restores has applied its backup before its first record is durable.
+            if status.applied_index > 0 && status.counters.journal_writes > 0 {
                 watch.with_data.insert(id);
             }
             let state = self.oracle.history().states[&id];

@@ -6,7 +6,7 @@ use std::io;
 use node_io::peer::Lineage;
 use raft_core::{Config, GroupId};
 
-use super::open::{Decide, ReplayedJournal, StartMode};
+use super::open::{Decide, ReplayedJournal, StartMode, unrecoverable};
 use super::origin::Origin;
 pub(crate) use super::origin::decide_restore;
 use super::rebuilt::{final_roster, stored_roster};
@@ -47,7 +47,7 @@ pub(crate) fn decide_recovery(
     let base = records.snapshot().last.index;
     let survivor = records.survivor().map_err(io::Error::other)?;
     let raft = replayed.recovered.recover(config, base, node_io::random()?);
-    let raft = raft.map_err(io::Error::other)?;
+    let raft = raft.map_err(unrecoverable)?;
     let roster = final_roster(roster, &*raft);
     origin.decide_recovery(raft.node(), lost, &roster, survivor.last, decide)
 }

@@ -18,7 +18,7 @@ use node_io::Journal;
 use node_io::journal::Options;
 use node_io::peer::Lineage;
 use quorum::NodeId;
-use raft_core::error::RestoreError;
+use raft_core::error::{RecoverError, RestoreError};
 use raft_core::{GroupId, LogIndex};
 
 use super::applying::Applying;
@@ -109,6 +109,18 @@ pub(super) fn unusable(error: RestoreError) -> io::Error {
              and call `snapshot` there just before you lower them"
         )),
         error => invalid_data(format!("what was stored: {error}")),
+    }
+}
+
+/// Explains why the survivor's journal cannot begin a new cluster.
+pub(super) fn unrecoverable(error: RecoverError) -> io::Error {
+    match error {
+        // A recovery adds a configuration to the log, and with Paxos also the survivor's votes.
+        RecoverError::Restore(RestoreError::WindowTooSmall { .. }) => io::Error::other(format!(
+            "{error}; raise `window_bytes` to that for the recovery, and call `snapshot` there \
+             just before you lower it again"
+        )),
+        error => io::Error::other(error),
     }
 }
 
@@ -315,7 +327,7 @@ impl Replica {
             StartMode::Recover(lost) if is_new => {
                 let survivor = recovered.records().survivor().map_err(io::Error::other)?;
                 let raft = recovered.recover(config, base, seed);
-                let raft = raft.map_err(io::Error::other)?;
+                let raft = raft.map_err(unrecoverable)?;
                 let roster = final_roster(state.roster.clone(), &*raft);
                 let lineage =
                     origin.decide_recovery(parts.id, *lost, &roster, survivor.last, decide)?;
