@@ -336,7 +336,6 @@ fn an_initial_member_that_restarts_with_another_list_is_still_promoted() {
     cluster.run_for(SECOND / 10);
     let mut members = cluster.raft(1).unwrap().members();
     assert!(members.any(|seat| seat.standing == Standing::Learner));
-    drop(members);
 
     let _handle = start(&mut cluster, 2, &[2]).unwrap();
     cluster.run_until(|it| it.raft(2).is_some_and(|raft| raft.is_voter()));
