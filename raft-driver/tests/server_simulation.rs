@@ -349,7 +349,7 @@ fn assert_passes_through(seed: u64, options: &Options, case: &str) {
     assert!(coverage.0.get(case) > Some(&0), "find a seed for: {case}");
 }
 
-/// Asserts that a run with a restore or a recovery passes, and that with Paxos it reaches this case.
+/// Asserts that a run with a restore or a recovery passes. With Paxos it must reach this case.
 fn assert_rebuilds_through(seed: u64, case: &str) {
     let options = Options {
         operations: Some(vec![
