@@ -4,11 +4,11 @@ use core::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, TestRunner};
 use raft_core::LogIndex;
 use raft_core::session::{BufferTooSmall, DecodeError, Outcome, Request, SessionId, Sessions};
 
 use crate::session::session_request;
+use crate::support::cases::check;
 
 const SESSIONS: usize = 3;
 const OUTSTANDING: u64 = 3;
@@ -243,22 +243,13 @@ fn play(steps: &[Step], saw: &mut BTreeSet<&'static str>) -> Table {
     table
 }
 
-fn runner(cases: u32) -> TestRunner {
-    TestRunner::new(Config {
-        failure_persistence: None,
-        ..Config::with_cases(cases)
-    })
-}
-
 #[test]
 fn session_table_matches_the_model() {
     let saw = RefCell::new(BTreeSet::new());
     let steps = prop::collection::vec(step(), 0..80);
-    let result = runner(2_000).run(&steps, |steps| {
+    check(2_000, steps, |steps| {
         play(&steps, &mut saw.borrow_mut());
-        Ok(())
     });
-    result.unwrap_or_else(|failure| panic!("{failure}"));
     let all = [
         "ahead",
         "contradictory",
@@ -277,8 +268,9 @@ fn session_table_matches_the_model() {
 #[test]
 fn bytes_have_one_meaning_and_tables_one_encoding() {
     let steps = prop::collection::vec(step(), 0..60);
-    let result = runner(500).run(
-        &(steps, any::<prop::sample::Index>(), any::<u8>()),
+    check(
+        500,
+        (steps, any::<prop::sample::Index>(), any::<u8>()),
         |input| {
             let (steps, place, byte) = input;
             let table = play(&steps, &mut BTreeSet::new());
@@ -305,10 +297,8 @@ fn bytes_have_one_meaning_and_tables_one_encoding() {
                 Ok(()) => assert_eq!(encoded(&other), damaged),
                 Err(_) => assert_eq!(other, table),
             }
-            Ok(())
         },
     );
-    result.unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 /// Any accepted input gives a working table, which encodes to the same bytes.
@@ -320,7 +310,7 @@ fn any_bytes_are_refused_or_taken() {
         0..160,
     );
     let steps = prop::collection::vec(step(), 0..20);
-    let result = runner(4_000).run(&(0..4u8, tail, steps), |(count, tail, steps)| {
+    check(4_000, (0..4u8, tail, steps), |(count, tail, steps)| {
         let bytes = [&[1, 3, 0, 3, 0, 4, 0, count, 0][..], &tail].concat();
         for bytes in [&bytes[..], &tail] {
             let Ok(mut table) = restored(bytes) else {
@@ -346,9 +336,7 @@ fn any_bytes_are_refused_or_taken() {
                 }
             }
         }
-        Ok(())
     });
-    result.unwrap_or_else(|failure| panic!("{failure}"));
     assert!(*taken.borrow() > 0, "nothing was taken: nothing was tried");
 }
 

@@ -11,6 +11,7 @@ mod length;
 mod logs;
 mod no_panic;
 mod secrets;
+mod seeds;
 mod sockets;
 mod unrun_tests;
 
@@ -81,6 +82,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(deprecated::check(&files));
     findings.extend(logs::check(&files));
     findings.extend(secrets::check(&files));
+    findings.extend(seeds::check(&files));
     findings.extend(sockets::check(&files));
     findings.extend(unrun_tests::check(&files, &ignored::selections()));
     findings.extend(foreign_source::check(
