@@ -189,7 +189,7 @@ impl<const N: usize> Admission<N> {
     }
 
     /// Also sends the requests to this leader, in case no seed is left in its group.
-    #[cfg(any(feature = "runner", feature = "std"))]
+    #[cfg(feature = "runner")]
     pub(crate) fn note_leader(&mut self, leader: NodeId) {
         if !self.seeds.contains(&leader) {
             self.leader = leader;

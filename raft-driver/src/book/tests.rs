@@ -32,6 +32,15 @@ fn addresses_are_tried_in_turn_from_the_one_that_has_connected() {
 }
 
 #[test]
+fn a_member_that_is_listed_without_an_address_is_looked_up() {
+    let (mut book, ..) = open();
+    let unknown = NodeId::new(3);
+    book.set_replicated(&[(LISTED, String::new()), (unknown, String::new())].into());
+    assert_eq!(book.address(LISTED).unwrap(), "listed:1");
+    assert!(book.lookup_request(unknown).is_some());
+}
+
+#[test]
 fn at_most_64_lookups_are_open_and_64_answers_are_stored() {
     let (mut book, ..) = open();
     let answer = |book: &mut Book, node| {

@@ -250,15 +250,6 @@ impl Replica {
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
         self.admission.is_in_doubt =
             env.format.has_envelopes && (is_cut_off || self.membership.is_in_doubt);
-        // Until the first list exists, the leader promotes only a learner that asks. The seeds of a
-        // restart may not lead to that leader.
-        if let Some(raft) = self.machine.raft()
-            && env.format.has_envelopes
-            && self.membership.list(raft).is_none()
-            && let Some(leader) = raft.leader()
-        {
-            self.admission.note_leader(leader);
-        }
         // A read replica that hears its leader has no need to ask the other replicas.
         let asks_all = self.admission.is_in_doubt;
         let send = &mut |to, message: DriverMessage<'_>| {

@@ -319,8 +319,9 @@ fn a_recovery_keeps_what_a_sole_voter_applied_after_its_restart() {
     super::run::run(100_001_331, &super::Options::default());
 }
 
-#[test]
-fn an_initial_member_that_restarts_with_another_list_is_still_promoted() {
+/// Kills node 2 during the bootstrap once `is_due` holds, and restarts it with only itself in its
+/// list. `standing` is what the leader's configuration says of node 2 in between.
+fn assert_forms_after_restart(is_due: fn(&Cluster<Ledger>) -> bool, standing: Option<Standing>) {
     let (oracle, settings) = (Oracle::default(), Settings::new());
     let shared = oracle.clone();
     let mut cluster = Cluster::unstarted(2, settings.clone(), 1, move |id| shared.open(id));
@@ -331,11 +332,12 @@ fn an_initial_member_that_restarts_with_another_list_is_still_promoted() {
         cluster.start(id, &settings, &list, (None, None), state)
     };
     let _handles = [1, 2].map(|id| start(&mut cluster, id, &[1, 2]).unwrap());
-    cluster.run_until(|it| it.raft(1).is_some_and(|raft| raft.members().count() == 2));
+    cluster.run_until(is_due);
     cluster.kill(2);
     cluster.run_for(SECOND / 10);
-    let mut members = cluster.raft(1).unwrap().members();
-    assert!(members.any(|seat| seat.standing == Standing::Learner));
+    let seats = Vec::from_iter(cluster.raft(1).unwrap().members());
+    let seat = seats.iter().find(|seat| seat.identity.node.value() == 2);
+    assert_eq!(seat.map(|seat| seat.standing), standing);
 
     let _handle = start(&mut cluster, 2, &[2]).unwrap();
     cluster.run_until(|it| it.raft(2).is_some_and(|raft| raft.is_voter()));
@@ -345,4 +347,22 @@ fn an_initial_member_that_restarts_with_another_list_is_still_promoted() {
         commands: 0,
     };
     scene.assert_serves(2);
+}
+
+#[test]
+fn an_initial_member_that_restarts_with_another_list_is_still_added() {
+    // A node asks for admission only once it has stored its incarnation.
+    const NEWCOMER: u8 = 2;
+    let asks = |it: &Cluster<Ledger>| {
+        let mut frames = it.frames();
+        frames.any(|(from, _, frame)| from == 2 && frame.first() == Some(&NEWCOMER))
+    };
+    assert_forms_after_restart(asks, None);
+}
+
+#[test]
+fn an_initial_member_that_restarts_with_another_list_is_still_promoted() {
+    let is_added =
+        |it: &Cluster<Ledger>| it.raft(1).is_some_and(|raft| raft.members().count() == 2);
+    assert_forms_after_restart(is_added, Some(Standing::Learner));
 }

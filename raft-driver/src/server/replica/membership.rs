@@ -235,8 +235,8 @@ impl Membership {
             .filter(|_| raft.is_leader() && raft.last_delivered().term == raft.term())
     }
 
-    /// At the leader: tells the listed nodes that do not respond where to request admission,
-    /// because all their seed nodes may have been replaced.
+    /// At the leader: tells the nodes that it waits for where to request admission, because their
+    /// seeds may not lead here.
     pub(super) fn invite(
         &self,
         env: &mut Env,
@@ -244,6 +244,18 @@ impl Membership {
         link: &mut dyn Link,
         admission: &Admission<INITIAL_MEMBERS_MAX>,
     ) {
+        // The first list waits for the initial members, which are added and promoted only when they
+        // ask. They normally ask by themselves, so only a slow bootstrap needs invitations.
+        let is_slow = env.silence(env.leader_heard) > env.election_max.saturating_mul(2);
+        if is_slow && env.format.has_envelopes && raft.is_leader() && self.list(raft).is_none() {
+            for &node in admission.founders() {
+                if !raft.voters().any(|voter| voter == node) {
+                    env.send(link, node, admission.invitation(raft.group(), env.now));
+                }
+            }
+        }
+
+        // All seeds of a listed node may have been replaced.
         for (node, _) in self.current_list(raft).into_iter().flat_map(Roster::iter) {
             if !env.is_heard(raft, node) {
                 env.send(link, node, admission.invitation(raft.group(), env.now));

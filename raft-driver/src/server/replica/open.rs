@@ -117,8 +117,8 @@ pub(super) fn unrecoverable(error: RecoverError) -> io::Error {
     match error {
         // A recovery adds a configuration to the log, and with Paxos also the survivor's votes.
         RecoverError::Restore(RestoreError::WindowTooSmall { .. }) => io::Error::other(format!(
-            "{error}; raise `window_bytes` to that for the recovery, and call `snapshot` there \
-             just before you lower it again"
+            "{error}; raise `window_bytes` to that, or at most to 1 GiB, for the recovery, and call \
+             `snapshot` there just before you lower it again"
         )),
         error => io::Error::other(error),
     }
