@@ -199,17 +199,36 @@ fn restored_versions(backup: &Path, settings: &Settings) -> [u8; 3] {
     calls.map(|call| cluster.block_on(call).unwrap().1)
 }
 
+fn write_backup_of_version_1(backup: &Path) {
+    let mut cluster = Cluster::new(1, |_| Account::<1>::default());
+    assert_eq!(execute::<1, _>(&mut cluster, 1, 1), (true, 1));
+    cluster.block_on(cluster.handle(1).backup(backup)).unwrap();
+}
+
 #[test]
 fn a_restore_keeps_the_version_of_its_backup() {
     let root = tempfile::tempdir().unwrap();
     let backup = root.path().join("backup");
-    let mut cluster = Cluster::new(1, |_| Account::<1>::default());
-    assert_eq!(execute::<1, _>(&mut cluster, 1, 1), (true, 1));
-    cluster.block_on(cluster.handle(1).backup(&backup)).unwrap();
+    write_backup_of_version_1(&backup);
 
     let held = Settings::new().hold_version(0);
     assert_eq!(restored_versions(&backup, &held), [1; 3]);
     assert_eq!(restored_versions(&backup, &Settings::new()), [2; 3]);
+}
+
+raft_only! {
+    #[test]
+    fn the_floor_in_the_stored_backup_is_read() {
+        let backup = crate::stored::fixtures().join("floor.backup");
+        let held = Settings::new().hold_version(0);
+        assert_eq!(restored_versions(&backup, &held), [1; 3]);
+    }
+
+    #[test]
+    #[ignore = "writes the fixtures, which never change"]
+    fn floor_backup_fixture_is_written() {
+        write_backup_of_version_1(&crate::common::new_fixtures().join("floor.backup"));
+    }
 }
 
 /// Its `apply_batch` takes the version of the first command for the whole batch.
