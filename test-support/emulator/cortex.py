@@ -24,6 +24,7 @@ from unicorn.arm_const import (
 )
 
 SLICE = 2000  # instructions
+HANDLER_SLICES_MAX = 50
 CYCLES_PER_INSTRUCTION = 1.5
 EXCEPTION_FRAME_BYTES = 0x68  # with the FPU's registers
 HANDLER_RETURN = 0x3000_0000  # an address that neither chip uses
@@ -72,7 +73,7 @@ class Cortex(Board):
         self.starts += 1
         self.enabled = self.pending = 0
         self.is_asleep = self.has_event = self.is_due = self.has_nmi = False
-        self.busy_until = self.stalled_until = 0.0
+        self.busy_until = self.stalled_until = self.handled_until = 0.0
         self.vectors = self.FLASH
         self.registers.clear()
         self.reset_peripherals()
@@ -216,6 +217,13 @@ class Cortex(Board):
     def interrupts(self) -> int:
         return (self.pending | self.lines()) & self.enabled
 
+    def slice_micros(self) -> float:
+        return CYCLES_PER_INSTRUCTION * SLICE / self.mhz
+
+    def timer_now(self) -> float:
+        """The time that timers show. It is ahead of the group's time while a long handler runs."""
+        return max(self.group.now, self.handled_until)
+
     def step(self) -> None:
         now = self.group.now
         self.resume_at = None
@@ -234,7 +242,7 @@ class Cortex(Board):
         if not self.is_on:
             return
 
-        micros = CYCLES_PER_INSTRUCTION * SLICE / self.mhz
+        micros = self.slice_micros()
         if now < self.busy_until:
             if not was_busy:
                 self.after(self.busy_until - now + micros, self.wake)
@@ -280,9 +288,15 @@ class Cortex(Board):
         cpu.reg_write(UC_ARM_REG_SP, cpu.reg_read(UC_ARM_REG_SP) - EXCEPTION_FRAME_BYTES & ~7)
         cpu.reg_write(UC_ARM_REG_LR, HANDLER_RETURN | 1)
         cpu.reg_write(UC_ARM_REG_XPSR, 1 << 24)
-        (handler,) = struct.unpack_from("<I", self.flash, self.vectors - self.FLASH + 4 * exception)
-        cpu.emu_start(handler, HANDLER_RETURN, count=100_000)
-        expect(cpu.reg_read(UC_ARM_REG_PC) == HANDLER_RETURN, "an interrupt handler returns")
+        (pc,) = struct.unpack_from("<I", self.flash, self.vectors - self.FLASH + 4 * exception)
+        for _ in range(HANDLER_SLICES_MAX):
+            cpu.emu_start(pc | 1, HANDLER_RETURN, count=SLICE)
+            pc = cpu.reg_read(UC_ARM_REG_PC)
+            if pc == HANDLER_RETURN:
+                break
+            # A handler may poll a timer, as embassy-nrf's does for an alarm within two ticks.
+            self.handled_until = self.timer_now() + self.slice_micros()
+        expect(pc == HANDLER_RETURN, "an interrupt handler returns")
         cpu.context_restore(saved)
         self.has_event = not self.is_asleep
         self.is_asleep = False

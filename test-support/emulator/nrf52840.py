@@ -135,7 +135,7 @@ class Nrf52840(Cortex):
     # RTC1
 
     def ticks(self) -> int:
-        return int((self.group.now - self.timer_started) / TICK_MICROS)
+        return int((self.timer_now() - self.timer_started) / TICK_MICROS)
 
     def start_timer(self, _: int) -> None:
         self.timer_started = self.group.now
