@@ -371,12 +371,6 @@ fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
 
 #[slow]
 #[test]
-fn a_recovery_that_needs_a_larger_window_names_the_setting() {
-    assert_rebuilds_through(62, "settings refused");
-}
-
-#[slow]
-#[test]
 fn a_survivor_whose_disk_was_full_has_room_when_that_fault_has_ended() {
     assert_rebuilds_through(326, "restarted survivor");
 }

@@ -8,6 +8,7 @@ use raft_driver::server::{Call, Settings, Stop, Waiting};
 use raft_driver::testing::Cluster;
 
 use super::ledger::{Ledger, Oracle};
+use crate::common::assert_says;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
@@ -365,4 +366,27 @@ fn an_initial_member_that_restarts_with_another_list_is_still_promoted() {
     let is_added =
         |it: &Cluster<Ledger>| it.raft(1).is_some_and(|raft| raft.members().count() == 2);
     assert_forms_after_restart(is_added, Some(Standing::Learner));
+}
+
+#[test]
+fn a_recovery_that_needs_a_larger_window_names_the_setting() {
+    let settings = |bytes| Settings::new().window_bytes(bytes).command_bytes_max(2048);
+    let mut scene = Scene::new(3, settings(64 << 10), Oracle::default());
+    scene.load(5, SECOND / 10);
+    let lost = scene.cluster.raft(1).unwrap().group();
+    (2..=3).for_each(|id| scene.cluster.kill(id));
+    // With Paxos these commands are only votes, which the recovery appends to the log.
+    let _calls = [(); 4].map(|()| scene.submit(1));
+    scene.cluster.run_for(SECOND / 10);
+    scene.cluster.kill(1);
+
+    let mut recover = |bytes| {
+        let (state, list): (Ledger, _) = (scene.oracle.open(1), [(1, "node-1".to_owned())]);
+        let cluster = &mut scene.cluster;
+        cluster.start(1, &settings(bytes), &list, (None, Some(lost)), state)
+    };
+    let advice = by_protocol!("the `window_bytes`", "raise `window_bytes`");
+    assert_says(recover(16 << 10).unwrap_err(), advice);
+    let _node = recover(32 << 10).unwrap();
+    assert_ne!(scene.cluster.raft(1).unwrap().group(), lost);
 }
