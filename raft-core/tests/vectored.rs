@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use clocks::Duration;
 use proptest::collection::vec;
-use proptest::test_runner::{Config, TestRng, TestRunner};
 use quorum::NodeId;
 use raft_core::wire::EncodeError;
 use raft_core::{Ready, wire};
 
+use crate::support::cases::check;
 use crate::support::{FRAME, Frame, World};
 
 /// What the comparison has met.
@@ -110,13 +110,7 @@ fn vectored_frames_have_the_bytes_of_drafts() {
     }
     // The commands, the buffer's length, the member that is not ready, and a change of the network.
     let steps = (vec(0..900_usize, 0..6), 0..FRAME + 500, 0..8_u64, 0..24_u64);
-    let config = Config {
-        failure_persistence: None,
-        ..Config::with_cases(cases!(256))
-    };
-    // The seed is fixed, so that every run meets all cases.
-    let random = TestRng::deterministic_rng(config.rng_algorithm);
-    let result = TestRunner::new_with_rng(config, random).run(&vec(steps, 60), |steps| {
+    check(cases!(256), vec(steps, 60), |steps| {
         let mut world = start.clone();
         for (lengths, buffer_bytes, busy, fault) in steps {
             match fault {
@@ -128,8 +122,6 @@ fn vectored_frames_have_the_bytes_of_drafts() {
             let met = step(&mut world, &lengths, ready, buffer_bytes);
             cases.borrow_mut().extend(met);
         }
-        Ok(())
     });
-    result.unwrap_or_else(|failure| panic!("{failure}"));
     assert_eq!(cases.borrow().len(), 5, "only {cases:?}");
 }
