@@ -246,6 +246,14 @@ fn a_host_that_is_cut_off_in_either_direction_is_not_ready() {
 }
 
 #[test]
+fn a_restarted_host_is_not_ready_before_it_hears_the_others() {
+    let mut world = with_group(3, &[1, 2, 3]);
+    world.restart(3);
+    assert!(!world.host(3).status().is_ready());
+    assert_eq!(readiness(&mut world, [1, 2, 3]), [true; 3]);
+}
+
+#[test]
 fn one_dead_group_leaves_its_host_ready() {
     let mut world = with_group(3, &[1, 2]);
     world.kill(2);
