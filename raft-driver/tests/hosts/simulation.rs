@@ -239,6 +239,13 @@ impl Run {
         }
     }
 
+    fn check_health(&mut self) {
+        let is_degraded = self.truth.check(&self.world);
+        self.count("unsound voter", is_degraded.into());
+        let has_cut_off = self.truth.check_readiness(&self.world);
+        self.count("cut-off host", has_cut_off.into());
+    }
+
     fn restart(&mut self, id: u64) {
         self.note_counters(id);
         self.world.kill(id);
@@ -337,16 +344,15 @@ fn run(seed: u64, flaw: Option<Flaw>) -> BTreeMap<&'static str, u64> {
         (0..run.random.below(4)).for_each(|_| run.call());
         if run.random.chance(pace) {
             run.operate();
+            // A host that has just come back into reach may stop again during the pause.
+            run.check_health();
         }
         // Long enough, now and then, for groups to fall asleep.
         let pause = if run.random.chance(10) { 3000 } else { 50 };
         run.world
             .run_for(Duration::from_millis(run.random.below(pause)));
         run.collect();
-        let is_degraded = run.truth.check(&run.world);
-        run.count("unsound voter", is_degraded.into());
-        let has_cut_off = run.truth.check_readiness(&run.world);
-        run.count("cut-off host", has_cut_off.into());
+        run.check_health();
         run.attend_retirement();
     }
     run.recover();
@@ -418,4 +424,10 @@ fn a_follower_reports_a_silent_member_before_it_sleeps() {
 #[test]
 fn a_host_is_no_healthier_than_its_leaders() {
     run(100_000_119, None);
+}
+
+#[slow]
+#[test]
+fn a_moment_of_contact_restarts_the_time_to_notice_a_silent_host() {
+    run(100_000_006, None);
 }
