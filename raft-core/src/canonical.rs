@@ -20,6 +20,8 @@
 //! - Random timeouts and write versions are omitted. So is state that is reset before its next use:
 //!   follower progress on a non-leader, the attempt number outside a pre-vote, unfetched events,
 //!   and the round-robin cursor.
+//! - The counts of unanswered handshakes are omitted. They matter only to a driver that polls for
+//!   frames, and not for messages.
 //! - Read numbers are omitted, except for whether batches are consecutive. The nonce and number of
 //!   a ReadIndex request are renamed by [`Names::own_question`].
 //! - Members are written in the order of their new ids, so groups that differ only by a renaming

@@ -31,6 +31,7 @@ mod failover;
 mod flow;
 mod found_by_simulation;
 mod frames;
+mod handshakes;
 mod histories_elections;
 mod histories_identity;
 mod histories_index;

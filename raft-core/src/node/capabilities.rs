@@ -4,10 +4,16 @@
 //! to guess or to make the client wait. A node asks the members it knows nothing about when it
 //! campaigns, when it starts to follow a leader, and when the membership changes.
 //!
-//! A handshake can be lost, and members on protocol version 1 never answer one. So a leader retries
-//! with its first heartbeats. About every 256 heartbeats it asks all members again, since one may
-//! have restarted with other settings. Only acknowledged heartbeats count, so a member that is down
-//! is not mistaken for one on version 1.
+//! A handshake can be lost, and members on protocol version 1 never answer one. So it is repeated a
+//! limited number of times, and a group does not [quiesce](super::quiescence) before that ends:
+//!
+//! - A leader asks a member that it does not know with its first heartbeats. Only acknowledged
+//!   heartbeats count, so a member that is down is not mistaken for one on version 1.
+//! - A leader cannot tell that a member has restarted with other settings. So a follower that does
+//!   not know its leader repeats its own handshake in each round, until the leader answers.
+//!
+//! Followers of earlier releases do not repeat theirs, so a leader also asks all members again
+//! about every 256 heartbeats.
 //!
 //! The log must suit every member that may become leader:
 //!
@@ -34,6 +40,7 @@ use quorum::{Member, NodeId};
 
 use super::Node;
 use super::outbox::Ready;
+use super::state::FollowerState;
 use crate::capacity::{Capacity, VERSION_LATEST};
 use crate::compiled;
 use crate::configuration::Standing;
@@ -44,6 +51,16 @@ use crate::wire::{APPEND_HEADER_BYTES, Handshake};
 
 /// A member that ignores this many handshakes is assumed to run protocol version 1.
 const UNANSWERED_MAX: u8 = 32;
+/// A follower keeps this many more handshakes for requests to quiesce. Unlike a round, such a
+/// request shows that the leader hears the follower.
+const BEFORE_QUIESCENCE_MAX: u8 = 4;
+
+impl FollowerState {
+    /// Whether the next round calls for another handshake with the leader.
+    pub(super) const fn repeats_handshake(&self) -> bool {
+        self.handshakes_left > BEFORE_QUIESCENCE_MAX
+    }
+}
 
 impl Slot {
     /// Counts a heartbeat, if the member has acknowledged a round since the last heartbeat. Returns
@@ -139,6 +156,34 @@ impl Node {
         self.queue_handshakes(Slot::count_heartbeat);
     }
 
+    /// How often this node may send its handshake to a leader that it begins to follow.
+    pub(super) fn handshakes_for(&self, leader: Identity) -> u8 {
+        match self.capacity(leader.node) {
+            Some(_) => 0,
+            None => UNANSWERED_MAX + BEFORE_QUIESCENCE_MAX,
+        }
+    }
+
+    /// At a follower: queues another handshake to the leader, unless the leader has answered or the
+    /// attempts are used up. Returns whether it has queued one.
+    #[inline(never)]
+    pub(super) fn repeat_handshake(&mut self) -> bool {
+        let Some(follower) = self.follower().filter(|it| it.handshakes_left > 0) else {
+            return false;
+        };
+        follower.handshakes_left = follower.handshakes_left.saturating_sub(1);
+        let leader = follower.leader;
+        if self.sending.has_handshakes
+            && let Some(member) = find_identity(&self.slots, leader)
+            && let Some(slot) = self.slot_mut(member)
+        {
+            slot.replies.handshake = Some(WantsReply::Yes);
+            self.sending.reply_due.insert(member);
+            return true;
+        }
+        false
+    }
+
     /// Queues a handshake to each peer for which `is_due` returns true.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
@@ -200,6 +245,13 @@ impl Node {
                 slot.replies.handshake = Some(WantsReply::No);
                 self.sending.reply_due.insert(member);
             }
+        }
+        // Only an answer shows that the leader has received this node's capabilities.
+        if let Some(follower) = self.follower()
+            && follower.leader == sender
+            && !handshake.wants_reply
+        {
+            follower.handshakes_left = 0;
         }
         self.update_entry_limits();
     }

@@ -44,8 +44,13 @@ impl Node {
         if !self.is_following(sender) {
             self.follow_first_claimant(sender)?;
         }
-        if let Some(follower) = self.follower() {
-            follower.round = follower.round.max(round);
+        if let Some(follower) = self.follower()
+            && round > follower.round
+        {
+            follower.round = round;
+            if follower.repeats_handshake() {
+                self.repeat_handshake();
+            }
         }
         self.mark_leader_heard();
         Ok(())

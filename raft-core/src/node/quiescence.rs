@@ -11,7 +11,9 @@
 //!
 //! After an idle period the leader sends [`Quiet`] in place of a heartbeat. A follower agrees and
 //! stops its election timer if it has the whole log, committed, and its settings allow it.
-//! Otherwise it refuses. The leader stops its own timers when all reachable members have agreed and
+//! Otherwise it refuses. Neither goes on while it still repeats its
+//! [handshake](super::capabilities) with the other, because nothing would repeat it later.
+//! The leader stops its own timers when all reachable members have agreed and
 //! form a quorum with it. Each attempt has its own round and ends at the next heartbeat, so a lost
 //! frame only causes a delay.
 //!
@@ -267,7 +269,7 @@ impl Node {
     }
 
     /// Whether nothing is pending, and all reachable members have the whole log and its commit
-    /// index.
+    /// index, and have told their capabilities.
     fn leader_can_quiesce(&self) -> bool {
         let Role::Leader(leader) = &self.role else {
             return false;
@@ -279,6 +281,7 @@ impl Node {
                 matches!(progress.flow, Flow::Replicate { .. })
                     && progress.matched == last
                     && progress.commit_sent == last
+                    && (slot.is_handshake_done() || !self.sending.has_handshakes)
             })
         };
         // A node that may not know of its membership would be left behind, reachable or not.
@@ -398,7 +401,7 @@ impl Node {
             return None;
         }
         follower.quiet_round = quiet.round;
-        if can_quiesce && follower.verified >= quiet.commit {
+        if can_quiesce && follower.verified >= quiet.commit && !self.repeat_handshake() {
             self.become_quiet();
             self.queue_quiet_signal(sender, QuietSignal::Agree);
         } else {

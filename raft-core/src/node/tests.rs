@@ -74,6 +74,7 @@ fn follower() -> TestNode {
             resend_ack: false,
             room_sent: 0,
             quiet_round: Round::ZERO,
+            handshakes_left: 0,
         }));
     })
 }

@@ -15,6 +15,7 @@ use super::{decode_snapshot, encode_snapshot};
 
 /// A member of any size, with its driver.
 pub trait Peer {
+    fn restart(&mut self, config: Config, now: Instant);
     fn tick(&mut self, now: Instant);
     /// Persists, applies and compacts, and returns the frames to send.
     fn turn(&mut self, now: Instant) -> Vec<(u64, Vec<u8>)>;
@@ -36,6 +37,7 @@ pub trait Peer {
 pub struct Driven<const N: usize> {
     raft: Raft<Vec<u8>, N>,
     config: Config,
+    window: usize,
     journal: Vec<Vec<u8>>,
     snapshot: Vec<u8>,
     incoming: Vec<u8>,
@@ -51,6 +53,7 @@ impl<const N: usize> Driven<N> {
         Driven {
             raft: Self::restored(&journal, past.window, &config, past.id, applied, START),
             config,
+            window: past.window,
             journal,
             snapshot: past.snapshot.clone(),
             incoming: Vec::new(),
@@ -128,6 +131,12 @@ impl<const N: usize> Driven<N> {
 }
 
 impl<const N: usize> Peer for Driven<N> {
+    fn restart(&mut self, config: Config, now: Instant) {
+        let applied = self.raft.delivered();
+        self.raft = Self::restored(&self.journal, self.window, &config, 0, applied, now);
+        self.config = config;
+    }
+
     fn tick(&mut self, now: Instant) {
         self.raft.handle_timeout(now).expect("alive");
     }
@@ -229,11 +238,15 @@ impl<const N: usize> Peer for Driven<N> {
 
 const START: Instant = Instant::from_micros(1_000_000);
 
+/// Decides by its sender, its receiver and its bytes whether a frame is lost.
+type Loss = Box<dyn FnMut(u64, u64, &[u8]) -> bool>;
+
 /// Members 1, 2, 3, …, connected by a queue of frames.
 pub struct Mixed {
     pub now: Instant,
     pub peers: Vec<Box<dyn Peer>>,
     pub down: Vec<u64>,
+    pub is_lost: Loss,
     pub wire: VecDeque<(u64, u64, Vec<u8>)>,
     /// Bytes sent to each.
     pub sent: Vec<usize>,
@@ -246,6 +259,7 @@ impl Mixed {
             now: START,
             peers,
             down: Vec::new(),
+            is_lost: Box::new(|_, _, _| false),
             wire: VecDeque::new(),
             sent,
         }
@@ -272,7 +286,8 @@ impl Mixed {
             if let Some(sent) = self.sent.get_mut(to as usize) {
                 *sent += frame.len();
             }
-            if is_up(&from) && is_up(&to) && to as usize <= self.peers.len() {
+            let is_lost = (self.is_lost)(from, to, &frame);
+            if !is_lost && is_up(&from) && is_up(&to) && to as usize <= self.peers.len() {
                 self.peers[to as usize - 1].hear(self.now, from, &frame);
             }
         }
