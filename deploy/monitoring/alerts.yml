@@ -98,7 +98,7 @@ groups:
           summary: "{{ $value }} groups take no calls on {{ $labels.instance }}."
           action: Bring back the hosts that are down. `Host::groups` says why a member waits or has stopped.
       - alert: HostAlarms
-        expr: raft_host_replicas_alarmed > 0
+        expr: raft_host_replicas_alarmed > 0 unless on (job, instance) raft_alarm == 1
         for: 1m
         labels: { severity: critical }
         annotations:

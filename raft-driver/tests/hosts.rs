@@ -12,6 +12,7 @@ mod overload;
 mod quiet;
 mod repairs;
 mod restores;
+mod rollouts;
 mod simulation;
 mod storage;
 mod threads;

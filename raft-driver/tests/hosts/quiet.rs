@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use raft_driver::server::Error;
 use raft_driver::server::host::Placement;
+use raft_driver::server::{Alarm, Error, Position, Status};
 
-use super::world::{SECOND, World, names, push};
+use super::repairs::with_group;
+use super::world::{Command, SECOND, SETTINGS, World, names, push};
 
 /// Quiet groups that host 1 leads.
 fn asleep(groups: usize) -> (World, Vec<String>) {
@@ -134,4 +135,143 @@ fn a_host_that_returns_catches_up_and_leads_its_groups_again() {
     world.fall_asleep();
     let read = world.group(3, "g0").read_local(|it| it.data.numbers.len());
     assert_eq!(world.block_on(read), Ok(3));
+}
+
+/// Whether a member's status counts the voter on host 3 as sound.
+fn trusts_third(status: &Status) -> bool {
+    let mut voters = status.health.voters().iter();
+    voters.any(|(voter, is_sound)| voter.value() == 3 && *is_sound)
+}
+
+/// Makes the member on host 3 hang, with a command that it has not applied.
+fn hang_third(world: &mut World) {
+    let number = world.number(3, "g0");
+    world.hang(3, &[number]);
+    world.push(1, "g0", 2..=2, 0);
+}
+
+/// Loses what host 3 sends until the condition holds, and a little longer. That must be too short
+/// for the other hosts to notice, because they would wake the group.
+fn lose_frames_of_third(world: &mut World, until: impl Fn(&World) -> bool) {
+    (1..=2).for_each(|id| world.cut(3, id));
+    world.wait(until);
+    world.run_for(SECOND / 8);
+    world.heal();
+    assert!(world.host(1).status().hosts.iter().all(|host| host.is_up));
+}
+
+#[test]
+fn a_lost_digest_is_repeated_in_a_group_that_has_become_quiet() {
+    let (mut world, _) = asleep(1);
+    let number = world.number(3, "g0");
+    world.hang(3, &[number]);
+    let call = world.group(2, "g0").verify();
+    world.run_for(2 * SECOND);
+    world.hang(3, &[]);
+    lose_frames_of_third(&mut world, |it| {
+        it.group(3, "g0").status().verification.is_some()
+    });
+    assert!(world.block_on(call).unwrap().is_unanimous());
+    world.fall_asleep();
+}
+
+#[test]
+fn a_quiet_leader_learns_that_a_member_hangs_although_its_summary_is_lost() {
+    let is_hung = |world: &World| !world.group(3, "g0").status().is_ready();
+    // A first run finds the moment at which the member says so.
+    let (mut first, _) = asleep(1);
+    hang_third(&mut first);
+    first.wait(is_hung);
+
+    let (mut world, _) = asleep(1);
+    hang_third(&mut world);
+    let until_then = first.elapsed() - world.elapsed();
+    world.run_for(until_then - SECOND / 8);
+    assert!(trusts_third(&world.group(1, "g0").status()));
+    lose_frames_of_third(&mut world, is_hung);
+    world.run_for(2 * SECOND);
+    assert!(!trusts_third(&world.group(1, "g0").status()));
+}
+
+/// The leader quiesces the group again and again meanwhile, so the test tries each moment.
+#[slow]
+#[test]
+fn a_follower_learns_that_another_is_ready_again_although_its_summary_is_lost() {
+    for tenths in 0..15 {
+        let (mut world, _) = asleep(1);
+        hang_third(&mut world);
+        world.wait(|it| !trusts_third(&it.group(2, "g0").status()));
+        world.run_for(tenths * SECOND / 10);
+        world.hang(3, &[]);
+        world.cut(3, 2);
+        world.run_for(SECOND / 3);
+        world.heal();
+        world.fall_asleep();
+        assert!(trusts_third(&world.group(2, "g0").status()), "{tenths}");
+    }
+}
+
+#[test]
+fn a_follower_reports_a_silent_member_before_it_sleeps() {
+    let (mut world, _) = asleep(1);
+    world.damage(world.number(3, "g0"));
+    world.push(1, "g0", 2..=2, 0);
+    world.run_for(SECOND / 2);
+    world.wait(|it| it.host(2).status().asleep == 1);
+    assert!(world.host(2).status().hosts.iter().all(|host| host.is_up));
+    assert!(!trusts_third(&world.group(2, "g0").status()));
+}
+
+#[test]
+fn a_sleeping_follower_reports_a_member_whose_host_only_it_does_not_hear() {
+    let (mut world, _) = asleep(1);
+    world.cut(3, 2);
+    world.run_for(SECOND);
+    assert!(!trusts_third(&world.group(2, "g0").status()));
+}
+
+#[test]
+fn a_host_is_no_healthier_than_its_leaders() {
+    // With five hosts, the catalog still tolerates a failure.
+    let mut world = with_group(5, &[1, 2, 3]);
+    world.fall_asleep();
+    world.kill(1);
+    world.run_until(|hosts| {
+        [2, 3].into_iter().any(|id| {
+            let status = hosts.host(id).groups().remove(0).status.unwrap();
+            let tolerance = hosts.host(id).status().health.failure_tolerance;
+            assert!(!status.is_leader() || tolerance == Some(0), "{tolerance:?}");
+            status.is_leader()
+        })
+    });
+}
+
+#[test]
+fn a_call_ends_at_its_deadline_in_a_quiet_group() {
+    let (mut world, _) = asleep(1);
+    let group = world.group(2, "g0").with_timeout(20 * SECOND);
+    let cluster = group.status().cluster.unwrap();
+    let never = group.read_after(Position { cluster, index: 99 }, |_| ());
+    let began = world.elapsed();
+    assert!(world.block_on(never).is_err());
+    assert_eq!((world.elapsed() - began).as_secs(), 20);
+    world.fall_asleep();
+}
+
+/// The idempotency keys fill the state, and expire only with an entry that no caller proposes.
+#[test]
+fn the_keys_of_a_full_state_expire_in_an_idle_group() {
+    let settings = SETTINGS.state_bytes_max(500).key_retention(20 * SECOND);
+    let mut world = World::with_settings(3, settings);
+    world.create(&["g0"], &Placement::on(&[1, 2, 3]));
+    let group = world.group(1, "g0");
+    let keys = (0..100).map(|number| format!("{number:060}"));
+    let calls = keys.map(|key| group.execute_once(&key, &Command::Keep(String::new())));
+    for call in Vec::from_iter(calls) {
+        world.block_on(call).unwrap();
+    }
+    world.block_on(group.snapshot()).unwrap();
+    world.wait(|_| group.status().alarms == [Alarm::StateTooLarge]);
+    world.fall_asleep();
+    assert_eq!(group.status().alarms, []);
 }

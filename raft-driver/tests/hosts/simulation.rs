@@ -340,12 +340,9 @@ fn run(seed: u64, flaw: Option<Flaw>) -> BTreeMap<&'static str, u64> {
     let mut run = Run::new(seed, flaw);
     let pace = run.random.pick(&[30, 80, 200]);
     for _ in 0..400 {
-        run.note_new_groups();
         (0..run.random.below(4)).for_each(|_| run.call());
         if run.random.chance(pace) {
             run.operate();
-            // A host that has just come back into reach may stop again during the pause.
-            run.check_health();
         }
         // Long enough, now and then, for groups to fall asleep.
         let pause = if run.random.chance(10) { 3000 } else { 50 };
@@ -353,12 +350,21 @@ fn run(seed: u64, flaw: Option<Flaw>) -> BTreeMap<&'static str, u64> {
             .run_for(Duration::from_millis(run.random.below(pause)));
         run.collect();
         run.check_health();
+        run.note_new_groups();
         run.attend_retirement();
     }
     run.recover();
     run.check();
     run.truth.check_return(&mut run.world);
     run.coverage
+}
+
+/// The seeds that the environment names, or else the first `count`.
+pub(super) fn seeds(count: u64) -> impl Iterator<Item = u64> {
+    harness::soak::seeds(match variable("SEED") {
+        Some(seed) => seed..seed + 1,
+        None => variable("FIRST_SEED").unwrap_or(0)..variable("SEEDS").unwrap_or(count),
+    })
 }
 
 #[slow]
@@ -368,8 +374,7 @@ fn hosts_keep_their_invariants_under_faults() {
         return println!("{:?}", run(seed, None));
     }
     let mut reached = BTreeSet::new();
-    let seeds = variable("FIRST_SEED").unwrap_or(0)..variable("SEEDS").unwrap_or(SEEDS);
-    for seed in harness::soak::seeds(seeds) {
+    for seed in seeds(SEEDS) {
         let replay = "cargo test-all -p raft-driver --test all hosts_keep -- --nocapture";
         let coverage =
             catch_unwind(|| run(seed, None)).unwrap_or_else(|_| panic!("SEED={seed} {replay}"));
@@ -407,27 +412,35 @@ fn false_health_and_a_guard_that_trusts_the_catalog_are_caught() {
     }
 }
 
-#[slow]
+/// A group that is created on the new disk would lose that voter with it.
 #[test]
 fn no_disk_is_mounted_that_is_older_than_a_group() {
-    run(100_000_005, None);
+    let mut run = Run::new(0, None);
+    run.act("wipe", 4, 4, "idle");
+    assert!(run.lost.is_some());
+
+    let first = run.world.host(1);
+    run.world.block_on(first.destroy("phoenix")).unwrap();
+    run.world.block_on(create(&first, "phoenix")).unwrap();
+    run.world.settle();
+    // The operator mounts a disk only while the cluster is not whole.
+    run.world.kill(3);
+    run.act("mount", 4, 4, "idle");
+    assert!(!run.coverage.contains_key("mount"));
 }
 
-#[slow]
-#[test]
-fn a_follower_reports_a_silent_member_before_it_sleeps() {
-    run(100_000_007, None);
-    run(100_000_291, None);
-}
-
-#[slow]
-#[test]
-fn a_host_is_no_healthier_than_its_leaders() {
-    run(100_000_119, None);
-}
-
-#[slow]
+/// The checker must not take two outages for one, in which the host should long have noticed.
 #[test]
 fn a_moment_of_contact_restarts_the_time_to_notice_a_silent_host() {
-    run(100_000_006, None);
+    let mut run = Run::new(0, None);
+    run.act("partition", 1, 1, "idle");
+    run.world.run_for(12 * SECOND);
+    run.check_health();
+    assert_eq!(run.coverage["cut-off host"], 1);
+
+    run.act("heal", 1, 1, "idle");
+    run.world.run_for(5 * SECOND);
+    assert!(run.world.host(1).status().is_ready());
+    run.world.partition(&[1]);
+    run.check_health();
 }

@@ -12,15 +12,31 @@ use crate::log::OwnLog;
 use crate::testing::account::Account;
 use crate::testing::fields::{Renamed, User, set};
 
-/// Three hosts. Those in the returned list run the program `New` from their next start on.
-fn hosts<Old, New>(upgraded: &[u64], settings: Settings) -> (Hosts, Rc<RefCell<Vec<u64>>>)
+/// The hosts that run the new program from their next start on.
+pub(super) type Upgraded = Rc<RefCell<Vec<u64>>>;
+
+/// Three hosts, of which those in `upgraded` begin with the program `New`.
+fn hosts<Old, New>(upgraded: &[u64], settings: Settings) -> (Hosts, Upgraded)
+where
+    Old: StateMachine + Default,
+    New: StateMachine + Default,
+{
+    seeded_hosts::<Old, New>(3, 0, upgraded, settings)
+}
+
+pub(super) fn seeded_hosts<Old, New>(
+    count: u64,
+    seed: u64,
+    upgraded: &[u64],
+    settings: Settings,
+) -> (Hosts, Upgraded)
 where
     Old: StateMachine + Default,
     New: StateMachine + Default,
 {
     let list = Rc::new(RefCell::new(upgraded.to_vec()));
     let upgraded = Rc::clone(&list);
-    let hosts = Hosts::new(3, 0, move |id| {
+    let hosts = Hosts::new(count, seed, move |id| {
         let builder = Host::builder("test", id, "").settings(settings.clone());
         if upgraded.borrow().contains(&id) {
             builder.kind("kind", |_| Ok(New::default()))
@@ -69,6 +85,44 @@ fn a_new_group_does_not_wait_for_the_version_of_a_host_that_is_down() {
     hosts.restart(3);
     hosts.run_for(10 * SECOND);
     assert_eq!(execute::<1>(&mut hosts, -800), (true, 1));
+}
+
+fn is_asleep(hosts: &Hosts) -> bool {
+    let mut running = hosts.running().into_iter();
+    running.all(|id| hosts.host(id).status().asleep == 1)
+}
+
+/// The leader would wait for the summary of host 3, and cannot tell that none will come.
+#[test]
+fn an_idle_group_commits_the_version_and_sleeps_although_an_upgraded_host_has_died() {
+    let (mut hosts, upgraded) = hosts::<Account<1>, Account<2>>(&[1, 3], Settings::new());
+    create::<Account<2>>(&mut hosts);
+    assert_eq!(execute::<2>(&mut hosts, 1), (true, 1));
+    hosts.run_until(is_asleep);
+    hosts.kill(3);
+    hosts.run_for(10 * SECOND);
+    assert!(is_asleep(&hosts));
+
+    upgraded.borrow_mut().push(2);
+    hosts.restart(2);
+    hosts.run_for(8 * SECOND);
+    let group = hosts.host(1).group::<Account<2>>("a").unwrap();
+    assert_eq!(group.status().common_version, 2);
+    assert!(is_asleep(&hosts));
+}
+
+#[test]
+fn a_held_version_keeps_no_group_awake() {
+    let settings = Settings::new().hold_version(1);
+    let (mut hosts, upgraded) = hosts::<Account<1>, Account<2>>(&[], settings);
+    create::<Account<1>>(&mut hosts);
+    for id in 1..=3 {
+        upgraded.borrow_mut().push(id);
+        hosts.restart(id);
+        hosts.run_for(8 * SECOND);
+        assert!(is_asleep(&hosts));
+    }
+    assert_eq!(execute::<2>(&mut hosts, 1), (true, 1));
 }
 
 #[test]
@@ -125,7 +179,12 @@ fn a_replica_that_drops_a_field_raises_the_alarm_keeps_its_snapshot_and_sleeps()
     hosts.run_until(|hosts| hosts.host(2).status().asleep == 1);
 
     assert_eq!(group.status().alarms, [Alarm::FieldIgnored]);
-    assert_eq!(hosts.host(2).status().alarmed, 1);
+    let status = hosts.host(2).status();
+    assert_eq!(status.alarmed, 1);
+    assert_eq!(status.group_alarms, [Alarm::FieldIgnored]);
+    let sample = "\nraft_alarm{alarm=\"field_ignored\"} 1\n";
+    assert!(status.to_prometheus().contains(sample));
+    assert_eq!(hosts.host(1).status().group_alarms, []);
     let files = hosts.directory(2).files();
     let kept = files.keys().find_map(|name| name.strip_suffix(".keep"));
     assert!(files.contains_key(kept.unwrap()));

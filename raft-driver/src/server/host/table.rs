@@ -25,7 +25,7 @@ use crate::server::channels::mailbox::Shared;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::{Budget, Hosted, Turn};
 use crate::server::report::error::catch_panic;
-use crate::server::{Error, Machine, Stop, Waiting};
+use crate::server::{Alarm, Error, Machine, Stop, Waiting};
 
 /// How soon a replica retries a link that was busy.
 pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(2);
@@ -157,6 +157,21 @@ impl Table {
     /// How many of the users' groups have a member here.
     pub(super) fn replicas(&self) -> usize {
         self.slots.len() - usize::from(self.slots.contains_key(&CATALOG))
+    }
+
+    /// The alarms of all replicas, each once. This visits the users' groups only while one of them
+    /// has an alarm.
+    pub(super) fn alarms(&self) -> Vec<Alarm> {
+        let entries = (self.counts.alarmed > 0).then(|| self.entries.values());
+        let entries = entries.into_iter().flatten().chain(self.of_group(CATALOG));
+        let replicas = entries.filter_map(|entry| entry.replica.as_deref());
+        let mut alarms = Vec::new();
+        for alarm in replicas.flat_map(Hosted::alarms) {
+            if !alarms.contains(alarm) {
+                alarms.push(*alarm);
+            }
+        }
+        alarms
     }
 
     /// Queues a replica for a turn, unless it is already queued or does not run. Returns its entry.

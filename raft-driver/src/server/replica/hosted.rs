@@ -4,13 +4,14 @@
 //! (one call of `serve`), has a clock that the host may slow, and sleeps while its group is
 //! [quiescent](raft_core::ConfigBuilder::quiet_after).
 //!
-//! A sleeping replica has no timer, no periodic review and no buffers. It does not monitor the
-//! other members, so its host has to [wake](Hosted::wake) it when another host fails or returns.
+//! A [sleeping](sleep) replica has no timer, no periodic review and no buffers. It does not monitor
+//! the other members, so its host has to [wake](Hosted::wake) it when another host fails or returns.
 
 mod clock;
 mod condition;
 mod exports;
 mod placement;
+mod sleep;
 mod window;
 
 use std::io;
@@ -33,7 +34,7 @@ use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::storage::index::{Index, Summary};
 use crate::server::storage::stream::{OVERHEAD_BYTES, RecordAddress, Records, Stream};
-use crate::server::{Alarm, Machine, Stop};
+use crate::server::{Machine, Stop};
 use clock::Clock;
 pub(crate) use condition::Condition;
 use exports::Export;
@@ -387,25 +388,6 @@ impl Hosted {
         }
     }
 
-    /// Returns when a sleeping leader has to wake for the periodic comparison of states
-    /// (`verify_interval`). The groups of a host are staggered by slot number, over a quarter of
-    /// the interval.
-    fn next_verification(&self, now: Instant) -> Instant {
-        let leads = self.raft().is_some_and(Machine::is_leader);
-        let Some(interval) = self.replica.env.settings.verify_interval.filter(|_| leads) else {
-            return Instant::MAX;
-        };
-
-        let interval = Duration::from(interval);
-        let (_, last_begun) = self.replica.verifier.begun;
-        let stagger = interval
-            .saturating_div(1024)
-            .saturating_mul(u64::from(self.window.slot % 256));
-        let soonest = self.replica.report.next_review;
-        let due = last_begun.saturating_add(interval).saturating_add(stagger);
-        self.clock.host_at(now, due.max(soonest))
-    }
-
     /// Returns when a replica that is awake needs its next turn, by the host's clock.
     fn next_turn(&mut self, now: Instant, slowdown: u64) -> Instant {
         let replica = &self.replica;
@@ -436,42 +418,6 @@ impl Hosted {
         let left = Duration::from_micros(left.as_micros().div_ceil(slowdown));
         let timer = self.clock.host_at(now, replica.first_timer(review));
         timer.min(now.saturating_add(left))
-    }
-
-    /// Returns whether the replica can sleep: its status is final, and nothing needs a timer. If
-    /// so, it has freed its buffers.
-    fn fall_asleep(&mut self) -> bool {
-        let replica = &mut self.replica;
-        // A group of one has no heartbeats to stop.
-        let is_alone = |raft: &Machine| raft.is_established() && raft.members().count() == 1;
-        let is_quiet = |raft: &Machine| {
-            (raft.is_quiet() || (is_alone(raft) && self.window.is_idle(&replica.env)))
-                && raft.delivered() == raft.last().index
-        };
-
-        // The `trim` calls come last, because each frees buffers if its part is idle.
-        let is_idle = replica.machine.raft().is_some_and(is_quiet)
-            && replica.report.next_review > replica.env.now
-            && !replica.env.has_expiring_summary()
-            && replica.env.jobs.is_empty()
-            && replica.env.shared.open_calls().is_empty()
-            && !replica.vitals.alarms.iter().any(Alarm::may_pass)
-            && replica.closing.is_none()
-            && !self.steering.is_busy
-            && matches!(self.export, Export::None)
-            && self.window.is_smallest()
-            && replica.waiting().is_none()
-            && replica.proposals.trim()
-            && replica.applying.trim()
-            && replica.outgoing.trim()
-            && replica.store.trim();
-        if is_idle {
-            replica.deadlines.next = Instant::MAX;
-            replica.env.shared.trim();
-            replica.env.message = Vec::new();
-            self.stream.table().cached.clear();
-        }
-        is_idle
     }
 
     pub(crate) fn poll_job(&mut self) -> Option<Job> {

@@ -11,6 +11,7 @@
 //! The replica drives the [`Verifier`] in its periodic housekeeping. It serves `Handle::verify` and
 //! the setting `verify_interval`.
 
+use std::cmp::Ordering;
 use std::{io, mem};
 
 use clocks::Instant;
@@ -203,6 +204,31 @@ impl Verifier {
         Err(self.divergence.stop_outvoted(index))
     }
 
+    /// Whether a member's digest for the comparison at `index` is worth waiting for. `None` if the
+    /// member is not known to be ready.
+    fn is_expected(&self, env: &Env, raft: &Machine, node: NodeId, index: u64) -> Option<bool> {
+        let summary = env.summary(node)?;
+        match summary.digested.index.cmp(&index) {
+            // The member has a later digest. Wait if this node is still to compute one too.
+            Ordering::Greater => {
+                Some(self.is_digesting() || raft.delivered().value() < summary.digested.index)
+            }
+            Ordering::Equal => Some(false),
+            Ordering::Less => {
+                let is_coming = summary.is_digesting || summary.applied < index;
+                summary.is_ready.then_some(is_coming)
+            }
+        }
+    }
+
+    /// Whether the latest comparison still lacks a digest that a member is going to send.
+    pub(super) fn awaits_digest(&self, env: &Env, raft: &Machine) -> bool {
+        self.latest.as_ref().is_some_and(|latest| {
+            raft.others()
+                .any(|node| self.is_expected(env, raft, node, latest.index) == Some(true))
+        })
+    }
+
     /// Ends the calls once no running member is still expected to send its digest.
     pub(super) fn answer_callers(&mut self, env: &Env, raft: &Machine) {
         // `oldest` is the time at which the entry of the oldest open call was delivered.
@@ -210,18 +236,12 @@ impl Verifier {
             return;
         };
 
-        // Whether a digest of this member is still worth waiting for.
-        let is_expected = |node| match env.summary(node) {
-            // The member has a later digest. Wait if this node is still to compute one too.
-            Some(summary) if summary.digested.index > latest.index => {
-                self.is_digesting() || raft.delivered().value() < summary.digested.index
-            }
-            Some(summary) if summary.digested.index == latest.index => false,
-            Some(summary) if summary.is_ready => {
-                summary.is_digesting || summary.applied < latest.index
-            }
-            // The member may have only just started, so give it the time for one summary.
-            Some(_) | None => env.since(oldest) < env.summary_age_max(),
+        // A member that is not ready may have only just started, so give it the time for one
+        // summary.
+        let is_early = env.since(oldest) < env.summary_age_max();
+        let is_expected = |node| {
+            self.is_expected(env, raft, node, latest.index)
+                .unwrap_or(is_early)
         };
         if !raft.others().any(is_expected) {
             let served = self

@@ -34,6 +34,11 @@ pub(super) struct Floor {
 }
 
 impl Floor {
+    /// Whether all members support a higher floor, which is not proposed yet.
+    pub(super) const fn is_due(&self) -> bool {
+        self.exceeded_since.is_some()
+    }
+
     /// Proposes a higher floor once all members support it. `list` is the replicated list of
     /// members, which also holds the committed floor.
     pub(super) fn review(

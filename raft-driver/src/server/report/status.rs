@@ -494,11 +494,7 @@ impl Status {
             write_metric(&mut text, &format!("{name}_total"), help, value);
         }
 
-        begin_alarms(&mut text, self.succession, &network);
-        for name in Alarm::NAMES {
-            let value = u8::from(self.alarms.iter().any(|alarm| alarm.name() == name));
-            let _ = writeln!(text, "raft_alarm{{alarm=\"{name}\"}} {value}");
-        }
+        write_alarms(&mut text, self.succession, &network, &self.alarms);
 
         // One sample for each member for which the value is known.
         let mut by_member = |name, help, value: fn(&MemberStatus) -> Option<u64>| {
@@ -529,16 +525,18 @@ impl Status {
     }
 }
 
-/// Begins the metric `raft_alarm` with the alarms that nodes and hosts have in common.
-pub(crate) fn begin_alarms(
+/// Writes the metric `raft_alarm`, of a node or of a host.
+pub(crate) fn write_alarms(
     text: &mut String,
     succession: Option<Succession>,
     network: &[NetworkAlarm],
+    alarms: &[Alarm],
 ) {
     describe_metric(text, "alarm", "Whether a condition needs an operator.");
     let value = u8::from(succession.is_some_and(|succession| succession.conflict.is_some()));
     let _ = writeln!(text, "raft_alarm{{alarm=\"succession_conflict\"}} {value}");
-    for (name, is_raised) in NetworkAlarm::samples(network) {
+    let others = Alarm::NAMES.map(|name| (name, alarms.iter().any(|alarm| alarm.name() == name)));
+    for (name, is_raised) in NetworkAlarm::samples(network).chain(others) {
         let value = u8::from(is_raised);
         let _ = writeln!(text, "raft_alarm{{alarm=\"{name}\"}} {value}");
     }

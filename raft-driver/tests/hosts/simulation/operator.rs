@@ -14,7 +14,17 @@ impl Run {
     pub(super) fn operate(&mut self) {
         let started: Vec<u64> = self.started.iter().copied().collect();
         let (id, other) = (self.random.pick(&started), self.random.between(1, HOSTS));
-        let (name, host) = (self.random.pick(&GROUPS), self.any_host());
+        let name = self.random.pick(&GROUPS);
+        let actions: Vec<&str> = ACTIONS.split(", ").collect();
+        let action = self.random.pick(&actions);
+        self.act(action, id, other, name);
+    }
+
+    /// Takes one of the `ACTIONS`. It concerns the host `id`, and perhaps another host and a group.
+    pub(super) fn act(&mut self, action: &'static str, id: u64, other: u64, name: &str) {
+        self.note_new_groups();
+        let started: Vec<u64> = self.started.iter().copied().collect();
+        let host = self.any_host();
         let number = self
             .world
             .outside
@@ -24,8 +34,6 @@ impl Run {
             .get(&(id, name.into()))
             .copied();
         self.is_degraded &= !self.is_whole();
-        let actions: Vec<&str> = ACTIONS.split(", ").collect();
-        let action = self.random.pick(&actions);
         if self.is_traced {
             println!("{:?}: {action} {id} {other} {name}", self.world.elapsed());
         }
@@ -93,6 +101,8 @@ impl Run {
             _ => return,
         }
         self.count(action, 1);
+        // A host that has just come back into reach may stop again before the next check.
+        self.check_health();
     }
 
     /// Gives up the lost disk once a group is newer than it. That group may form with two voters,

@@ -476,6 +476,7 @@ impl Node {
             catalog: replica.map(|entry| entry.shared.status()),
             stop: self.channels.lifecycle.stop(),
             is_expired: false,
+            group_alarms: self.table.alarms(),
             is_cut_off: self.reach.is_cut_off,
             hosts: hosts.collect(),
             groups: catalog.map_or(0, |catalog| catalog.groups.len().saturating_sub(1)),

@@ -2,15 +2,13 @@
 //! and metrics (`host/counts.rs`).
 //!
 //! An idle group on a host is *quiescent*: its members send no heartbeats, and no status summaries
-//! to each other. So this module also decides when a group must stay awake to keep its health
-//! known.
+//! to each other.
 
 use node_io::health::Gauges;
 use quorum::NodeId;
 
 use super::Hosted;
-use crate::server::Status;
-use crate::server::replica::soundness::is_sound;
+use crate::server::{Alarm, Status};
 
 /// One replica's readiness, alarms and view of its group's health.
 #[derive(Clone, Copy, PartialEq, Default)]
@@ -46,24 +44,15 @@ impl Hosted {
         self.replica.report.condition
     }
 
+    pub(crate) fn alarms(&self) -> &[Alarm] {
+        &self.replica.vitals.alarms
+    }
+
     /// Records whether a member's host is down. The member's last summary would otherwise make it
     /// sound for as long as the group is quiescent. Its next summary also ends the suspicion.
     pub(crate) fn set_suspected(&mut self, host: NodeId, is_down: bool) {
         if let Some((summary, _)) = self.replica.env.peers.received.get_mut(&host) {
             summary.is_suspected = is_down;
         }
-    }
-
-    /// Whether the replica waits for another member's status summary: for an `ok_to_stop` call, or
-    /// as the leader of a voter that responds but is not known to be ready. The group must then
-    /// stay awake, because a quiescent member does not repeat a lost summary.
-    pub(super) fn must_stay_awake(&self) -> bool {
-        let env = &self.replica.env;
-        let Some(raft) = self.raft() else {
-            return false;
-        };
-        let mut others = raft.voters().filter(|node| *node != raft.node());
-        let is_not_known_ready = |node| env.is_heard(raft, node) && !is_sound(env, raft, node);
-        !self.replica.probes.is_empty() || (raft.is_leader() && others.any(is_not_known_ready))
     }
 }
