@@ -292,7 +292,7 @@ impl Proposals {
         if raft.is_leader() && raft.term() != self.forwarded.term {
             // Drop the commands that were forwarded in an earlier term. Their senders learn from
             // the log that they were not proposed.
-            self.queue.extract(Queued::is_forwarded);
+            self.queue.discard(Queued::is_forwarded);
             self.queued_bytes = 0;
             self.forwarded.lead(raft.term());
         }
@@ -450,8 +450,8 @@ impl Proposals {
 
     /// Frees the commands whose calls have ended.
     pub(super) fn purge(&mut self) {
-        self.offered.extract(Queued::is_over);
-        self.queue.extract(Queued::is_over);
+        self.offered.discard(Queued::is_over);
+        self.queue.discard(Queued::is_over);
         self.bundles.purge();
         self.proposed
             .retain(|(_, proposal)| !proposal.reply.is_done());

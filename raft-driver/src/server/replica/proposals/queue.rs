@@ -105,6 +105,12 @@ impl Queue {
         }
     }
 
+    /// Drops the items that match.
+    pub(super) fn discard(&mut self, is_match: impl Fn(&Queued) -> bool) {
+        self.items.retain(|item| !is_match(item));
+        self.commands = self.items.iter().map(Queued::commands).sum();
+    }
+
     /// Removes the items that match, and returns them in their order.
     pub(super) fn extract(&mut self, is_match: impl Fn(&Queued) -> bool) -> VecDeque<Queued> {
         let (extracted, kept): (VecDeque<_>, _) =
