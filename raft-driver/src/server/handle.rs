@@ -361,7 +361,7 @@ impl<S: StateMachine> Handle<S> {
         if let Some(refusal) = self.node.shared.network().stop_refusal() {
             return failed(refusal);
         }
-        self.call(|_| Request::Probe(NodeId::new(id), small_groups))
+        self.call(|_| Request::StopCheck(NodeId::new(id), small_groups))
     }
 
     /// The node's current status. It [expires](Status::is_expired) if the node does not renew it.

@@ -89,7 +89,7 @@ use preference::Preference;
 use proposals::{Intake, Proposals};
 use reads::Reads;
 use report::Report;
-use soundness::Probe;
+use soundness::StopCheck;
 use store::Store;
 use verify::Verifier;
 use version_floor::Floor;
@@ -150,7 +150,7 @@ pub(crate) struct Replica {
     /// Detects stalls, and holds the alarms.
     vitals: Vitals,
     /// The open calls that ask whether a member may be stopped.
-    probes: Vec<Probe>,
+    stop_checks: Vec<StopCheck>,
     /// Publishes the status, and holds the time of the next review.
     report: Report,
     /// Holds back frames for members whose links are busy.
@@ -321,7 +321,7 @@ impl Replica {
         // Publish the status before answering calls, so that their callers see the result in it.
         self.review_overload();
         self.review_health();
-        self.review_probes();
+        self.review_stop_checks();
         self.publish();
         self.finish_creation();
         self.store.answer_requests();

@@ -52,7 +52,7 @@ pub(crate) enum Request {
     /// Makes this node the only member of a new cluster.
     Create,
     /// Asks whether this member may be stopped.
-    Probe(NodeId, SmallGroups),
+    StopCheck(NodeId, SmallGroups),
 }
 
 /// An input for the event loop.

@@ -4,7 +4,7 @@
 //! The [catalog](super::catalog) says only where members belong, not whether they are healthy. So
 //! the calling host first brings its copy of the catalog up to date, by waiting for an empty
 //! command, the *barrier*. Then it sends a `Question` to the hosts of each group. The group's
-//! leader [probes](super::probes) its members, and answers with a `Finding`. A finding holds for
+//! leader [asks](super::inquiries) its members, and answers with a `Finding`. A finding holds for
 //! one *epoch*, that is, until the group's placement changes.
 //!
 //! The catalog gives each member of a group a numbered *slot* on a host. A renewal gives the member

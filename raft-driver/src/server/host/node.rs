@@ -29,11 +29,11 @@ use super::catalog::CATALOG;
 use super::channels::{Channels, Mail};
 use super::checks::{Checks, HostCall};
 use super::files::Files;
+use super::inquiries::Inquiries;
 use super::journal::{Commit, Journal, Usage};
 use super::links::{HEADER_BYTES, Packet};
 use super::pace::IDLE_TURN_WEIGHT;
 use super::peers::Peers;
-use super::probes::Probes;
 use super::requests::Requests;
 use super::setup::Setup;
 use super::table::{BUSY_PAUSE, Table};
@@ -83,9 +83,9 @@ pub(crate) struct Node {
     feed: Feed,
     peers: Peers,
     requests: Requests,
-    /// The `ok_to_stop` calls made at this host. `probes` answers those of all hosts.
+    /// The `ok_to_stop` calls made at this host. `inquiries` answers those of all hosts.
     checks: Checks,
-    probes: Probes,
+    inquiries: Inquiries,
     summary: health::Summary,
     reach: health::Reach,
     /// By group id: the epoch and the progress of groups that this host leads, until they are
@@ -162,7 +162,7 @@ impl Node {
             ),
             requests: Requests::default(),
             checks: Checks::default(),
-            probes: Probes::default(),
+            inquiries: Inquiries::default(),
             summary: health::Summary::default(),
             reach: health::Reach::default(),
             progress: BTreeMap::new(),

@@ -280,7 +280,7 @@ impl Hosted {
                     Request::Command(_)
                         | Request::AboveQuota(_)
                         | Request::Verify
-                        | Request::Probe(..),
+                        | Request::StopCheck(..),
                     ..
                 )
         );

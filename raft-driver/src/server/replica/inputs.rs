@@ -12,7 +12,7 @@ use raft_core::error::{FrameError, HandleError};
 
 use super::closing::Closing;
 use super::proposals::{Proposal, Queued};
-use super::soundness::Probe;
+use super::soundness::StopCheck;
 use super::{Replica, peers};
 use crate::message::DriverMessage;
 use crate::network::Link;
@@ -78,8 +78,9 @@ impl Replica {
                 self.verifier.request(reply);
                 self.report.next_review = now;
             }
-            Request::Probe(node, small_groups) => {
-                self.probes.push(Probe::new(node, small_groups, reply));
+            Request::StopCheck(node, small_groups) => {
+                self.stop_checks
+                    .push(StopCheck::new(node, small_groups, reply));
                 self.report.next_review = now;
             }
             Request::Operate(operate) => {

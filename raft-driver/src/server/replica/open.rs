@@ -415,7 +415,7 @@ impl Replica {
             preference: Default::default(),
             verifier,
             vitals: Default::default(),
-            probes: Vec::new(),
+            stop_checks: Vec::new(),
             report: Report::new(seeds.into_iter().filter(|seed| *seed != parts.id)),
             pacing: Pacing::default(),
             closing: None,

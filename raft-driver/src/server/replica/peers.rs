@@ -74,7 +74,7 @@ pub(super) struct Peers {
     pub(super) stored: LogIndex,
     /// The applied index and the number of journal writes at the last call of `review_stored`.
     reviewed: (LogIndex, u64),
-    /// A [health probe](super::soundness) at another member may be waiting to hear that this node
+    /// An [`ok_to_stop`](super::soundness) at another member may be waiting to hear that this node
     /// has reached this index.
     pub(super) awaited: LogIndex,
     /// Until when a read replica sends its summaries to the others too, which need its digest.
@@ -285,8 +285,8 @@ impl Replica {
         }
 
         let (sent, due) = &mut env.peers.sent;
-        // The applied index changes with each command, so it counts as a change only while a probe
-        // may be waiting for it.
+        // The applied index changes with each command, so it counts as a change only while a call
+        // of `ok_to_stop` may be waiting for it.
         if sent.applied >= env.peers.awaited.value() {
             sent.applied = summary.applied;
         }

@@ -5,7 +5,7 @@
 //! the leader, the member must also have answered lately. A member from which no summary has ever
 //! arrived is judged by its replication progress, which only the leader knows.
 //!
-//! That judgement can be seconds old, and an idle disk may hang unnoticed. So a [`Probe`] commits
+//! That judgement can be seconds old, and an idle disk may hang unnoticed. So a [`StopCheck`] commits
 //! an empty entry, and counts only the voters that have stored and applied it.
 
 use std::collections::BTreeSet;
@@ -26,19 +26,19 @@ use crate::server::prelude::*;
 use crate::server::{Call, Error, Machine, Refusal};
 
 /// A call of `ok_to_stop`, which asks whether a node can be stopped without losing the quorum.
-pub(super) struct Probe {
+pub(super) struct StopCheck {
     /// The node that is to be stopped.
     node: NodeId,
     /// Whether a voter may be stopped in a group of one or two voters, which needs them all.
     small_groups: SmallGroups,
     reply: Reply,
     stage: Stage,
-    /// The group's planned members. On a host of many groups, the host sets this before the probe
+    /// The group's planned members. On a host of many groups, the host sets this before the check
     /// is judged. Otherwise it comes from the list of members.
     pub(super) placement: Option<Placement>,
 }
 
-/// The progress of a probe's empty entry.
+/// The progress of a check's empty entry.
 enum Stage {
     Unsent,
     Proposed(Call<()>),
@@ -56,9 +56,9 @@ pub(super) struct Placement {
     pub(super) doubtful: Vec<NodeId>,
 }
 
-impl Probe {
+impl StopCheck {
     pub(super) const fn new(node: NodeId, small_groups: SmallGroups, reply: Reply) -> Self {
-        Probe {
+        StopCheck {
             node,
             small_groups,
             reply,
@@ -159,18 +159,18 @@ fn describe(env: &Env, raft: &Machine, objection: Objection) -> String {
 }
 
 impl Replica {
-    /// Advances the probes, and answers those that have succeeded or have waited long enough.
-    pub(super) fn review_probes(&mut self) {
-        let mut probes = mem::take(&mut self.probes);
-        for probe in &mut probes {
-            self.review_probe(probe);
+    /// Advances the checks, and answers those that have succeeded or have waited long enough.
+    pub(super) fn review_stop_checks(&mut self) {
+        let mut checks = mem::take(&mut self.stop_checks);
+        for check in &mut checks {
+            self.review_stop_check(check);
         }
-        probes.retain(|probe| !probe.reply.is_done());
-        self.probes = probes;
+        checks.retain(|check| !check.reply.is_done());
+        self.stop_checks = checks;
     }
 
-    /// Advances one probe: proposes its empty entry, waits for the delivery, and then judges it.
-    fn review_probe(&mut self, probe: &mut Probe) {
+    /// Advances one check: proposes its empty entry, waits for the delivery, and then judges it.
+    fn review_stop_check(&mut self, check: &mut StopCheck) {
         let Some(raft) = self.machine.raft() else {
             return;
         };
@@ -180,7 +180,7 @@ impl Replica {
             return;
         };
 
-        probe.stage = match mem::replace(&mut probe.stage, Stage::Unsent) {
+        check.stage = match mem::replace(&mut check.stage, Stage::Unsent) {
             Stage::Unsent => {
                 let slot = Slot::<()>::new(None);
                 let call = slot.call();
@@ -200,18 +200,18 @@ impl Replica {
             },
             stage => stage,
         };
-        let Stage::Delivered(index, since) = probe.stage else {
+        let Stage::Delivered(index, since) = check.stage else {
             return;
         };
 
         if !self.env.is_hosted() {
-            if list.get(probe.node).is_none() && raft.member(probe.node).is_none() {
-                return probe
+            if list.get(check.node).is_none() && raft.member(check.node).is_none() {
+                return check
                     .reply
-                    .fail(Error::Refused(Refusal::NotAMember(probe.node)));
+                    .fail(Error::Refused(Refusal::NotAMember(check.node)));
             }
             let voters = list.iter().filter(|(_, listing)| listing.is_voter);
-            probe.placement = Some(Placement {
+            check.placement = Some(Placement {
                 voters: voters.map(|(node, _)| node).collect(),
                 doubtful: Vec::new(),
             });
@@ -220,11 +220,11 @@ impl Replica {
         // The summaries that confirm the entry take time to arrive, so an objection is final only
         // after that time. Waiting does not help a group that is too small.
         let is_overdue = self.env.since(since) > self.env.summary_age_max();
-        match self.judge_probe(raft, probe, index) {
-            Ok(()) => answer(&probe.reply, ()),
+        match self.judge_stop_check(raft, check, index) {
+            Ok(()) => answer(&check.reply, ()),
             Err(objection) if is_overdue || objection == Objection::SmallGroup => {
                 let why = describe(&self.env, raft, objection);
-                probe.reply.fail(Error::NotOkToStop(why));
+                check.reply.fail(Error::NotOkToStop(why));
                 for member in all_voters(raft).filter(|node| *node != raft.node()) {
                     if let Some(why) = doubt(&self.env, raft, member, index) {
                         explain!(self.env, %member, %index, "`ok_to_stop` omits a voter, because {why}");
@@ -235,12 +235,17 @@ impl Replica {
         }
     }
 
-    /// Succeeds if the group keeps a majority without the probe's node, both of its current voters
+    /// Succeeds if the group keeps a majority without the check's node, both of its current voters
     /// and of its planned ones. Only voters that have reached `index` count.
-    fn judge_probe(&self, raft: &Machine, probe: &Probe, index: LogIndex) -> Result<(), Objection> {
+    fn judge_stop_check(
+        &self,
+        raft: &Machine,
+        check: &StopCheck,
+        index: LogIndex,
+    ) -> Result<(), Objection> {
         let env = &self.env;
         let own = raft.node();
-        let placement = probe.placement.as_ref().ok_or(Objection::Unknown)?;
+        let placement = check.placement.as_ref().ok_or(Objection::Unknown)?;
         let has_confirmed = |node: &NodeId| {
             let has_entry = if *node == own {
                 self.waiting().is_none() && env.peers.stored >= index
@@ -253,23 +258,23 @@ impl Replica {
 
         // The remaining voters must also reach each other, which a stale address can prevent. So a
         // voter does not count if it lacks the summaries of another one that is known to send them.
-        let remaining = sound.iter().filter(|node| **node != probe.node);
+        let remaining = sound.iter().filter(|node| **node != check.node);
         let senders = remaining.filter(|node| **node == own || env.summary(**node).is_some());
         let expected = senders.fold(0, |bits, node| bits | bit_of(raft, *node));
         sound.retain(|node| {
             let unheard = env.summary(*node).map_or(0, |summary| summary.unheard);
-            *node == probe.node || unheard & expected == 0
+            *node == check.node || unheard & expected == 0
         });
 
         let health = |voters: &BTreeSet<NodeId>| {
             Health::new(voters.iter().map(|node| (*node, sound.contains(node))))
         };
         let planned: BTreeSet<NodeId> = placement.voters.iter().copied().collect();
-        health(&planned).ok_to_stop(probe.node, probe.small_groups)?;
+        health(&planned).ok_to_stop(check.node, check.small_groups)?;
 
         // A planned voter that is still a learner can get its vote at any moment, if it is running.
         let is_running = |node: &NodeId| *node == own || env.summary(*node).is_some();
         let current = all_voters(raft).chain(planned.into_iter().filter(is_running));
-        health(&current.collect()).ok_to_stop(probe.node, probe.small_groups)
+        health(&current.collect()).ok_to_stop(check.node, check.small_groups)
     }
 }

@@ -109,10 +109,10 @@ impl Node {
                 let until = self.now.saturating_add(self.election_max());
                 self.table.pace.handle_slowdown(from, slowdown, until);
             }
-            // A sender that belongs to no cluster may neither change nor probe this one.
+            // A sender that belongs to no cluster may neither change nor question this one.
             Message::Request(..) | Message::Question(_) if cluster.is_none() => {}
             Message::Question(question) if self.view.catalog.is_some() => {
-                self.probes.push(self.table.pace.real(), from, &question)
+                self.inquiries.push(self.table.pace.real(), from, &question)
             }
             // Checks and requests are numbered from 1 after each restart, so replies that carry the
             // id of an earlier start of this host are dropped.
@@ -175,7 +175,7 @@ impl Node {
                 self.send_request(number, command, link);
             }
             self.review_checks(link);
-            self.review_probes(link);
+            self.review_inquiries(link);
 
             // A link stops counting as slow once its transfer has made no progress for a while.
             let recent = self

@@ -1,7 +1,7 @@
 //! Connects a host's event loop to its health checks, and logs a summary of its groups.
 //!
 //! A [check](crate::server::host::checks) is a call, such as `ok_to_stop`, that asks whether all
-//! groups keep their majority without one host. A [probe](crate::server::host::probes) is the
+//! groups keep their majority without one host. An [inquiry](crate::server::host::inquiries) is the
 //! answering side: it asks one group that this host leads.
 
 use std::{mem, slice};
@@ -218,8 +218,8 @@ impl Node {
         }
     }
 
-    /// Advances the probes of this host's groups, and sends their findings to the hosts that asked.
-    pub(super) fn review_probes(&mut self, link: &mut dyn Link) {
+    /// Advances the inquiries of this host's groups, and sends their findings to the hosts that asked.
+    pub(super) fn review_inquiries(&mut self, link: &mut dyn Link) {
         let Some(catalog) = &self.view.catalog else {
             return;
         };
@@ -228,7 +228,7 @@ impl Node {
         // `reads_plans` all do.
         let can_answer = |host| self.peers.reads_plans(host);
         let finished = self
-            .probes
+            .inquiries
             .review((catalog, &self.table), timeout, can_answer);
         for ((to, call), findings) in finished {
             self.deliver(link, to, Message::Findings(call, findings));

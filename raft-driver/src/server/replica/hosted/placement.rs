@@ -104,16 +104,16 @@ impl Hosted {
         }
     }
 
-    /// Tells the open `ok_to_stop` calls (probes) which voters the catalog wants, and which members
+    /// Tells the open `ok_to_stop` calls which voters the catalog wants, and which members
     /// are *doubtful*: not known to hold their current slot. Only a leader gets claims, so a
     /// follower doubts every other member that has a new slot.
-    fn place_probes(&mut self, group: &Group) {
+    fn place_stop_checks(&mut self, group: &Group) {
         let steering = &self.steering;
         let replica = &mut self.replica;
         let Some(raft) = replica
             .machine
             .raft()
-            .filter(|_| !replica.probes.is_empty())
+            .filter(|_| !replica.stop_checks.is_empty())
         else {
             return;
         };
@@ -129,8 +129,8 @@ impl Hosted {
             voters: group.staying().collect(),
             doubtful: doubtful.map(|member| member.node).collect(),
         };
-        for probe in &mut replica.probes {
-            probe.placement = Some(placement.clone());
+        for check in &mut replica.stop_checks {
+            check.placement = Some(placement.clone());
         }
     }
 
@@ -150,7 +150,7 @@ impl Hosted {
         let id = raft.group().value();
         let leads = raft.is_leader();
         self.steering.is_busy = !group.is_settled;
-        self.place_probes(group);
+        self.place_stop_checks(group);
 
         // An old directory can get its slot back after the group has replaced its incarnation. So a
         // follower with a new slot asks for admission while its reads do not succeed.

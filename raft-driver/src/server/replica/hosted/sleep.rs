@@ -43,7 +43,7 @@ impl Hosted {
         let mut others = raft.voters().filter(|node| *node != raft.node());
         !self.condition().is_ready
             || others.any(may_become_ready)
-            || !replica.probes.is_empty()
+            || !replica.stop_checks.is_empty()
             || replica.verifier.awaits_digest(env, raft)
             || (raft.is_leader() && replica.floor.is_due())
     }

@@ -1,5 +1,5 @@
-//! Answers the [questions](super::checks) of hosts, by probing the groups that this host leads. A
-//! probe is the group's own `ok_to_stop` call.
+//! Answers the [questions](super::checks) of hosts, by asking the groups that this host leads. An
+//! *inquiry* is the group's own `ok_to_stop` call.
 //!
 //! A question asks whether some groups keep their majority without one host, and the answer for
 //! each group is a *finding*. It holds only for the *epoch*, or version, of the group's placement
@@ -20,7 +20,7 @@ use crate::server::channels::mailbox::{Mail, Request};
 use crate::server::prelude::*;
 use crate::server::{Call, Error, Stop};
 
-/// A probe wakes its group, so only this many run at a time.
+/// An inquiry wakes its group, so only this many run at a time.
 const RUNNING_MAX: usize = 256;
 
 /// Identifies a check, the call that has caused a question: the asking host, the random id of that
@@ -28,7 +28,7 @@ const RUNNING_MAX: usize = 256;
 pub(super) type Asker = (NodeId, (u64, u64));
 
 /// The question whether one group, in one epoch, can do without `host`.
-struct Probe {
+struct Inquiry {
     asker: Asker,
     group: u32,
     epoch: u64,
@@ -36,20 +36,20 @@ struct Probe {
     small_groups: SmallGroups,
 }
 
-/// The probes of this host, for all hosts that ask.
+/// The inquiries of this host, for all hosts that ask.
 #[derive(Default)]
-pub(super) struct Probes {
-    waiting: VecDeque<Probe>,
-    running: Vec<(Probe, Call<()>)>,
-    /// The check and the group id of each probe in `waiting` and `running`. A question is repeated
-    /// until it is answered, and must not start a second probe.
+pub(super) struct Inquiries {
+    waiting: VecDeque<Inquiry>,
+    running: Vec<(Inquiry, Call<()>)>,
+    /// The check and the group id of each inquiry in `waiting` and `running`. A question is repeated
+    /// until it is answered, and must not start a second inquiry.
     known: BTreeSet<(Asker, u32)>,
-    /// When each check last asked. Probes are not started for a check that has stopped asking.
+    /// When each check last asked. Inquiries are not started for a check that has stopped asking.
     asked: BTreeMap<Asker, Instant>,
 }
 
-impl Probes {
-    /// Queues a probe for each group of a question, unless the same check already has one for that
+impl Inquiries {
+    /// Queues an inquiry for each group of a question, unless the same check already has one for that
     /// group.
     pub(super) fn push(&mut self, now: Instant, from: NodeId, question: &Question) {
         let asker = (from, question.call);
@@ -61,7 +61,7 @@ impl Probes {
         };
         for &(group, epoch) in &question.groups {
             if self.known.insert((asker, group)) {
-                self.waiting.push_back(Probe {
+                self.waiting.push_back(Inquiry {
                     asker,
                     group,
                     epoch,
@@ -72,9 +72,9 @@ impl Probes {
         }
     }
 
-    /// Starts waiting probes, and returns the findings of those that have ended.
+    /// Starts waiting inquiries, and returns the findings of those that have ended.
     ///
-    /// `can_answer` says whether a host's release answers questions. A follower probes only if its
+    /// `can_answer` says whether a host's release answers questions. A follower inquires only if its
     /// leader's host does not.
     pub(super) fn review(
         &mut self,
@@ -87,38 +87,38 @@ impl Probes {
             .retain(|_, at| now.saturating_since(*at) < timeout);
 
         let mut findings = BTreeMap::<Asker, Findings>::new();
-        let is_current = |probe: &Probe| {
-            let group = catalog.groups.get(&probe.group);
-            group.is_some_and(|group| group.epoch == probe.epoch)
+        let is_current = |inquiry: &Inquiry| {
+            let group = catalog.groups.get(&inquiry.group);
+            group.is_some_and(|group| group.epoch == inquiry.epoch)
         };
-        // Ends a probe, and records its finding. The finding is dropped if the group's placement
+        // Ends an inquiry, and records its finding. The finding is dropped if the group's placement
         // has changed since the question.
-        let mut end_probe = |probe: &Probe, finding: Option<Finding>| {
-            self.known.remove(&(probe.asker, probe.group));
-            if let Some(finding) = finding.filter(|_| is_current(probe)) {
-                let list = findings.entry(probe.asker).or_default();
-                list.push((probe.group, probe.epoch, finding));
+        let mut end_inquiry = |inquiry: &Inquiry, finding: Option<Finding>| {
+            self.known.remove(&(inquiry.asker, inquiry.group));
+            if let Some(finding) = finding.filter(|_| is_current(inquiry)) {
+                let list = findings.entry(inquiry.asker).or_default();
+                list.push((inquiry.group, inquiry.epoch, finding));
             }
         };
 
-        // Collect the results of the finished probes.
-        for (probe, call) in self.running.extract_if(.., |(_, call)| call.is_finished()) {
+        // Collect the results of the finished inquiries.
+        for (inquiry, call) in self.running.extract_if(.., |(_, call)| call.is_finished()) {
             let finding = match call.wait() {
                 Ok(()) => Some(Finding::Safe),
                 Err(Error::NotOkToStop(why)) => Some(Finding::Unsafe(why)),
                 // The group has no leader, or its leader has changed. The asker will ask again.
                 Err(_) => None,
             };
-            end_probe(&probe, finding);
+            end_inquiry(&inquiry, finding);
         }
 
-        // Start waiting probes, as far as the limit allows.
+        // Start waiting inquiries, as far as the limit allows.
         while self.running.len() < RUNNING_MAX
-            && let Some(probe) = self.waiting.pop_front()
+            && let Some(inquiry) = self.waiting.pop_front()
         {
-            let is_wanted = self.asked.contains_key(&probe.asker) && is_current(&probe);
-            let Some(entry) = table.of_group(probe.group).filter(|_| is_wanted) else {
-                end_probe(&probe, None);
+            let is_wanted = self.asked.contains_key(&inquiry.asker) && is_current(&inquiry);
+            let Some(entry) = table.of_group(inquiry.group).filter(|_| is_wanted) else {
+                end_inquiry(&inquiry, None);
                 continue;
             };
 
@@ -126,16 +126,16 @@ impl Probes {
             if leader.is_some_and(|leader| leader == entry.shared.id || !can_answer(leader)) {
                 let slot = Slot::<()>::new(None);
                 let call = slot.call();
-                let request = Request::Probe(probe.host, probe.small_groups);
+                let request = Request::StopCheck(inquiry.host, inquiry.small_groups);
                 entry.shared.post(Mail::Call(request, slot, timeout.into()));
-                self.running.push((probe, call));
+                self.running.push((inquiry, call));
             } else {
-                // This replica does not probe. If it is the one in question and has stopped, say
+                // This replica does not inquire. If it is the one in question and has stopped, say
                 // so, because `move_member` needs to know that in order to replace it.
                 let has_stopped = entry.stop.as_ref().is_some_and(|stop| *stop != Stop::Gone);
-                let is_in_question = probe.host == entry.shared.id;
+                let is_in_question = inquiry.host == entry.shared.id;
                 let finding = (has_stopped && is_in_question).then_some(Finding::Stopped);
-                end_probe(&probe, finding);
+                end_inquiry(&inquiry, finding);
             }
         }
         findings
