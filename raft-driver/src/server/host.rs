@@ -40,6 +40,17 @@
 //! stops its heartbeats and frees its buffers. The hosts exchange heartbeats instead, and wake the
 //! group when one of its hosts fails.
 
+// | Job | Modules |
+// |---|---|
+// | The API | `builder`, `handle`, `placement`, `status` |
+// | The event loop | `node`, `setup`, `table`, `counts`, `pace` |
+// | Threads | `runtime`, `channels`, `pool`, `task`, and their loom `models` |
+// | The catalog | `catalog`, `view`, `requests` |
+// | Other hosts | `links`, `peers` |
+// | Whether a host may stop | `checks` at the host that asks, `inquiries` at those that answer |
+// | Storage | `journal`, `files` |
+// | Backups and restores | `backup`, `manifest`, `completeness`, `succession` |
+
 mod backup;
 mod builder;
 pub(super) mod catalog;

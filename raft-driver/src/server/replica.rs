@@ -13,6 +13,22 @@
 //! leader brings Raft's configuration in line with. The *log window* is the part of the log in
 //! memory. A *note* is an entry that the nodes propose for [their own
 //! use](super::format::envelope).
+//!
+//! | Job | Modules |
+//! |---|---|
+//! | What all parts use | `env`, `inputs`, `queries`, `deadlines` |
+//! | Starting and stopping | `open`, `rebuilt`, `origin`, `creation`, `backup`, `dry_run`, `closing` |
+//! | Getting commands into the log | `proposals`, `forwarded`, `fast_path`, `clock` |
+//! | Refusing commands | `overload`, `pace`, `quota` |
+//! | Applying commands | `delivery`, `applying` |
+//! | Reads | `reads`, `local` |
+//! | The log and the snapshots on disk | `store` |
+//! | Sending frames, and catching up members | `pacing`, `outgoing`, `transfer`, `newcomers`, `incoming` |
+//! | Members, leadership and versions | `membership`, `preference`, `version_floor` |
+//! | Health | `peers`, `contacts`, `health`, `soundness` |
+//! | Comparing states | `verify`, `divergence` |
+//! | The status and the debug log | `report`, `explain` |
+//! | Sharing a host with other groups | `hosted` |
 
 mod applying;
 pub(super) mod backup;
