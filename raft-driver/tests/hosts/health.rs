@@ -254,6 +254,20 @@ fn a_restarted_host_is_not_ready_before_it_hears_the_others() {
 }
 
 #[test]
+fn a_host_that_joins_is_not_ready_while_it_hears_too_few_of_the_others() {
+    let mut world = World::new(5);
+    world.create(&names(3), &Placement::on(&[3, 4, 5]));
+    world.wipe(3);
+    (4..=5).for_each(|from| world.cut(from, 3));
+    world.restart(3);
+    world.run_until(|hosts| {
+        let status = hosts.host(3).status();
+        assert!(!status.is_ready(), "{status:?}");
+        status.has_joined && status.replicas == 3
+    });
+}
+
+#[test]
 fn one_dead_group_leaves_its_host_ready() {
     let mut world = with_group(3, &[1, 2]);
     world.kill(2);

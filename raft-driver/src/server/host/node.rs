@@ -181,9 +181,6 @@ impl Node {
 
         node.check_owner()?;
         node.follow_catalog(Vec::new());
-        // The status can be read before the first turn, when no other host has been heard yet.
-        node.review_reach();
-        node.publish();
         Ok(node)
     }
 

@@ -106,6 +106,8 @@ impl Node {
         // The other hosts learn of the new version from a heartbeat, so send one soon.
         let soon = self.now.saturating_add(clocks::Duration::from_millis(5));
         self.timers.heartbeat = self.timers.heartbeat.min(soon);
+        // A host that has just started or joined must not be ready before it hears the others.
+        self.review_reach();
         self.publish();
         if let Some(catalog) = &self.view.catalog {
             self.requests.review(catalog);
