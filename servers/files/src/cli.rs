@@ -17,6 +17,7 @@ macro_rules! say {
 mod bench;
 mod demo;
 mod keys;
+mod losses;
 mod operate;
 mod recover;
 mod setup;
@@ -155,7 +156,7 @@ async fn run(command: Command) -> Result<()> {
             unless_interrupted(args.run(&endpoint.client()?)).await
         }
         Command::Recover(recover) => recover.run().await,
-        Command::Lost(endpoint) => recover::lost(&endpoint.client()?).await,
+        Command::Lost(endpoint) => losses::lost(&endpoint.client()?).await,
         Command::Restore(restore) => restore.run().await,
         Command::Resume(resume) => resume.run(),
         Command::Completions(completions) => Ok(completions.print::<Cli>()?),

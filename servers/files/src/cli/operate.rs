@@ -125,7 +125,7 @@ pub(super) fn show(status: &Status) -> Result<()> {
         };
         say!("release of {id}: {release}");
     }
-    super::recover::show_losses(status)?;
+    super::losses::show_losses(status)?;
 
     let holders = status
         .servers
