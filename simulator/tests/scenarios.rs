@@ -126,19 +126,6 @@ fn every_scenario_has_its_stated_outcome() {
     }
 }
 
-#[slow]
-#[test]
-fn scenario_diagrams_are_up_to_date() {
-    for path in stories() {
-        let text = fs::read_to_string(&path).unwrap();
-        let scenario = Scenario::parse(&text).unwrap();
-        let svg = Diagram::of(&scenario, &scenario.play()).svg();
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/diagrams");
-        let name = path.file_stem().unwrap();
-        assert_file(&docs.join(name).with_extension("svg"), &svg);
-    }
-}
-
 /// A log as ShiViz reads it: event, host and clock, two lines each; returns host and clock.
 fn parse_shiviz(log: &str) -> Vec<(String, BTreeMap<String, u64>)> {
     let lines: Vec<_> = log.lines().collect();

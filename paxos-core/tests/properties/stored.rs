@@ -1,6 +1,6 @@
 //! Members recover from the journals and registers that the first release stored.
 //!
-//! `tests/fixture/README.md` says how the fixture was made. It never changes.
+//! `tests/specimens/README.md` says how the fixture was made. It never changes.
 
 use std::collections::BTreeMap;
 

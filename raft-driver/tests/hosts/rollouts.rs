@@ -7,7 +7,8 @@
 //! - Every group commits it within a few election timeouts of the last restart, without a call.
 //! - All groups then fall asleep, and their members' states are the same.
 //!
-//! `SEEDS`, `FIRST_SEED` and `SEED` choose the seeds, as in [the main simulation](super::simulation).
+//! `SEEDS`, `FIRST_SEED` and `SEED` choose the seeds, as in [the main
+//! simulation](super::simulation).
 
 use std::panic::catch_unwind;
 use std::time::Duration;

@@ -41,16 +41,16 @@ struct Inquiry {
 pub(super) struct Inquiries {
     waiting: VecDeque<Inquiry>,
     running: Vec<(Inquiry, Call<()>)>,
-    /// The check and the group id of each inquiry in `waiting` and `running`. A question is repeated
-    /// until it is answered, and must not start a second inquiry.
+    /// The check and the group id of each inquiry in `waiting` and `running`. A question is
+    /// repeated until it is answered, and must not start a second inquiry.
     known: BTreeSet<(Asker, u32)>,
     /// When each check last asked. Inquiries are not started for a check that has stopped asking.
     asked: BTreeMap<Asker, Instant>,
 }
 
 impl Inquiries {
-    /// Queues an inquiry for each group of a question, unless the same check already has one for that
-    /// group.
+    /// Queues an inquiry for each group of a question, unless the same check already has one for
+    /// that group.
     pub(super) fn push(&mut self, now: Instant, from: NodeId, question: &Question) {
         let asker = (from, question.call);
         self.asked.insert(asker, now);
@@ -74,8 +74,8 @@ impl Inquiries {
 
     /// Starts waiting inquiries, and returns the findings of those that have ended.
     ///
-    /// `can_answer` says whether a host's release answers questions. A follower inquires only if its
-    /// leader's host does not.
+    /// `can_answer` says whether a host's release answers questions. A follower inquires only if
+    /// its leader's host does not.
     pub(super) fn review(
         &mut self,
         (catalog, table): (&Catalog, &Table),

@@ -5,7 +5,8 @@
 //! [quiescent](raft_core::ConfigBuilder::quiet_after).
 //!
 //! A [sleeping](sleep) replica has no timer, no periodic review and no buffers. It does not monitor
-//! the other members, so its host has to [wake](Hosted::wake) it when another host fails or returns.
+//! the other members, so its host has to [wake](Hosted::wake) it when another host fails or
+//! returns.
 
 mod clock;
 mod condition;

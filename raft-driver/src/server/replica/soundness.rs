@@ -5,8 +5,8 @@
 //! the leader, the member must also have answered lately. A member from which no summary has ever
 //! arrived is judged by its replication progress, which only the leader knows.
 //!
-//! That judgement can be seconds old, and an idle disk may hang unnoticed. So a [`StopCheck`] commits
-//! an empty entry, and counts only the voters that have stored and applied it.
+//! That judgement can be seconds old, and an idle disk may hang unnoticed. So a [`StopCheck`]
+//! commits an empty entry, and counts only the voters that have stored and applied it.
 
 use std::collections::BTreeSet;
 use std::{mem, slice};

@@ -218,7 +218,8 @@ impl Node {
         }
     }
 
-    /// Advances the inquiries of this host's groups, and sends their findings to the hosts that asked.
+    /// Advances the inquiries of this host's groups, and sends their findings to the hosts that
+    /// asked.
     pub(super) fn review_inquiries(&mut self, link: &mut dyn Link) {
         let Some(catalog) = &self.view.catalog else {
             return;
