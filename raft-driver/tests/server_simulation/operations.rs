@@ -3,7 +3,12 @@
 use proof_kit::Random;
 use proof_kit::random::Stream;
 
+use super::SEEDS;
 use super::operator::Action;
+
+/// One seed in this many has all operations that can go together. Chance alone would seldom bring
+/// the rare ones together with each of the others.
+const FULL_RUN_PERIOD: u64 = 50;
 
 /// Operator actions beyond a plain restart, and extra machine faults.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -53,8 +58,8 @@ impl Operation {
         (Self::Versions, 200),
         (Self::Rebuild, 150),
         (Self::Hang, 100),
-        (Self::HangUnderLoad, 10),
-        (Self::SlowLinks, 15),
+        (Self::HangUnderLoad, 5),
+        (Self::SlowLinks, 5),
         (Self::Sessions, 400),
         (Self::Refusals, 200),
         (Self::Retirements, 300),
@@ -64,10 +69,36 @@ impl Operation {
         (Self::Flood, 100),
     ];
 
+    /// The pairs that no run has. If chance draws both, the first one stays.
+    const EXCLUSIVE: [[Self; 2]; 3] = [
+        // A rebuild empties nodes without asking, so an earlier yes of `ok_to_stop` would be void.
+        [Self::Rebuild, Self::Retirements],
+        // Slow links must cause no election, and a leader whose `apply` hangs must cause one.
+        [Self::HangUnderLoad, Self::SlowLinks],
+        // A cluster that is created late has no bootstrap.
+        [Self::LateCreation, Self::InterruptBootstrap],
+    ];
+
     pub(super) fn draw(seed: u64) -> Vec<Self> {
         let mut random = Random::new(seed, Stream::Network);
-        let drawn = Self::ALL.into_iter().filter(|it| random.chance(it.1));
-        drawn.map(|it| it.0).collect()
+        let is_full = seed.is_multiple_of(FULL_RUN_PERIOD);
+        let drawn = (Self::ALL.into_iter()).filter(|it| is_full || random.chance(it.1));
+        let mut drawn: Vec<Self> = drawn.map(|it| it.0).collect();
+        for (mask, [first, second]) in (1..).zip(Self::EXCLUSIVE) {
+            // These parities are an orthogonal array: for any two of the pairs, four full runs in
+            // a row make all four choices.
+            let is_reversed = is_full && ((seed / FULL_RUN_PERIOD) & mask).count_ones() % 2 == 1;
+            if drawn.contains(&first) && drawn.contains(&second) {
+                drawn.retain(|it| *it != if is_reversed { first } else { second });
+            }
+        }
+        drawn
+    }
+
+    /// Two of these operations that cannot go together.
+    pub(super) fn conflict(operations: &[Self]) -> Option<[Self; 2]> {
+        let mut pairs = Self::EXCLUSIVE.into_iter();
+        pairs.find(|pair| pair.iter().all(|it| operations.contains(it)))
     }
 
     pub(super) fn named(name: &str) -> Self {
@@ -95,4 +126,18 @@ impl Operation {
             Self::Retirements => &[Action::Retire; 8],
         }
     }
+}
+
+#[test]
+fn the_usual_seeds_draw_exactly_the_pairs_that_can_go_together() {
+    let runs: Vec<_> = (1..=SEEDS).map(Operation::draw).collect();
+    let all = Operation::ALL.map(|it| it.0);
+    let pairs = (0..all.len()).flat_map(|last| (0..last).map(move |it| [all[it], all[last]]));
+    let is_drawn = |[one, other]: &[Operation; 2]| {
+        (runs.iter()).any(|run| run.contains(one) && run.contains(other))
+    };
+    let wrong: Vec<_> = pairs
+        .filter(|pair| is_drawn(pair) == Operation::conflict(pair).is_some())
+        .collect();
+    assert!(wrong.is_empty(), "missing, or drawn in vain: {wrong:?}");
 }

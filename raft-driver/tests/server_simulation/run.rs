@@ -51,6 +51,9 @@ impl Plan {
     /// Each run leaves out some kinds of faults, so that the others are explored more deeply.
     fn draw(random: &mut Random, operations: Vec<Operation>) -> Self {
         use Action::*;
+        if let Some([one, other]) = Operation::conflict(&operations) {
+            panic!("{one:?} and {other:?} cannot go together");
+        }
         let mut actions = vec![Heal, Heal, NetworkFaults];
         for action in [
             Kill, FailDisk, FillDisk, ShutDown, Wipe, Partition, CutLink, Change, Transfer,
@@ -282,7 +285,8 @@ impl Run {
         if self.world.has(Operation::LateCreation) {
             self.operator.create_cluster(&mut self.world);
             began = self.world.cluster.elapsed();
-        } else if self.world.has(Operation::InterruptBootstrap) {
+        }
+        if self.world.has(Operation::InterruptBootstrap) {
             self.operator.interrupt_bootstrap(&mut self.world);
         }
         let mut must_rebuild = self.world.has(Operation::Rebuild);

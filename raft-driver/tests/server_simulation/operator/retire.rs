@@ -6,14 +6,13 @@ use raft_driver::{NodeId, Seat, Standing};
 use super::super::clients::Timed;
 use super::super::run::{FRAME_DELAY_MAX, World};
 use super::super::starts::Origin;
-use super::super::{Flaw, Invariant, Operation};
+use super::super::{Flaw, Invariant};
 use super::Operator;
 
 impl Operator {
     /// A yes reserves nothing, so the operator does one thing at a time.
     pub(super) fn ask_to_retire(&mut self, world: &mut World, id: u64, at: u64) {
-        let is_busy = self.retiring.is_some() || world.cluster.elapsed() <= self.changed_until;
-        if is_busy || world.has(Operation::Rebuild) {
+        if self.retiring.is_some() || world.cluster.elapsed() <= self.changed_until {
             return;
         }
         let handle = world.cluster.handle(at);
