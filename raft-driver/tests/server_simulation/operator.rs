@@ -310,9 +310,9 @@ impl Operator {
         world.coverage.add("wiped voter", raft.is_voter().into());
         self.kill(world, id);
         // Once all initial members are empty, they would bootstrap a second cluster. So would a
-        // node that restores while it is cut off.
-        let is_initial = |node: u64| node <= world.plan.nodes;
-        let must_join = self.has_removed || !is_initial(id) || self.random.chance(300);
+        // sole initial member, or a node that restores, while it is cut off.
+        let is_one_of_several = id <= world.plan.nodes && world.plan.nodes > 1;
+        let must_join = self.has_removed || !is_one_of_several || self.random.chance(300);
         if must_join || *self.starts.origin(id) != Origin::Bootstrap {
             self.starts.set_origin(id, Origin::Join);
         }
