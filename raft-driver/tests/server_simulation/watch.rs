@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use raft_driver::protocol::Hosted;
 use raft_driver::server::{Error, Status, Waiting};
 
 use super::health::Truth;
@@ -61,6 +62,8 @@ pub(super) struct Watch {
     seen: BTreeMap<u64, Seen>,
     /// The nodes whose directory is known to hold a log.
     with_data: BTreeSet<u64>,
+    /// The nodes whose directory is known to list them as members.
+    with_seat: BTreeSet<u64>,
     /// By cluster id and the index of the last command: a state, and the node that had it first.
     states: BTreeMap<(u64, u64), (State, u64)>,
 }
@@ -83,11 +86,25 @@ impl Watch {
 
     pub(super) fn forget_data(&mut self, id: u64) {
         self.with_data.remove(&id);
+        self.with_seat.remove(&id);
         self.needs_two_voters = false;
     }
 
     pub(super) fn has_data(&self, id: u64) -> bool {
         self.with_data.contains(&id)
+    }
+
+    pub(super) fn has_stored_seat(&self, id: u64) -> bool {
+        self.with_seat.contains(&id)
+    }
+
+    /// A node learns that it is a member before it has stored that.
+    fn note_seat(&mut self, id: u64, raft: &dyn Hosted) {
+        if !raft.is_seated() {
+            self.with_seat.remove(&id);
+        } else if raft.deliverable() >= raft.configuration_index() {
+            self.with_seat.insert(id);
+        }
     }
 
     pub(super) fn common_version(&self, id: u64) -> u8 {
@@ -117,6 +134,9 @@ impl World {
             // A node that restores has applied its backup before its first record is durable.
             if status.applied_index > 0 && status.counters.journal_writes > 0 {
                 watch.with_data.insert(id);
+            }
+            if let Some(raft) = self.cluster.raft(id) {
+                watch.note_seat(id, raft);
             }
             let state = self.oracle.history().states[&id];
             self.check_first_state(id, &status, state);

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use raft_driver::raft_core::GroupId;
 use raft_driver::server::Stop;
 use raft_driver::testing::Cluster;
 use tempfile::TempDir;
@@ -49,16 +50,27 @@ impl Backups {
     }
 }
 
+/// How a cluster is replaced.
+pub(super) struct Rebuild {
+    /// The first node of the new cluster.
+    pub(super) id: u64,
+    pub(super) lost: GroupId,
+    pub(super) origin: Origin,
+    /// A survivor runs once more before it is recovered.
+    pub(super) restarts_alone: bool,
+}
+
+/// The cluster of a voter whose directory `inspect` would accept after a power cut.
+pub(super) fn cluster_of_survivor(world: &World, id: u64) -> Option<GroupId> {
+    let raft = world.cluster.raft(id).filter(|it| it.is_voter())?;
+    (world.watch.has_data(id) && world.watch.has_stored_seat(id)).then(|| raft.group())
+}
+
 impl Operator {
-    /// Does what the manual says: stops all nodes, starts one as a new cluster, and lets the others
-    /// join with empty directories. Returns `false` if there is nothing to begin from yet.
+    /// Replaces the cluster in some way. Returns `false` if there is nothing to begin from yet.
     pub(in super::super) fn rebuild(&mut self, world: &mut World, clients: &mut Clients) -> bool {
         let id = self.random.between(1, world.plan.nodes);
-        let raft = world.cluster.raft(id).filter(|it| it.is_voter());
-        let Some(lost) = raft
-            .filter(|_| world.watch.has_data(id))
-            .map(|it| it.group())
-        else {
+        let Some(lost) = cluster_of_survivor(world, id) else {
             return false;
         };
         let origin = match self.backups.latest() {
@@ -66,6 +78,20 @@ impl Operator {
             Some(backup) if self.random.chance(500) => Origin::BootstrapFrom(backup.to_owned()),
             _ => Origin::Recover(lost),
         };
+        let rebuild = Rebuild {
+            id,
+            lost,
+            restarts_alone: origin == Origin::Recover(lost) && self.random.chance(500),
+            origin,
+        };
+        self.carry_out(world, clients, rebuild);
+        true
+    }
+
+    /// Does what the manual says: stops all nodes, starts one as a new cluster, and lets the others
+    /// join with empty directories.
+    pub(super) fn carry_out(&mut self, world: &mut World, clients: &mut Clients, rebuild: Rebuild) {
+        let (id, origin) = (rebuild.id, rebuild.origin);
         world.trace(format_args!(
             "the cluster is given up for {origin:?} at node {id}"
         ));
@@ -77,7 +103,7 @@ impl Operator {
         clients.collect(world);
         let is_restored = !matches!(origin, Origin::Recover(_));
         let mut survived = world.oracle.history().states[&id].tally.count;
-        if !is_restored && self.random.chance(500) {
+        if rebuild.restarts_alone {
             self.restart_alone(world, id);
             // A sole voter is a majority, and has applied more of its log by now.
             survived = survived.max(world.oracle.history().states[&id].tally.count);
@@ -91,12 +117,11 @@ impl Operator {
         }
         world.cluster.directory(id).set_capacity(None);
         (1..=NODES_MAX).for_each(|node| self.starts.set_origin(node, Origin::Join));
-        (self.starts.lost, self.lost) = (Some(lost), Vec::new());
+        (self.starts.lost, self.lost) = (Some(rebuild.lost), Vec::new());
         self.changes.clear();
         self.leaving.clear();
         if let Origin::BootstrapFrom(_) = origin {
-            self.restore_everywhere(world, clients, &origin);
-            return true;
+            return self.restore_everywhere(world, clients, &origin);
         }
         self.starts.set_origin(id, origin);
         // Forget the data, so that this start is not given a random origin.
@@ -114,7 +139,6 @@ impl Operator {
         }
         (world.coverage).add(if is_restored { "restored" } else { "recovered" }, 1);
         self.add_others(world, id);
-        true
     }
 
     /// Without a majority the survivor does not learn again which of its entries are committed.
