@@ -144,16 +144,6 @@ struct Options {
     is_traced: bool,
 }
 
-impl Options {
-    /// Each node restarts as it was.
-    fn plain() -> Self {
-        Options {
-            operations: Some(Vec::new()),
-            ..Options::default()
-        }
-    }
-}
-
 /// How often each case was reached.
 #[derive(Default, PartialEq, Debug)]
 struct Coverage(BTreeMap<&'static str, u64>);
@@ -279,60 +269,6 @@ fn a_seed_gives_the_same_run_twice() {
     }
 }
 
-/// Asserts that the run of this seed keeps all invariants, and reaches this case.
-fn assert_passes_through(seed: u64, options: &Options, case: &str) {
-    let coverage = run::run(seed, options);
-    assert!(coverage.0.get(case) > Some(&0), "find a seed for: {case}");
-}
-
-/// Asserts that a run with a restore or a recovery passes. With Paxos it must reach this case.
-fn assert_rebuilds_through(seed: u64, case: &str) {
-    let options = Options {
-        operations: Some(vec![
-            Operation::Origins,
-            Operation::Rebuild,
-            Operation::Hang,
-        ]),
-        ..Options::default()
-    };
-    let cases = ["acknowledged", case];
-    assert_passes_through(seed, &options, cases[by_protocol!(0, 1)]);
-}
-
-#[slow]
-#[test]
-fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
-    assert_rebuilds_through(268, "recovered an unloaded snapshot");
-}
-
-#[slow]
-#[test]
-fn a_survivor_whose_disk_was_full_has_room_when_that_fault_has_ended() {
-    assert_rebuilds_through(326, "restarted survivor");
-}
-
-#[slow]
-#[test]
-fn a_restore_that_has_stored_no_record_is_repeated_with_its_own_list() {
-    assert_rebuilds_through(4914, "restored with a list");
-}
-
-raft_only! {
-    #[slow]
-    #[test]
-    fn a_joiner_that_knows_no_voters_is_not_taken_for_cut_off() {
-        let case = "linked without knowing a voter";
-        assert_passes_through(100_000_611, &Options::default(), case);
-    }
-
-    #[slow]
-    #[test]
-    fn a_stop_right_after_a_healed_cut_is_a_new_fault() {
-        let case = "fault right after a healed cut";
-        assert_passes_through(4, &Options::default(), case);
-    }
-}
-
 /// Asserts that the first run that fails with this bug breaks this invariant.
 fn assert_catches(invariant: Invariant, flaw: Flaw, operation: Operation) {
     let options = Options {
@@ -437,10 +373,4 @@ fn a_cluster_that_works_for_clients_that_have_left_is_caught() {
 #[test]
 fn an_old_yes_that_costs_the_majority_is_caught() {
     assert_catches(Invariant::Majority, Flaw::OldAnswer, Operation::Retirements);
-}
-
-/// In this run a member is wiped twice, and a request of its first new incarnation arrives late.
-#[test]
-fn late_request_of_a_replaced_incarnation_does_not_remove_its_successor() {
-    assert!(run::run(790, &Options::plain()).0.get("acknowledged") > Some(&0));
 }

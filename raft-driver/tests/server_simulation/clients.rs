@@ -238,9 +238,6 @@ impl Clients {
         }
         world.coverage.add("expired key", history.expired_keys);
         world.coverage.add("batch", history.batches);
-        world
-            .coverage
-            .add("recovered an unloaded snapshot", history.unloaded_snapshots);
         drop(history);
         self.check_failures(world);
     }

@@ -68,11 +68,6 @@ impl World {
                 let since = before.get(&fault).copied().unwrap_or(now);
                 faults.insert(fault, since);
                 is_sound = now - since < time_max;
-
-                let is_recent = |healed_at| now - healed_at < ELECTION_MIN / 10;
-                if since == now && self.watch.healed_at.is_some_and(is_recent) {
-                    self.coverage.add("fault right after a healed cut", 1);
-                }
             }
             truth.push((voter, is_sound));
         }

@@ -74,8 +74,6 @@ pub(super) struct History {
     pub(super) states: BTreeMap<u64, State>,
     /// During the start of a recovery: how many commands the survivor had applied.
     pub(super) survived: Option<u64>,
-    /// How often a recovery began with a snapshot that the survivor had not loaded.
-    pub(super) unloaded_snapshots: u64,
     /// Violations are recorded here, because a panic in `apply` would only stop that node.
     violation: Option<(Invariant, String)>,
 }
@@ -134,7 +132,6 @@ impl History {
     /// had applied, because a node stores a received snapshot while its `apply` hangs.
     pub(super) fn fork_for_recovery(&mut self, loaded: u64) {
         if let Some(survived) = self.survived.take() {
-            self.unloaded_snapshots += u64::from(loaded > survived);
             self.fork(survived.max(loaded));
         }
     }

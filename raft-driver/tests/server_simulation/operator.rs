@@ -7,6 +7,7 @@
 mod create;
 mod rebuild;
 mod retire;
+mod scripts;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -156,15 +157,7 @@ impl Operator {
             }
             Action::FailDisk | Action::ShutDown => {}
             Action::Wipe => self.wipe_member(world, id),
-            Action::Partition => {
-                world.cluster.heal();
-                world.watch.is_connected = false;
-                world
-                    .cluster
-                    .partition(&[id, other][..self.random.index(2) + 1]);
-                // The cuts of the previous partition have ended.
-                world.observe();
-            }
+            Action::Partition => world.partition(&[id, other][..self.random.index(2) + 1]),
             Action::CutLink => {
                 world.cluster.cut(id, other);
                 world.watch.is_connected = false;

@@ -63,9 +63,6 @@ impl World {
         };
         let now = self.cluster.elapsed();
         let can_have_leader = self.can_have_leader(id, status);
-        if can_have_leader && !status.members.iter().any(|member| member.is_voter) {
-            self.coverage.add("linked without knowing a voter", 1);
-        }
 
         let obstacles = self.watch.obstacles.entry(id).or_default();
         obstacles.unapplied.push_back((delivered, now));

@@ -36,6 +36,14 @@ fn is_removal_notice(frame: &[u8]) -> bool {
     )
 }
 
+/// A request for admission that is on its way from this node to node 1.
+fn request_for_admission(cluster: &Cluster<Ledger>, id: u64) -> Option<&[u8]> {
+    const NEWCOMER: u8 = 2;
+    let mut frames = cluster.frames();
+    let found = frames.find(|(from, to, frame)| (*from, *to, frame[0]) == (id, 1, NEWCOMER));
+    found.map(|(.., frame)| frame)
+}
+
 pub(super) struct Scene {
     pub(super) cluster: Cluster<Ledger>,
     pub(super) oracle: Oracle,
@@ -195,6 +203,39 @@ fn notice_for_the_earlier_incarnation_does_not_stop_the_new_one() {
 }
 
 #[test]
+fn late_request_of_a_replaced_incarnation_does_not_remove_its_successor() {
+    let is_seated = |it: &Cluster<Ledger>| {
+        let own = it.raft(3).map(|raft| raft.identity());
+        (it.raft(1).unwrap().members()).any(|seat| Some(seat.identity) == own)
+    };
+    let rejoin = |cluster: &mut Cluster<Ledger>| {
+        cluster.wipe(3);
+        cluster.restart(3);
+        let mut request = None;
+        cluster.run_until(|it| {
+            if let Some(frame) = request_for_admission(it, 3) {
+                request = Some(frame.to_vec());
+            }
+            is_seated(it)
+        });
+        request.unwrap()
+    };
+    let mut scene = Scene::plain(3);
+    scene.load(1, SECOND);
+    let late = rejoin(&mut scene.cluster);
+    rejoin(&mut scene.cluster);
+
+    // The leader refuses a change while another is pending, so the request arrives many times.
+    for _ in 0..50 {
+        scene.cluster.inject(3, 1, &late);
+        let until = scene.cluster.elapsed() + SECOND / 100;
+        (scene.cluster).run_until(|it| !is_seated(it) || it.elapsed() >= until);
+        assert!(is_seated(&scene.cluster));
+    }
+    scene.assert_serves(3);
+}
+
+#[test]
 fn node_that_is_added_again_before_it_knows_of_its_removal_rejoins() {
     let mut scene = Scene::plain(3);
     scene.cluster.kill(3);
@@ -309,15 +350,6 @@ fn a_learner_is_promoted_only_once_it_has_the_configuration() {
     assert!(!promotion.is_finished());
     cluster.restart(3);
     cluster.block_on(promotion).unwrap();
-
-    // With Paxos, the second of two voters stopped at an earlier removal here.
-    super::run::run(100_001_311, &super::Options::plain());
-}
-
-#[slow]
-#[test]
-fn a_recovery_keeps_what_a_sole_voter_applied_after_its_restart() {
-    super::run::run(100_001_331, &super::Options::default());
 }
 
 /// Kills node 2 during the bootstrap once `is_due` holds, and restarts it with only itself in its
@@ -353,12 +385,7 @@ fn assert_forms_after_restart(is_due: fn(&Cluster<Ledger>) -> bool, standing: Op
 #[test]
 fn an_initial_member_that_restarts_with_another_list_is_still_added() {
     // A node asks for admission only once it has stored its incarnation.
-    const NEWCOMER: u8 = 2;
-    let asks = |it: &Cluster<Ledger>| {
-        let mut frames = it.frames();
-        frames.any(|(from, _, frame)| from == 2 && frame.first() == Some(&NEWCOMER))
-    };
-    assert_forms_after_restart(asks, None);
+    assert_forms_after_restart(|it| request_for_admission(it, 2).is_some(), None);
 }
 
 #[test]

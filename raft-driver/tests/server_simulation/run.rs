@@ -95,6 +95,25 @@ impl Plan {
             operations,
         }
     }
+
+    /// A plan for a script, which injects its own faults. Each command makes a snapshot due.
+    pub(super) fn scripted(nodes: u64) -> Self {
+        Plan {
+            nodes,
+            limits: Limits {
+                log_bytes_min: 1,
+                ..Limits::DEFAULT
+            },
+            padding_max: 0,
+            actions: Vec::new(),
+            action_rate: 0,
+            call_rate: 0,
+            is_on_disk: false,
+            snapshot_bytes: 0,
+            needs_snapshots: false,
+            operations: Vec::new(),
+        }
+    }
 }
 
 pub(super) struct World {
@@ -110,9 +129,7 @@ pub(super) struct World {
 }
 
 impl World {
-    fn new(seed: u64, options: &Options) -> Self {
-        let operations = (options.operations.clone()).unwrap_or_else(|| Operation::draw(seed));
-        let mut plan = Plan::draw(&mut Random::new(seed, Stream::Swarm), operations);
+    fn new(seed: u64, mut plan: Plan, options: &Options) -> Self {
         if options.flaw == Some(Flaw::WholeLog) {
             plan.limits.version_held = Some(0);
         }
@@ -155,10 +172,16 @@ impl World {
         self.cluster.heal();
         // Otherwise a fault that begins within the next step would seem to continue the cut.
         self.observe();
-        if !self.watch.is_connected {
-            self.watch.healed_at = Some(self.cluster.elapsed());
-        }
         self.watch.is_connected = true;
+    }
+
+    /// Cuts these nodes off from the others, and heals all earlier cuts.
+    pub(super) fn partition(&mut self, ids: &[u64]) {
+        self.cluster.heal();
+        self.watch.is_connected = false;
+        self.cluster.partition(ids);
+        // As in `heal`, some faults have ended.
+        self.observe();
     }
 
     pub(super) fn trace(&self, line: Arguments<'_>) {
@@ -216,23 +239,17 @@ impl World {
     }
 }
 
-struct Run {
-    world: World,
-    clients: Clients,
-    operator: Operator,
+pub(super) struct Run {
+    pub(super) world: World,
+    pub(super) clients: Clients,
+    pub(super) operator: Operator,
     random: Random,
 }
 
 pub(super) fn run(seed: u64, options: &Options) -> Coverage {
-    let world = World::new(seed, options);
-    let starts = Starts::new(Random::new(seed, Stream::Disk), world.plan.nodes);
-    world.trace(format_args!("{:?}", world.plan));
-    let mut run = Run {
-        clients: Clients::new(Random::new(seed, Stream::Workload)),
-        operator: Operator::new(Random::new(seed, Stream::Faults), starts, world.plan.nodes),
-        random: Random::new(seed, Stream::Hosts),
-        world,
-    };
+    let operations = (options.operations.clone()).unwrap_or_else(|| Operation::draw(seed));
+    let plan = Plan::draw(&mut Random::new(seed, Stream::Swarm), operations);
+    let mut run = Run::new(seed, plan, options);
     run.disturb();
     run.heal();
     let mut members = run.recover();
@@ -271,7 +288,19 @@ pub(super) fn run(seed: u64, options: &Options) -> Coverage {
 }
 
 impl Run {
-    fn step(&mut self, pause: Duration) {
+    pub(super) fn new(seed: u64, plan: Plan, options: &Options) -> Self {
+        let world = World::new(seed, plan, options);
+        let starts = Starts::new(Random::new(seed, Stream::Disk), world.plan.nodes);
+        world.trace(format_args!("{:?}", world.plan));
+        Run {
+            clients: Clients::new(Random::new(seed, Stream::Workload)),
+            operator: Operator::new(Random::new(seed, Stream::Faults), starts, world.plan.nodes),
+            random: Random::new(seed, Stream::Hosts),
+            world,
+        }
+    }
+
+    pub(super) fn step(&mut self, pause: Duration) {
         self.world.cluster.run_for(pause);
         self.world.oracle.check();
         self.world.observe();
@@ -363,7 +392,7 @@ impl Run {
     }
 
     /// Waits until all calls have ended and all members have the whole log. Returns the members.
-    fn recover(&mut self) -> Vec<u64> {
+    pub(super) fn recover(&mut self) -> Vec<u64> {
         let mut steady_since = self.world.cluster.elapsed();
         let until = steady_since + RECOVERY_TIME_MAX;
         loop {
@@ -427,7 +456,7 @@ impl Run {
     }
 
     /// Checks that each member serves commands and reads, without causing a change of leader.
-    fn serve(&mut self, members: &[u64]) {
+    pub(super) fn serve(&mut self, members: &[u64]) {
         for id in members.iter().chain(members) {
             let (process, cluster) = (&self.world.processes[id], &mut self.world.cluster);
             let command = (self.clients.next_id(), None, String::new());

@@ -44,8 +44,6 @@ impl Seen {
 pub(super) struct Watch {
     /// No link is cut.
     pub(super) is_connected: bool,
-    /// When a cut was last healed.
-    pub(super) healed_at: Option<Duration>,
     /// Few frames are lost, and frames and jobs take far less than an election timeout.
     pub(super) is_quick: bool,
     /// There are several initial members, and none has had a cause to lose its vote.
