@@ -13,6 +13,7 @@ mod failover;
 mod health;
 mod leases;
 mod ledger;
+mod operations;
 mod operator;
 mod pipeline;
 mod preference;
@@ -28,9 +29,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::panic::catch_unwind;
 
-use operator::Action;
-use proof_kit::Random;
-use proof_kit::random::Stream;
+use operations::Operation;
 
 use crate::common::variable;
 
@@ -100,98 +99,6 @@ impl Invariant {
     }
 }
 
-/// Operator actions beyond a plain restart, and extra machine faults.
-#[derive(Clone, Copy, PartialEq, Debug)]
-enum Operation {
-    /// Any node takes a snapshot at any moment.
-    Snapshots,
-    /// Initial members fail while the cluster forms.
-    InterruptBootstrap,
-    /// A node with data starts with any origin, list of members and addresses.
-    Origins,
-    /// Each start has settings of its own.
-    Settings,
-    /// Each start runs the old or the new program, which has a new feature and another rule.
-    Versions,
-    /// A new cluster replaces the old one, from a backup or from a survivor.
-    Rebuild,
-    /// Clients also use `execute_indexed`, `read_after` and `watch`.
-    Sessions,
-
-    /// One node's `apply` hangs among the other faults.
-    Hang,
-    /// After the faults, one node's `apply` hangs while more than a window of commands arrives.
-    HangUnderLoad,
-    /// After the faults, commands arrive that take longer than an election timeout to send.
-    SlowLinks,
-    /// The transport says that a node's process has ended, which is mostly false.
-    Refusals,
-    /// The operator stops or empties the nodes that `ok_to_stop` allows.
-    Retirements,
-    /// One node's `apply` is slow, although no single batch takes long enough to count as hung.
-    SlowApply,
-    /// The cluster begins with data that no command has written.
-    ExistingData,
-    /// The nodes start without a list, and the operator creates the cluster at one of them.
-    LateCreation,
-    /// After the faults, every `apply` is slow, and clients do not wait for their answers.
-    Flood,
-}
-
-impl Operation {
-    /// Each operation, with the runs per thousand that include it. The rarest are costly.
-    const ALL: [(Self, u64); 16] = [
-        (Self::Snapshots, 300),
-        (Self::InterruptBootstrap, 150),
-        (Self::Origins, 300),
-        (Self::Settings, 250),
-        (Self::Versions, 200),
-        (Self::Rebuild, 150),
-        (Self::Hang, 100),
-        (Self::HangUnderLoad, 10),
-        (Self::SlowLinks, 15),
-        (Self::Sessions, 400),
-        (Self::Refusals, 200),
-        (Self::Retirements, 300),
-        (Self::SlowApply, 100),
-        (Self::ExistingData, 250),
-        (Self::LateCreation, 200),
-        (Self::Flood, 100),
-    ];
-
-    fn draw(seed: u64) -> Vec<Self> {
-        let mut random = Random::new(seed, Stream::Network);
-        let drawn = Self::ALL.into_iter().filter(|it| random.chance(it.1));
-        drawn.map(|it| it.0).collect()
-    }
-
-    fn named(name: &str) -> Self {
-        let mut all = Self::ALL.into_iter().map(|it| it.0);
-        all.find(|it| format!("{it:?}") == name)
-            .unwrap_or_else(|| panic!("{name} is none of {:?}", Self::ALL.map(|it| it.0)))
-    }
-
-    /// The operator's actions that this operation makes more frequent.
-    const fn actions(self) -> &'static [Action] {
-        match self {
-            Self::Snapshots => &[Action::Snapshot; 3],
-            Self::Origins | Self::Settings | Self::Versions => &[Action::Kill, Action::ShutDown],
-            Self::Rebuild => &[Action::Backup, Action::Backup, Action::Wipe],
-            Self::Hang => &[Action::Hang],
-            Self::SlowApply => &[Action::SlowDown; 2],
-            Self::ExistingData => &[Action::Wipe; 2],
-            Self::InterruptBootstrap
-            | Self::HangUnderLoad
-            | Self::SlowLinks
-            | Self::Sessions
-            | Self::LateCreation
-            | Self::Flood => &[],
-            Self::Refusals => &[Action::Refuse; 3],
-            Self::Retirements => &[Action::Retire; 8],
-        }
-    }
-}
-
 /// A planted bug, which an invariant has to catch.
 #[derive(Clone, Copy, PartialEq)]
 enum Flaw {
@@ -235,16 +142,6 @@ struct Options {
     operations: Option<Vec<Operation>>,
     flaw: Option<Flaw>,
     is_traced: bool,
-}
-
-impl Options {
-    /// Each node restarts as it was.
-    fn plain() -> Self {
-        Options {
-            operations: Some(Vec::new()),
-            ..Options::default()
-        }
-    }
 }
 
 /// How often each case was reached.
@@ -372,60 +269,6 @@ fn a_seed_gives_the_same_run_twice() {
     }
 }
 
-/// Asserts that the run of this seed keeps all invariants, and reaches this case.
-fn assert_passes_through(seed: u64, options: &Options, case: &str) {
-    let coverage = run::run(seed, options);
-    assert!(coverage.0.get(case) > Some(&0), "find a seed for: {case}");
-}
-
-/// Asserts that a run with a restore or a recovery passes. With Paxos it must reach this case.
-fn assert_rebuilds_through(seed: u64, case: &str) {
-    let options = Options {
-        operations: Some(vec![
-            Operation::Origins,
-            Operation::Rebuild,
-            Operation::Hang,
-        ]),
-        ..Options::default()
-    };
-    let cases = ["acknowledged", case];
-    assert_passes_through(seed, &options, cases[by_protocol!(0, 1)]);
-}
-
-#[slow]
-#[test]
-fn a_recovery_keeps_a_snapshot_that_the_survivor_has_stored_and_not_loaded() {
-    assert_rebuilds_through(268, "recovered an unloaded snapshot");
-}
-
-#[slow]
-#[test]
-fn a_survivor_whose_disk_was_full_has_room_when_that_fault_has_ended() {
-    assert_rebuilds_through(326, "restarted survivor");
-}
-
-#[slow]
-#[test]
-fn a_restore_that_has_stored_no_record_is_repeated_with_its_own_list() {
-    assert_rebuilds_through(4914, "restored with a list");
-}
-
-raft_only! {
-    #[slow]
-    #[test]
-    fn a_joiner_that_knows_no_voters_is_not_taken_for_cut_off() {
-        let case = "linked without knowing a voter";
-        assert_passes_through(100_000_611, &Options::default(), case);
-    }
-
-    #[slow]
-    #[test]
-    fn a_stop_right_after_a_healed_cut_is_a_new_fault() {
-        let case = "fault right after a healed cut";
-        assert_passes_through(4, &Options::default(), case);
-    }
-}
-
 /// Asserts that the first run that fails with this bug breaks this invariant.
 fn assert_catches(invariant: Invariant, flaw: Flaw, operation: Operation) {
     let options = Options {
@@ -530,10 +373,4 @@ fn a_cluster_that_works_for_clients_that_have_left_is_caught() {
 #[test]
 fn an_old_yes_that_costs_the_majority_is_caught() {
     assert_catches(Invariant::Majority, Flaw::OldAnswer, Operation::Retirements);
-}
-
-/// In this run a member is wiped twice, and a request of its first new incarnation arrives late.
-#[test]
-fn late_request_of_a_replaced_incarnation_does_not_remove_its_successor() {
-    assert!(run::run(790, &Options::plain()).0.get("acknowledged") > Some(&0));
 }

@@ -7,6 +7,7 @@
 mod create;
 mod rebuild;
 mod retire;
+mod scripts;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -156,15 +157,7 @@ impl Operator {
             }
             Action::FailDisk | Action::ShutDown => {}
             Action::Wipe => self.wipe_member(world, id),
-            Action::Partition => {
-                world.cluster.heal();
-                world.watch.is_connected = false;
-                world
-                    .cluster
-                    .partition(&[id, other][..self.random.index(2) + 1]);
-                // The cuts of the previous partition have ended.
-                world.observe();
-            }
+            Action::Partition => world.partition(&[id, other][..self.random.index(2) + 1]),
             Action::CutLink => {
                 world.cluster.cut(id, other);
                 world.watch.is_connected = false;
@@ -310,9 +303,9 @@ impl Operator {
         world.coverage.add("wiped voter", raft.is_voter().into());
         self.kill(world, id);
         // Once all initial members are empty, they would bootstrap a second cluster. So would a
-        // node that restores while it is cut off.
-        let is_initial = |node: u64| node <= world.plan.nodes;
-        let must_join = self.has_removed || !is_initial(id) || self.random.chance(300);
+        // sole initial member, or a node that restores, while it is cut off.
+        let is_one_of_several = id <= world.plan.nodes && world.plan.nodes > 1;
+        let must_join = self.has_removed || !is_one_of_several || self.random.chance(300);
         if must_join || *self.starts.origin(id) != Origin::Bootstrap {
             self.starts.set_origin(id, Origin::Join);
         }
