@@ -5,6 +5,7 @@
 //! It does so once for each slot and heartbeat, so reordered frames cause a bounded number of
 //! duplicates. Other losses are repaired after a heartbeat interval without progress: that of the
 //! last frame of a burst, or of several frames in a row that have more than 64 slots together.
+//! [`peer`](super::peer) limits the retransmissions to a member that makes no progress.
 //!
 //! The *window* holds the uncompacted log slots. An *epoch* is a period of fixed membership, which
 //! a *stop* entry ends. `config.patience` is the timeout, which is also the heartbeat interval, and
@@ -16,7 +17,7 @@ use clocks::{Canonical, Instant};
 use quorum::{Member, MemberSet, System};
 
 use super::node::Multi;
-use super::peer::{Activity, Peer};
+use super::peer::{Contact, Peer};
 use super::phase::{Gap, Phase};
 use super::{Slot, WindowMemory};
 use crate::Ballot;
@@ -52,15 +53,9 @@ where
             return;
         }
         for peer in &mut self.peers {
-            // No progress since the last heartbeat: the entries or their acknowledgement were lost.
-            if matches!(self.phase, Phase::Leading { .. }) && peer.activity == Activity::Stall {
-                peer.next = peer.acked_end.max(self.log.base()).min(peer.next);
+            if matches!(self.phase, Phase::Leading { .. }) {
+                peer.record_heartbeat(self.log.base(), self.log.end());
             }
-            // Acknowledgements behind a hole count as progress, so the holes are retried apart.
-            if peer.activity != Activity::Backlog {
-                peer.retransmitted_len = 0;
-            }
-            peer.activity = Activity::Stall;
             peer.asks_for_reply = true;
         }
         self.request_due = self.others;
@@ -73,8 +68,8 @@ where
     /// Reports that the transport still has frames queued for this member, so that the next
     /// heartbeat does not retransmit its unacknowledged values.
     pub fn handle_backlog(&mut self, to: Member) {
-        if let Some(peer) = self.peer(to) {
-            peer.activity = Activity::Backlog;
+        if let Some(peer) = self.peer(to).filter(|peer| peer.has_replied()) {
+            peer.contact = Contact::Backlog;
         }
     }
 
@@ -110,7 +105,7 @@ where
         };
         let is_lagging = |member: &Member| {
             let peer = self.peers.get(member.index());
-            peer.is_some_and(|peer| peer.has_replied && peer.acked_end < self.log.base())
+            peer.is_some_and(|peer| peer.has_replied() && peer.acked_end < self.log.base())
         };
         self.others.iter().filter(is_lagging).collect()
     }
@@ -123,7 +118,7 @@ where
     pub fn held(&self, member: Member) -> Option<Slot> {
         let is_leading = matches!(self.phase, Phase::Leading { .. });
         let peer = self.peers.get(member.index())?;
-        (is_leading && self.others.contains(member) && peer.has_replied).then_some(peer.acked_end)
+        (is_leading && self.others.contains(member) && peer.has_replied()).then_some(peer.acked_end)
     }
 
     /// Whether this member has lost votes that it acknowledged, given a leader's
@@ -197,10 +192,10 @@ where
         if current_round.wrapping_sub(round) < current_round.wrapping_sub(peer.round) {
             peer.round = round;
         }
-        let is_progress = peer.record_ack(end, ack_bitmap);
+        let is_news = peer.record_ack(end, ack_bitmap, base);
         let has_unsent = peer.next < log_end || peer.first_lost(base).is_some();
         self.maybe_renew_lease();
-        if is_progress {
+        if is_news {
             if has_unsent {
                 self.request_due.insert(from);
             }

@@ -1,20 +1,42 @@
 //! A leader's or candidate's view of another member.
+//!
+//! Slots that stay unacknowledged may be lost. But the peer may also be down, have a full window or
+//! need a snapshot, and then sending them again is wasted. So the leader sends less and less, by
+//! the number of heartbeats since the peer's last progress:
+//!
+//! | Heartbeat | What it carries |
+//! |---|---|
+//! | 1 | only the holes, because later slots may still be in flight |
+//! | 2 and 3 | all unacknowledged slots |
+//! | from 4 on | a *probe*: the first unacknowledged slot |
+//! | after four probes without a reply | nothing, and the *silent* peer gets no new slots either |
+//!
+//! A peer that acknowledges a probe, or ends its silence, gets the rest at once. One that is too
+//! far behind to acknowledge any slot of the window gets no retransmission until it has caught up.
+
+use core::ops::Range;
 
 use super::Slot;
 
 /// How many slots after its first hole an acknowledgement describes.
 pub(super) const ACK_BITMAP_SLOTS: u64 = 64;
 
-/// What has happened at a peer since the last heartbeat.
+/// The value of [`Peer::stalls`] from which only probes are retransmitted.
+const PROBING: u8 = 4;
+/// The value of [`Peer::stalls`] at which the peer is silent.
+const SILENT: u8 = PROBING + 4;
+
+/// What is known of the link to a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) enum Activity {
-    /// It has acknowledged a new slot.
+pub(super) enum Contact {
+    /// The peer has not answered this leader yet.
     #[default]
-    Progress,
-    /// The transport has reported that frames for it are still queued.
+    Awaited,
+    Established,
+    /// The peer has answered, and since the last heartbeat the transport has reported that frames
+    /// for it are still queued.
     Backlog,
-    Stall,
 }
 
 /// The replication progress of one member, like etcd's `Progress`.
@@ -33,14 +55,27 @@ pub(super) struct Peer {
     pub(super) next: Slot,
     /// The latest heartbeat round that the peer has answered.
     pub(super) round: u32,
-    /// Whether the peer has answered this leader.
-    pub(super) has_replied: bool,
+    pub(super) contact: Contact,
     /// Whether the next frame asks the peer to reply, even if it has made no progress.
     pub(super) asks_for_reply: bool,
-    pub(super) activity: Activity,
+    /// The heartbeats since the peer last acknowledged a new slot. A reply without progress takes
+    /// it back to `PROBING`.
+    pub(super) stalls: u8,
 }
 
 impl Peer {
+    /// Whether the peer has answered this leader.
+    #[inline]
+    pub(super) const fn has_replied(&self) -> bool {
+        !matches!(self.contact, Contact::Awaited)
+    }
+
+    /// Whether the peer is known to be so close to `slot` that an acknowledgement can describe it.
+    #[inline]
+    const fn can_ack(&self, slot: Slot) -> bool {
+        self.has_replied() && slot.since(self.acked_end) <= ACK_BITMAP_SLOTS
+    }
+
     /// Whether the peer has acknowledged this slot.
     #[inline]
     pub(super) const fn has_acked(&self, slot: Slot) -> bool {
@@ -78,37 +113,89 @@ impl Peer {
         Some(self.first_unacked(start.max(base), end)).filter(|slot| *slot < end)
     }
 
+    /// The slots that the next frame may carry, if the leader's window holds `base..end`.
+    #[inline]
+    pub(super) fn next_slots(&self, base: Slot, end: Slot) -> Range<Slot> {
+        if self.stalls >= SILENT {
+            return end..end;
+        }
+        if self.stalls >= PROBING && self.retransmitted_len == 0 {
+            let probe = self.first_unacked(self.acked_end.max(base), end);
+            if self.can_ack(probe) {
+                return probe..probe.plus(1);
+            }
+        }
+        let unsent = || self.first_unacked(self.next.max(base), end);
+        let first = self.first_lost(base).unwrap_or_else(unsent);
+        // If this frame is lost, the bitmap of an acknowledgement must reach into the next one.
+        first..first.plus(ACK_BITMAP_SLOTS)
+    }
+
     /// Records a frame whose entries end before `end`.
     #[inline]
     pub(super) fn record_sent(&mut self, end: Slot) {
         self.next = self.next.max(end);
-        if self.ack_bitmap != 0 {
+        if self.stalls >= PROBING {
+            // Nothing more is retransmitted until the next heartbeat.
+            self.retransmitted_len = u8::MAX;
+        } else if self.ack_bitmap != 0 {
             let len = end.since(self.acked_end).min(self.holes_len().into());
             self.retransmitted_len = self.retransmitted_len.max(saturate(len));
         }
     }
 
-    /// Records that the peer has accepted all slots before `acked_end` and those in `ack_bitmap`.
-    /// Returns whether that is progress.
+    /// Decides what a leader whose window holds `base..end` retransmits with this heartbeat.
     #[inline]
-    pub(super) fn record_ack(&mut self, acked_end: Slot, ack_bitmap: u64) -> bool {
-        if !self.has_replied {
-            // The first reply tells the leader where to start sending.
-            self.next = acked_end;
+    pub(super) fn record_heartbeat(&mut self, base: Slot, end: Slot) {
+        if self.contact == Contact::Backlog {
+            (self.contact, self.stalls) = (Contact::Established, self.stalls.max(1));
+            return;
         }
+        // Acknowledgements behind a hole count as progress, so the holes are retried apart.
+        self.retransmitted_len = 0;
+        if self.stalls == 0 || self.acked_end >= end {
+            self.stalls = 1;
+            return;
+        }
+        self.stalls = self.stalls.saturating_add(1).min(SILENT);
+        if !self.can_ack(base) {
+            self.stalls = self.stalls.max(PROBING);
+        } else if self.stalls < PROBING {
+            self.next = self.acked_end;
+        }
+    }
+
+    /// Records that the peer has accepted all slots before `acked_end` and those in `ack_bitmap`.
+    /// Returns whether that is progress, or ends a silence. The leader's window begins at `base`.
+    #[inline]
+    pub(super) fn record_ack(&mut self, acked_end: Slot, ack_bitmap: u64, base: Slot) -> bool {
+        let is_first = !self.has_replied();
         let is_progress =
-            !self.has_replied || acked_end > self.acked_end || ack_bitmap & !self.ack_bitmap != 0;
+            is_first || acked_end > self.acked_end || ack_bitmap & !self.ack_bitmap != 0;
         if is_progress && acked_end >= self.acked_end {
             let advance = saturate(acked_end.since(self.acked_end));
             self.retransmitted_len = self.retransmitted_len.saturating_sub(advance);
             (self.acked_end, self.ack_bitmap) = (acked_end, ack_bitmap);
             self.next = self.next.max(acked_end);
         }
-        self.has_replied = true;
-        if is_progress && self.activity == Activity::Stall {
-            self.activity = Activity::Progress;
+        if is_first {
+            // The first reply tells the leader where to start sending, as that to a probe does.
+            (self.contact, self.stalls) = (Contact::Established, PROBING);
         }
-        is_progress
+        let is_news = is_progress || self.stalls >= SILENT;
+        if self.stalls >= PROBING {
+            self.stalls = PROBING;
+            if !is_news || !self.can_ack(base) {
+                return is_news;
+            }
+            (self.next, self.retransmitted_len) = (self.acked_end, 0);
+            // If the peer cannot use these slots either, the next heartbeat is a probe again.
+            self.stalls = PROBING - 1;
+        }
+        if is_progress {
+            self.stalls = 0;
+        }
+        is_news
     }
 }
 
@@ -124,7 +211,7 @@ mod tests {
     #[test]
     fn bitmap_covers_the_64_slots_after_the_first_hole() {
         let mut peer = Peer::default();
-        peer.record_ack(Slot::new(2), 0b101 | 1 << 63);
+        peer.record_ack(Slot::new(2), 0b101 | 1 << 63, Slot::ZERO);
         let acked = (0..200).filter(|slot| peer.has_acked(Slot::new(*slot)));
         assert!(acked.eq([0, 1, 3, 5, 66]));
     }
@@ -144,10 +231,11 @@ mod tests {
             ((1, 0), false, (2, 0b11)),
             ((5, 0), true, (5, 0)),
         ] {
-            peer.activity = Activity::Stall;
-            assert_eq!(peer.record_ack(Slot::new(end), bitmap), is_progress);
+            peer.stalls = 1;
+            let is_news = peer.record_ack(Slot::new(end), bitmap, Slot::ZERO);
+            assert_eq!(is_news, is_progress);
             assert_eq!((peer.acked_end.number(), peer.ack_bitmap), kept);
-            assert_eq!(peer.activity == Activity::Progress, is_progress);
+            assert_eq!(peer.stalls == 0, is_progress);
             assert_eq!(peer.next, peer.acked_end);
         }
     }

@@ -9,7 +9,6 @@ use quorum::{Member, MemberSet, System};
 
 use super::frame::{HEADER_BYTES_MAX, Header, put_vote};
 use super::node::Multi;
-use super::peer::ACK_BITMAP_SLOTS;
 use super::phase::Phase;
 use super::{Entry, Slot, WindowMemory};
 use crate::{Ballot, elect};
@@ -303,15 +302,10 @@ where
     ) -> Result<usize, BufferTooSmall> {
         let chosen = self.log.chosen();
         let (base, end) = (self.log.base(), self.log.end());
-        let wants_reply = self
-            .peers
-            .get(to.index())
-            .is_some_and(|peer| peer.asks_for_reply);
-        let mut slot = self.peers.get(to.index()).map_or(end, |peer| {
-            peer.first_lost(base)
-                .unwrap_or_else(|| peer.first_unacked(peer.next.max(base), end))
-        });
-        let first = slot;
+        let peer = self.peers.get(to.index());
+        let wants_reply = peer.is_some_and(|peer| peer.asks_for_reply);
+        let slots = peer.map_or(end..end, |peer| peer.next_slots(base, end));
+        let (first, mut slot) = (slots.start, slots.start);
         let header = Header::Accept {
             first,
             chosen,
@@ -320,9 +314,7 @@ where
         };
         self.is_round_unsent = false;
         let mut unused = header.put(ballot, buffer)?.len();
-        // If this frame is lost, the bitmap of an acknowledgement must reach into the next one.
-        let frame_end = first.plus(ACK_BITMAP_SLOTS);
-        while slot < frame_end
+        while slot < slots.end
             && let Some((_, entry)) = self.log.vote(slot)
             && let Some(rest) = unused_tail(buffer, unused)
             && let Ok(rest) = put_entry(entry, rest)

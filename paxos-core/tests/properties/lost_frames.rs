@@ -11,14 +11,16 @@ use quorum::{Member, MemberSet};
 use crate::cluster::member;
 
 type Command = [u8; 100];
-type Node = Multi<Command, Threshold, Threshold, 3, 128>;
+type Node = Multi<Command, Threshold, Threshold, 3, WINDOW>;
+
+pub(crate) const WINDOW: usize = 128;
 
 /// A frame takes one step, so a round trip takes two.
-const ROUND_TRIP_MS: u64 = 2;
-const HEARTBEAT_MS: u64 = 50 * ROUND_TRIP_MS;
+pub(crate) const ROUND_TRIP_MS: u64 = 2;
+pub(crate) const HEARTBEAT_MS: u64 = 50 * ROUND_TRIP_MS;
 
-struct Group {
-    nodes: [Node; 3],
+pub(crate) struct Group {
+    pub(crate) nodes: [Node; 3],
     commands_per_frame: usize,
     now_ms: u64,
     /// The sender, the receiver and the bytes of each frame in flight.
@@ -26,12 +28,18 @@ struct Group {
     /// For each member, whether it misses each of its next frames with commands, last frame first.
     losses: [Vec<bool>; 3],
     /// The frames with commands that were sent.
-    long_frames: usize,
+    pub(crate) long_frames: usize,
+    /// The bytes of all frames that were sent.
+    pub(crate) bytes: usize,
+    /// The links that drop every frame, as sender and receiver.
+    pub(crate) cut: &'static [(usize, usize)],
+    /// Whether each member compacts the slots that it has applied.
+    pub(crate) compacts: [bool; 3],
 }
 
 impl Group {
     /// Three voters, of which the first leads.
-    fn new(commands_per_frame: usize) -> Self {
+    pub(crate) fn new(commands_per_frame: usize) -> Self {
         let nodes = [0, 1, 2].map(|index| {
             let rule = Sizes { read: 2, write: 2 }.among(MemberSet::first(3));
             let timeout = Duration::from_millis(HEARTBEAT_MS);
@@ -46,6 +54,9 @@ impl Group {
             network: Vec::new(),
             losses: Default::default(),
             long_frames: 0,
+            bytes: 0,
+            cut: &[],
+            compacts: [true; 3],
         };
         assert!(group.nodes[0].campaign(Instant::ZERO));
         (0..10).for_each(|_| group.step());
@@ -54,16 +65,20 @@ impl Group {
     }
 
     /// Proposes up to `count` commands, and returns how many the leader took.
-    fn propose(&mut self, count: usize) -> usize {
+    pub(crate) fn propose(&mut self, count: usize) -> usize {
         let proposed = (0..count).map_while(|_| self.nodes[0].propose([1; 100]).ok());
         proposed.count()
     }
 
     /// Makes both followers miss these of their next frames with commands, counted from 0.
-    fn lose(&mut self, frames: &[usize]) {
+    pub(crate) fn lose(&mut self, frames: &[usize]) {
         let all = (0..=frames[frames.len() - 1]).rev();
         let losses: Vec<bool> = all.map(|frame| frames.contains(&frame)).collect();
         self.losses = [Vec::new(), losses.clone(), losses];
+    }
+
+    pub(crate) fn pass(&mut self, millis: u64) {
+        (0..millis).for_each(|_| self.step());
     }
 
     fn step(&mut self) {
@@ -72,7 +87,9 @@ impl Group {
         for (from, to, frame) in self.network.drain(..) {
             let is_long = frame.len() > size_of::<Command>();
             self.long_frames += usize::from(is_long);
-            if !(is_long && self.losses[to].pop() == Some(true)) {
+            self.bytes += frame.len();
+            let is_cut = self.cut.contains(&(from.index(), to));
+            if !(is_cut || is_long && self.losses[to].pop() == Some(true)) {
                 self.nodes[to].handle_frame(now, from, &frame).unwrap();
             }
         }
@@ -84,7 +101,9 @@ impl Group {
                 node.handle_persisted(now, &ticket).unwrap();
             }
             while node.poll_chosen().is_some() {}
-            node.compact(node.applied());
+            if self.compacts[index] {
+                node.compact(node.applied());
+            }
             while let Some(frame) = node.poll_frame(&mut buffer).unwrap() {
                 let from = Member::new(index).unwrap();
                 self.network

@@ -22,6 +22,7 @@ mod failover;
 mod group;
 mod host;
 mod idle;
+mod idle_traffic;
 mod invariants;
 mod known_bugs;
 mod log_calls;
