@@ -3,7 +3,8 @@
 //! A frame is one network packet. It holds a status, a snapshot, or as many messages for one member
 //! as fit. A *status* reports what its sender has executed, and the owners whose instances it has
 //! made no progress in executing for a timeout. The receiver replies with the missing commits of
-//! those owners, or with a snapshot if it no longer has them.
+//! those owners, or with a snapshot if it no longer has them. A status asks nothing of a silent
+//! peer, because its replies may never arrive, and would be sent again at every timeout.
 //!
 //! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
 //! this member's state for one instance, and each owner has a *ring* (buffer) of `W` slots.
@@ -61,6 +62,22 @@ impl<const N: usize> Peers<N> {
         self.needs_status = others::<N>(me);
     }
 
+    /// Records a frame from `sender`. If that ends a silence, it is asked for what is missing here.
+    fn on_frame(&mut self, sender: MemberSet) {
+        self.needs_status = self.needs_status | (self.silent & sender);
+        self.silent_this_period = self.silent_this_period - sender;
+        self.silent = self.silent - sender;
+    }
+
+    /// The owners whose missing commits a status asks of `peer`.
+    fn wanted_from(&self, peer: Member) -> MemberSet {
+        if self.silent.contains(peer) {
+            MemberSet::EMPTY
+        } else {
+            self.stalled
+        }
+    }
+
     /// Whether anything was executed between the last two timeouts.
     pub(super) const fn has_progressed(&self) -> bool {
         self.stalled.len() < N
@@ -108,9 +125,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             [SNAPSHOT, rest @ ..] => self.on_snapshot(Reader(rest))?,
             _ => self.on_messages(now, from, reader)?,
         }
-        let sender = MemberSet::single(from);
-        self.peers.silent_this_period = self.peers.silent_this_period - sender;
-        self.peers.silent = self.peers.silent - sender;
+        self.peers.on_frame(MemberSet::single(from));
         self.read_clock(now);
         Ok(())
     }
@@ -132,6 +147,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 Message::<C, N>::read(&mut rest, from, &mut Vector([0; N]), &mut None)?;
             }
             is_rest_validated = true;
+            self.unanswered_timeouts = 0;
             self.read_clock(now);
             self.on_message(from, message);
             if reader.0.is_empty() {
@@ -314,7 +330,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
         if members_byte(self.peers.needs_status) & bit != 0 {
             self.peers.needs_status.remove(to);
-            let rest = [STATUS, members_byte(self.peers.stalled)].put(body)?;
+            let rest = [STATUS, members_byte(self.peers.wanted_from(to))].put(body)?;
             let rest = self.state.executed.put(rest)?;
             return Ok(self.window.highest_known().put(rest)?.len());
         }

@@ -132,6 +132,9 @@ pub struct Egalitarian<C: Command, const N: usize, const W: usize, const K: usiz
     /// The latest clock reading, with detection of a clock that was set back.
     pub(super) clock: Latest,
     pub(super) backoff: Backoff,
+    /// The timeouts at which this member has sent requests since it last received a message about
+    /// any instance.
+    pub(super) unanswered_timeouts: u8,
     pub(super) counters: Counters,
 }
 
@@ -163,6 +166,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             deadline: now.checked_add(timeout),
             clock: Latest::new(now),
             backoff: Backoff::default(),
+            unanswered_timeouts: 0,
             counters: Counters::default(),
         };
         node.execute();

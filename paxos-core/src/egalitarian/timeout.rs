@@ -18,6 +18,9 @@ use super::window::Ring;
 /// The age at which a request is retransmitted. It is 2 because the first timeout can fire right
 /// after the request.
 const RETRANSMIT_AGE: u16 = 2;
+/// After this many timeouts with requests and no reply, a member may be cut off. Until a message
+/// arrives, it sends the request of only one instance, and the later instances do not age.
+const UNANSWERED_TIMEOUTS_MAX: u8 = 4;
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, N, W, K> {
     /// When [`handle_timeout`](Self::handle_timeout) should be called next. A frame can bring this
@@ -73,10 +76,22 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         if self.peers.has_progressed() {
             self.backoff.on_progress();
         }
-        let highest_known = self.window.highest_known();
+        self.age_instances();
+    }
+
+    fn age_instances(&mut self) {
+        let (highest_known, unanswered) = (self.window.highest_known(), self.unanswered_timeouts);
         for owner in members(N) {
             for number in self.state.executed.at(owner) + 1..highest_known.at(owner) + 1 {
-                self.age_instance(Instance { owner, number });
+                let instance = Instance { owner, number };
+                self.age_instance(instance);
+                let slot = self.window.get(instance);
+                if slot.is_some_and(|slot| slot.role.is_coordinator()) {
+                    if unanswered == UNANSWERED_TIMEOUTS_MAX {
+                        return;
+                    }
+                    self.unanswered_timeouts = unanswered + 1;
+                }
             }
         }
     }

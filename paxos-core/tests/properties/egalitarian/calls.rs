@@ -93,8 +93,11 @@ fn a_status_gets_a_snapshot_only_if_more_than_a_window_of_commits_is_missing() {
         let mut group = Group::new((3, 4));
         (0..2).for_each(|_| _ = group.commit(0, 0, &[1, 2]));
         (0..missed).for_each(|_| _ = group.commit(0, 0, &[1]));
-        // Member 2 asks for commits after a whole timeout without progress.
-        (0..2).for_each(|_| group.tick(&[2]));
+        // Member 2 asks for commits after a whole timeout without progress, if it hears member 0.
+        group.tick(&[2, 0]);
+        let heartbeat = group.network.drain(..).rfind(|it| it.to == 2).unwrap();
+        group.deliver(&heartbeat);
+        group.tick(&[2]);
         let status = group.network.drain(..).rfind(|it| it.to == 0).unwrap();
         group.deliver(&status);
         let frames = group.network.iter().map(|it| (it.bytes[8], it.bytes.len()));

@@ -5,6 +5,7 @@ mod driver;
 mod formats;
 mod group;
 mod histories;
+mod idle_traffic;
 mod machine;
 mod oracle;
 mod pace;
