@@ -8,6 +8,7 @@ mod disk;
 mod extremes;
 mod golden;
 mod hazards;
+mod idle_traffic;
 mod invariants;
 mod judge;
 mod liar;

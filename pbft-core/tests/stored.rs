@@ -21,7 +21,13 @@ fn written() -> [Vec<u8>; 3] {
     stage.suspect(&[0, 1, 2, 3]);
     stage.run(&|_, _, it| !matches!(it, Message::Commit { .. }));
     stage.restart(2);
-    stage.wait(2_000, &|_, _, _| false);
+    stage.run(&|_, _, _| false);
+    let record = stage.nodes[2].disk().journal[0].1.clone();
+    // Member 2's questions are answered, or it would send only probes.
+    stage.wait(
+        2_000,
+        &|from, _, it| matches!(it, Message::Status(it) if it.is_question == (from == 2)),
+    );
     let first = |test: fn(&Message<'_>) -> bool| {
         let mut frames = stage.sent.iter();
         frames
@@ -31,7 +37,7 @@ fn written() -> [Vec<u8>; 3] {
     };
     [
         first(|it| matches!(it, Message::PrePrepare { .. })),
-        stage.nodes[2].clone().disk().journal[0].1.clone(),
+        record,
         first(|it| matches!(it, Message::Status(it) if it.is_suspecting())),
     ]
 }

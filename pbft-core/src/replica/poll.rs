@@ -84,6 +84,8 @@ impl<const F: usize> Unsent<F> {
 #[derive(Clone, Copy)]
 enum Next {
     Control(ControlMessage),
+    /// A question for a silent member, which asks only for its status.
+    Probe,
     /// A request for the snapshot chunk at this offset.
     Fetch(u64),
     /// The view change of the given member, as part of the new view.
@@ -186,6 +188,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .zip(&mut self.unsent.control)
         {
             if let Some(to) = to.pop() {
+                if message == ControlMessage::Question && self.silent.contains(to) {
+                    return Some((to, Next::Probe));
+                }
                 return Some((to, Next::Control(message)));
             }
         }
@@ -247,6 +252,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         match next {
             Next::Slot(sequence, message) => self.write_slot(sequence, message, out),
             Next::Control(message) => self.write_control(message, out),
+            Next::Probe => out.status(&self.status().to_probe()),
             Next::Fetch(offset) => out.fetch(self.target()?.sequence, offset),
             Next::NewView(member) => {
                 self.durable_change(member)?

@@ -5,6 +5,10 @@
 //! retransmit interval, a member queries all others while it has unfinished work, and otherwise
 //! only those whose status differed from its own. An idle group therefore falls silent, even if one
 //! member has left the view alone.
+//!
+//! A member that is heard but hears nothing would be sent all that it lacks at every tick. So its
+//! query to a silent peer is a *probe*, which asks only for a status, and it forwards no requests
+//! to that peer. It sends its whole status once the peer answers.
 
 use super::Replica;
 use super::poll::ControlMessage;
@@ -24,6 +28,24 @@ fn is_in_sync(one: &Status, other: &Status) -> bool {
     };
     let summary = |status: &Status| (status.stable, status.decided, status.liars);
     views_agree && summary(one) == summary(other)
+}
+
+impl Status {
+    /// This status as a probe. It claims to need no votes although it has accepted nothing, which
+    /// no other status does. A member that does not know probes therefore sends no votes either.
+    pub(super) const fn to_probe(self) -> Self {
+        Self {
+            is_question: true,
+            accepted: 0,
+            prepared: u64::MAX,
+            committed: u64::MAX,
+            ..self
+        }
+    }
+
+    const fn is_probe(&self) -> bool {
+        self.accepted == 0 && self.prepared == u64::MAX
+    }
 }
 
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
@@ -66,22 +88,25 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         };
         asked.extend(core::mem::take(&mut self.deferred));
         self.request_status(asked);
+        self.silent = Set(self.awaited.0 & asked.0);
+        self.awaited = asked;
         self.tick_transfer();
 
         // A member that has left its view alone does not know the group's primary.
+        let responsive = peers.without(self.silent);
         let primary = if self.is_established {
-            Set::one(self.primary())
+            Set(Set::one(self.primary()).0 & responsive.0)
         } else {
-            peers
+            responsive
         };
-        self.queue.tick(primary.without(Set::one(self.config.me)));
+        self.queue.tick(primary);
         // Without progress all requests go to all members, so that they suspect the primary
         // together.
         if self
             .timer
             .has_run(self.config.retransmit_interval, self.now())
         {
-            self.queue.forward_all(peers);
+            self.queue.forward_all(responsive);
         }
         self.unsent.has_requests = true;
 
@@ -160,6 +185,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         // Schedule the answer, and the checkpoint messages that the peer lacks.
         if status.is_question {
             self.unsent.schedule(ControlMessage::Status, to);
+        } else {
+            self.on_answer(to);
+        }
+        if status.is_probe() {
+            return;
         }
         if status.stable < self.low() {
             self.unsent.schedule(ControlMessage::Stable, to);
@@ -187,6 +217,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if status.view == self.view {
             self.schedule_votes(status, to);
         }
+    }
+
+    /// Notes that a peer has answered. If it was silent, it has yet to learn what is missing here.
+    fn on_answer(&mut self, peer: Set) {
+        let probed = Set(self.silent.0 & peer.0);
+        self.unsent.schedule(ControlMessage::Status, probed);
+        self.silent = self.silent.without(peer);
+        self.awaited = self.awaited.without(peer);
     }
 
     /// Resumes proposing if the primary was paused only for these members.
