@@ -1,6 +1,7 @@
 //! Step-by-step tests of chain replication.
 
 mod failures;
+mod idle_traffic;
 
 use replication_core::chain::*;
 use replication_core::{Duration, Instant, Member};

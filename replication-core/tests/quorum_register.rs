@@ -154,6 +154,55 @@ fn a_stand_in_hands_off_until_the_owner_has_the_latest_value() {
     );
 }
 
+/// Replicas have no timers, so this is all that an idle group sends. An owner that only hears adds
+/// a `Stored` for each `Store`.
+#[test]
+fn a_silent_owner_costs_one_value_for_each_interval_however_many_writes_it_has_missed() {
+    for writes in [1, 100] {
+        let mut stand_in = StandIn::<char, 5>::restore(None, TIMEOUT);
+        for counter in 1..=writes {
+            stand_in.handle_message(member(4), &Message::Hint(version(counter, 'a'), member(1)));
+            let hint = stand_in.poll_persist().unwrap();
+            stand_in.handle_persisted(hint.version.tag, hint.owners);
+            assert_eq!(sent(|| stand_in.poll_transmit()).len(), 1);
+        }
+        let (mut owner, latest) = (Replica::<char, 5>::new(), version(writes, 'a'));
+        let (mut offers, mut replies) = (Vec::new(), Vec::new());
+        for millis in (0..500).step_by(10) {
+            stand_in.handle_timeout(at(millis));
+            for offer in sent(|| stand_in.poll_transmit()) {
+                owner.handle_message(member(3), &offer.1);
+                owner.handle_persisted(latest.tag);
+                offers.push(offer);
+            }
+            replies.extend(sent(|| owner.poll_transmit()));
+        }
+        assert_eq!(offers, [(1, Message::Store(latest)); 5]);
+        assert_eq!(replies, [(3, Message::Stored(latest.tag)); 5]);
+    }
+}
+
+#[test]
+fn clients_send_nothing_more_to_a_silent_replica_after_the_deadline_of_their_write() {
+    let (mut strict, mut sloppy) = (strict(), sloppy());
+    strict.write(at(0), 'a', at(300)).unwrap();
+    sloppy.write(at(0), 'a', 1, at(300)).unwrap();
+    for reply in [held(1, None), Message::Stored(version(1, 'a').tag)] {
+        assert_eq!(sent(|| strict.poll_transmit()).len(), 3);
+        sent(|| sloppy.poll_transmit());
+        for from in [0, 1].map(member) {
+            strict.handle_message(at(0), from, &reply);
+            sloppy.handle_message(from, &reply);
+        }
+    }
+    let outcomes = [strict.poll_outcome(), sloppy.poll_outcome()];
+    assert_eq!(outcomes, [Some(Outcome::Written); 2]);
+    strict.handle_timeout(at(300));
+    sloppy.handle_timeout(at(300));
+    assert_eq!([strict.poll_transmit(), sloppy.poll_transmit()], [None; 2]);
+    assert_eq!([strict.poll_timeout(), sloppy.poll_timeout()], [None; 2]);
+}
+
 #[test]
 fn a_hint_that_a_failed_write_left_on_disk_only_repeats_the_hand_off() {
     let (old, owners) = (version(1, 'a'), MemberSet::single(member(1)));

@@ -133,6 +133,41 @@ fn any_stores() -> impl Strategy<Value = [Items; 2]> {
     })
 }
 
+/// A dead peer and one that is only heard get no question. One that only hears also answers.
+#[test]
+fn silent_peer_costs_one_question_and_one_answer_for_each_timeout() {
+    let [small, large] = [500, 5_000].map(|len| {
+        let [here, there] = stores(len, 10, hashed);
+        let (mut session, mut question, mut reply) = (session::<256>(), [0; 256], [0; 256]);
+        let (mut questions, mut answers) = (Vec::new(), Vec::new());
+        for millis in (0..300).step_by(10) {
+            let now = crate::support::at(millis);
+            session.handle_timeout(now);
+            while let Some(step) = session.poll_step(now, &here[..], &mut question).unwrap() {
+                let Step::Ask(frame) = step else {
+                    panic!("{step:?} without an answer");
+                };
+                questions.push(frame.len());
+                answers.push(
+                    answer::<KEY, _>(&there[..], frame, &mut reply)
+                        .unwrap()
+                        .len(),
+                );
+            }
+        }
+        assert_eq!((questions.len(), answers.len()), (3, 3));
+        [questions, answers].map(|lens| lens.iter().sum::<usize>())
+    });
+    println!("questions and answers: {small:?} and {large:?} bytes");
+    // Counts and the keys between ranges have variable lengths.
+    assert!(
+        small
+            .iter()
+            .zip(large)
+            .all(|(small, large)| large <= small + small / 8)
+    );
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(cases!(256)))]
 

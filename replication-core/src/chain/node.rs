@@ -560,7 +560,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// The next stored command for the successor.
     fn next_entry(&mut self) -> Option<(Member, Body<C>)> {
         let to = self.view.successor(self.me)?;
-        let progress = self.successor.as_mut()?;
+        let progress = self.successor.as_mut().filter(|it| it.may_send())?;
         // A forwarded command could commit while the holder of an old lease still reads without it.
         // A successor that is behind the window needs a snapshot instead.
         if self.leases.is_waiting() || !(self.log.base..self.log.stored).contains(&progress.sent) {
