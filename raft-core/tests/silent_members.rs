@@ -327,3 +327,41 @@ fn entries_are_not_repeated_to_an_unreachable_member() {
     let sent = solo.say(3, 1, ack(last - 1, 5)).to(3);
     assert_eq!(sent.iter().filter(|msg| is_loaded(msg)).count(), 1);
 }
+
+/// The bytes that an idle group sends in 200 ms over these cut links, if node 3 was cut off before
+/// this many commands.
+fn idle_bytes(cut: &[(u64, u64)], commands: usize, is_compacted: bool) -> usize {
+    let mut world = World::group(3);
+    world.cut = cut.to_vec();
+    for _ in 0..commands {
+        world.propose(&[1; 1000]);
+        world.settle();
+    }
+    if is_compacted {
+        world.compact(1);
+    }
+    let mut pass = |heartbeats| {
+        world.sent_bytes = 0;
+        for _ in 0..heartbeats {
+            world.now = world.now.saturating_add(Duration::from_millis(20));
+            let now = world.now;
+            (1..=3).for_each(|id| world.raft(id).handle_timeout(now).unwrap());
+            world.settle();
+        }
+        world.sent_bytes
+    };
+    pass(10);
+    pass(10)
+}
+
+#[test]
+fn idle_traffic_does_not_grow_with_what_a_silent_member_lacks() {
+    let (only_hears, only_heard) = ([(3, 1), (3, 2)], [(1, 3), (2, 3)]);
+    let dead = [only_hears, only_heard].concat();
+    for cut in [&dead[..], &only_hears, &only_heard] {
+        let little = idle_bytes(cut, 1, false);
+        let much = [false, true].map(|is_compacted| idle_bytes(cut, 12, is_compacted));
+        println!("{cut:?}: {little} and {much:?} bytes");
+        assert_eq!(much, [little; 2], "{cut:?}");
+    }
+}

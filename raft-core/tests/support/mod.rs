@@ -75,6 +75,8 @@ pub struct World {
     pub wire: VecDeque<Frame>,
     /// Pairs (from, to) that do not get through.
     pub cut: Vec<(u64, u64)>,
+    /// The bytes of all frames that were sent, also over links that are cut.
+    pub sent_bytes: usize,
 }
 
 pub fn config(id: u64) -> Config {
@@ -149,9 +151,7 @@ impl World {
     pub fn of(pasts: &[past::Past]) -> World {
         let mut world = World {
             now: Instant::from_micros(1_000_000),
-            hosts: Vec::new(),
-            wire: VecDeque::new(),
-            cut: Vec::new(),
+            ..World::default()
         };
         for (place, past) in pasts.iter().enumerate() {
             assert_eq!(past.id, place as u64 + 1);
@@ -305,6 +305,7 @@ impl World {
         assert!(twin == *raft, "the same state afterwards");
         let count = frames.len();
         for frame in frames {
+            self.sent_bytes += frame.bytes.len();
             if !self.cut.contains(&(frame.from, frame.to)) {
                 self.wire.push_back(frame);
             }
