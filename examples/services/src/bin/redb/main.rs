@@ -1,6 +1,8 @@
 //! A replicated key-value service whose state lives in redb, and so may be larger than memory.
 
 mod file;
+#[cfg(test)]
+mod migration_tests;
 mod store;
 #[cfg(test)]
 mod tests;

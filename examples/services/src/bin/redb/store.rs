@@ -3,6 +3,9 @@
 //! The Raft log makes a command durable, so a batch of them is one transaction without a sync.
 //! After a crash redb is back at its last durable commit. The applied index is in the same
 //! transactions as the data, so it tells the node which commands to apply again.
+//!
+//! The file also stores the lowest `VERSION` that can use it. A program that is rolled back would
+//! otherwise create the tables that a later one has renamed, and serve them empty.
 
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -21,6 +24,12 @@ use crate::file::{self, Result};
 const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
 const APPLIED: TableDefinition<'_, (), u64> = TableDefinition::new("applied");
 const OWNER: TableDefinition<'_, (), u64> = TableDefinition::new("owner");
+/// Every release must keep this table's name and type.
+const USABLE_FROM: TableDefinition<'_, (), u8> = TableDefinition::new("usable_from");
+
+/// The lowest `VERSION` that can use the tables as this program leaves them. A migration that does
+/// more than add must raise it, so it cannot be part of a rollout under `hold_version`.
+const VERSION_MIN: u8 = 0;
 
 /// The values at one moment. Later commands do not change it.
 pub(crate) type View = ReadOnlyTable<&'static str, &'static [u8]>;
@@ -58,6 +67,8 @@ impl Store {
         let open = || {
             let (database, _lock) = file::open(&path)?;
             let transaction = begin_durable(&database)?;
+            check_version(&transaction, Self::VERSION, VERSION_MIN)?;
+            // A migration goes here, so that it is committed together with its `VERSION_MIN`.
             transaction.open_table(VALUES)?;
             let number = |table: TableDefinition<'_, (), u64>| -> Result<_> {
                 Ok(transaction.open_table(table)?.get(())?.map(|it| it.value()))
@@ -170,6 +181,27 @@ impl StateMachine for Store {
         let synced = begin_durable(&self.database).and_then(|it| Ok(it.commit()?));
         synced.map_err(|error| file::explain(&self.path, error))
     }
+}
+
+/// Refuses a file that a program of this `version` cannot use. Otherwise it stores that programs
+/// below `version_min` cannot use it any more. A file without that number suits all versions.
+pub(crate) fn check_version(
+    transaction: &WriteTransaction,
+    version: u8,
+    version_min: u8,
+) -> Result<()> {
+    let mut table = transaction.open_table(USABLE_FROM)?;
+    let stored = table.get(())?.map_or(0, |it| it.value());
+    if stored > version {
+        let why = format!(
+            "it was migrated for version {stored} of the state machine, and this program has \
+             version {version}; start the newer program, or start this one with an empty directory \
+             while a member of its version leads"
+        );
+        return Err(io::Error::other(why).into());
+    }
+    table.insert((), stored.max(version_min))?;
+    Ok(())
 }
 
 /// With one phase, redb takes damage to its last commit for a torn write, and silently goes back
