@@ -188,7 +188,8 @@ impl Settings {
     /// [`Context::version`](super::Context::version) from rising above this version, so that a
     /// program of that version can still apply the log. Use it to try an upgrade, and restart
     /// without it to make the upgrade final. Once the newer program has saved a snapshot, that
-    /// directory can no longer be rolled back, even with this setting.
+    /// directory can no longer be rolled back, even with this setting. Nor can a state's own
+    /// database after a migration that does more than add to it.
     pub const fn hold_version(mut self, version: u8) -> Self {
         self.version_held = version;
         self

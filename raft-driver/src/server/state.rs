@@ -5,6 +5,7 @@
 //! can write the snapshot while commands go on. [`Frozen`] is such a captured state.
 
 pub(crate) mod commands;
+pub(crate) mod lossy;
 
 use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
 use std::time::{Duration, SystemTime};
@@ -314,7 +315,15 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
     const IS_SERDE: bool = true;
 
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
-        codec::write(&self, out)
+        let written = codec::write(&self, out)?;
+        if !written.is_empty() {
+            lossy::check(
+                &written,
+                Box::new(move |out| codec::write(&self, out)),
+                |bytes| codec::write(&Self::read(bytes)?, &mut io::sink()),
+            );
+        }
+        Ok(())
     }
 
     fn read(mut snapshot: SnapshotReader) -> io::Result<T> {

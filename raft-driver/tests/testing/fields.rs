@@ -1,12 +1,13 @@
 //! Fields of commands, snapshots and backups that a program does not read.
 
 use std::io;
+use std::marker::PhantomData;
 
 use raft_driver::server::{
     Alarm, Context, Frozen as _, InMemory, Settings, StateMachine, Streamed,
 };
 use raft_driver::testing::Cluster;
-use serde::de::IgnoredAny;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::SECOND;
@@ -142,6 +143,39 @@ fn a_member_that_ignores_a_field_of_a_command_raises_an_alarm_and_goes_on() {
         (2..=3).for_each(|id| cluster.restart_as(id, |_| Extended::default()));
         cluster.assert_no_alarm();
     });
+}
+
+/// A state that only decodes its commands.
+#[derive(Clone, Serialize, Deserialize)]
+struct Decoding<C>(PhantomData<C>);
+
+impl<C: Clone + Serialize + DeserializeOwned + Send + 'static> InMemory for Decoding<C> {
+    type Command = C;
+    type Answer = ();
+
+    fn apply(&mut self, _: C, _: &Context) {}
+}
+
+#[test]
+fn a_member_that_reads_a_new_command_as_other_raises_an_alarm_and_goes_on() {
+    #[derive(Clone, Serialize, Deserialize)]
+    enum Old {
+        #[serde(other)]
+        Other,
+    }
+
+    let mut cluster = Cluster::new(3, |_| Decoding::<Old>(PhantomData));
+    // A string has the encoding of a unit variant.
+    cluster.restart_as(1, |_| Decoding::<String>(PhantomData));
+    let node = cluster.handle_as::<Decoding<String>>(1);
+    cluster.block_on(node.execute(&"Close".into())).unwrap();
+    cluster.run_for(SECOND);
+
+    let status = cluster.handle(2).status();
+    assert!(status.is_ready());
+    assert_eq!(status.alarms, [Alarm::FieldIgnored]);
+    let text = panic_of(|| cluster.assert_no_alarm());
+    assert_says(text, "the variant `Close` of `Old` in the command");
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use raft_driver::server::{Alarm, Context, Error, InMemory, Settings};
+use raft_driver::server::{Alarm, Context, Digest, Error, Frozen, InMemory, Settings};
 use raft_driver::testing::Cluster;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::SECOND;
@@ -119,6 +119,46 @@ fn a_some_of_nil_raises_an_alarm_and_does_not_fail_the_snapshot() {
         assert!(cluster.block_on(node.verify()).unwrap().is_unanimous());
         assert_eq!(node.status().alarms, [Alarm::SnapshotLossy]);
     });
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Nullable {
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "some"
+    )]
+    latest: Option<Value>,
+}
+
+fn some<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(from).map(Some)
+}
+
+impl InMemory for Nullable {
+    type Command = Value;
+    type Answer = ();
+    const DIGEST: Option<Digest<Self>> = Some(Frozen::write);
+
+    fn apply(&mut self, value: Value, _: &Context) {
+        self.latest = Some(value);
+    }
+}
+
+#[test]
+fn a_some_of_nil_that_is_read_back_as_it_was_raises_no_alarm() {
+    let mut cluster = Cluster::new(1, |_| Nullable::default());
+    let node = cluster.handle(1);
+    cluster.block_on(node.execute(&Value::Null)).unwrap();
+    assert!(cluster.block_on(node.verify()).unwrap().is_unanimous());
+    cluster.assert_no_alarm();
+    cluster.block_on(node.snapshot()).unwrap();
+    cluster.run_for(SECOND / 5);
+    cluster.assert_no_alarm();
+
+    cluster.restart(1);
+    let read = cluster.handle(1).read(|state| state.latest.clone());
+    assert_eq!(cluster.block_on(read), Ok(Some(Value::Null)));
 }
 
 #[derive(Serialize, Deserialize)]

@@ -5,7 +5,7 @@
 
 use std::{fmt, mem};
 
-use crate::server::format::codec::Field;
+use crate::server::format::codec::{Field, FieldKind};
 use crate::server::prelude::*;
 
 /// No more fields than this are listed.
@@ -20,7 +20,7 @@ pub(crate) enum Source {
     Snapshot(u64),
 }
 
-/// A field with a value, which the program does not have. Its text says what to do.
+/// A variant, or a field with a value, which the program does not have. Its text says what to do.
 #[derive(Clone)]
 pub(crate) struct Ignored {
     field: Field,
@@ -47,16 +47,23 @@ impl fmt::Display for Ignored {
             Source::Command(index) => write!(
                 f,
                 "this program ignores {field} in the command at index {index}, so its state may \
-                 differ from that of other members; send a new field only once `common_version` \
-                 allows it, and call `verify` when all members read it"
+                 differ from that of other members; send new fields and variants only once \
+                 `common_version` allows it, and call `verify` when all members read it"
             )?,
             Source::Snapshot(index) => write!(
                 f,
                 "this program ignores {field} in the snapshot or backup at index {index}, and its \
-                 state lacks those values; stop the rollout, let the program read the field, with \
-                 `#[serde(alias)]` if it was renamed, and give this member the data again"
+                 state lacks those values; stop the rollout, let the program read them, with \
+                 `#[serde(alias)]` after a rename, and give this member the data again"
             )?,
         }
-        f.write_str("; to drop a field on purpose, declare it as `serde::de::IgnoredAny`")
+        f.write_str(match field.kind {
+            FieldKind::Field => {
+                "; to drop a field on purpose, declare it as `serde::de::IgnoredAny`"
+            }
+            FieldKind::Variant => {
+                "; to drop a variant on purpose, make it an `alias` of the `#[serde(other)]` one"
+            }
+        })
     }
 }

@@ -1,21 +1,23 @@
 //! Encodes the application's commands, answers and snapshots as MessagePack with field names.
 //!
 //! The format is self-describing, so `serde_json::Value` and fields with a default work. But serde
-//! loses data in two ways without an error, and this module reports both:
+//! loses data in three ways without an error, and this module reports them:
 //!
 //! - A struct ignores the fields that it does not have. [`decoder`] names them.
-//! - A `Some` whose content is encoded as nil is read back as `None`. [`encoder`] names it.
+//! - An enum reads a variant that it does not have as its `#[serde(other)]`. [`variant`] names it.
+//! - A `Some` whose content is encoded as nil is read back as `None`. [`encoder`] counts those.
 //!
 //! serde presents a `Vec<u8>` as a sequence of numbers, which is slow and half as long again. So
 //! [`encode_command`] writes such a sequence as a byte string where the type cannot tell the
 //! difference. Answers and snapshots keep the plain encoding, since members compare its digest.
 //!
-//! A snapshot is written and read by the application's own code, through `Frozen`, which has no way
-//! to return such a finding. So `write` and `read` leave it with their thread, for [`watch`].
+//! A snapshot is read by the application's own code, through `Frozen`, which has no way to return
+//! what it has ignored. So `read` leaves that with its thread, for [`watch`].
 
 mod decoder;
 mod encoder;
 mod skipped;
+mod variant;
 
 use std::cell::RefCell;
 use std::fmt;
@@ -28,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use crate::server::prelude::*;
 use crate::server::report::error::invalid_data;
 use decoder::Findings;
+pub(crate) use encoder::NilSomes;
 #[cfg(feature = "testing")]
 pub(crate) use skipped::Skipped;
 
@@ -43,12 +46,19 @@ const WATCHED_DEPTH_MAX: usize = 2 * COMMAND_DEPTH_MAX;
 /// The number of different fields that are reported of one value.
 const FIELDS_MAX: usize = 16;
 
-/// A field of one of the application's types.
+/// A field or a variant of one of the application's types.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Field {
     /// The name of the struct or the enum.
     owner: &'static str,
     name: String,
+    pub(crate) kind: FieldKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum FieldKind {
+    Field,
+    Variant,
 }
 
 impl Field {
@@ -56,13 +66,26 @@ impl Field {
     #[cold]
     fn new(owner: &'static str, name: &str) -> Self {
         let name = name.escape_debug().take(100).collect();
-        Field { owner, name }
+        let kind = FieldKind::Field;
+        Field { owner, name, kind }
+    }
+
+    #[cold]
+    fn variant(owner: &'static str, name: &str) -> Self {
+        Field {
+            kind: FieldKind::Variant,
+            ..Field::new(owner, name)
+        }
     }
 }
 
 impl fmt::Display for Field {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the field `{}` of `{}`", self.name, self.owner)
+        let kind = match self.kind {
+            FieldKind::Field => "field",
+            FieldKind::Variant => "variant",
+        };
+        write!(f, "the {kind} `{}` of `{}`", self.name, self.owner)
     }
 }
 
@@ -73,20 +96,18 @@ fn add_field(fields: &mut Vec<Field>, field: Field) {
     }
 }
 
-/// The data that serde has lost while it wrote or read snapshots.
+/// The data that serde has lost while it read snapshots.
 #[derive(Default)]
 pub(crate) struct Losses {
-    /// The fields that had a value, and that the type which read them does not have.
+    /// The variants, and the fields with a value, that the type which read them does not have.
     pub(crate) ignored: Vec<Field>,
-    /// Where the first `Some` was written as nil, such as "the field `latest` of `State`".
-    pub(crate) nil_some: Option<String>,
 }
 
 std::thread_local! {
     static LOSSES: RefCell<Losses> = RefCell::default();
 }
 
-/// Calls `run`, and also returns what `write` and `read` have lost on this thread meanwhile.
+/// Calls `run`, and also returns what `read` has lost on this thread meanwhile.
 pub(crate) fn watch<T>(run: impl FnOnce() -> T) -> (T, Losses) {
     let outer = LOSSES.take();
     let result = run();
@@ -166,13 +187,13 @@ pub(crate) fn decode_untyped<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> io::Res
 }
 
 /// Encodes a value into a stream, such as a snapshot file.
-pub(crate) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<NilSomes> {
     // The encoder writes each number separately. The buffer saves a dynamic call for each of them.
     let mut out = BufWriter::new(out);
     let mut into = rmp_serde::Serializer::new(&mut out).with_struct_map();
-    let nil_some = encoder::serialize(value, &mut into).map_err(invalid)?;
-    LOSSES.with_borrow_mut(|losses| losses.nil_some = losses.nil_some.take().or(nil_some));
-    out.flush()
+    let nil_somes = encoder::serialize(value, &mut into).map_err(invalid)?;
+    out.flush()?;
+    Ok(nil_somes)
 }
 
 /// Decodes a value from a stream. An I/O error is passed on as it is. Data that does not fit the

@@ -16,10 +16,10 @@ use crate::files::JOURNAL;
 use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
 use crate::server::apply::applier::{Export, Extent, Format, Hasher};
 use crate::server::calls::call::{Reply, answer};
-use crate::server::format::codec;
 use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
 use crate::server::report::error::{catch_panic, invalid_input};
+use crate::server::state::lossy;
 use crate::server::storage::backup::Backup;
 use crate::server::storage::{Storage, kept};
 use crate::server::{Error, Stop};
@@ -71,7 +71,7 @@ pub(crate) struct Saver {
     pub(crate) saved: Option<io::Result<Snapshot>>,
     /// The result of [`Task::Digest`].
     pub(crate) digested: Option<(LogIndex, io::Result<u64>)>,
-    /// Where the last task has written a `Some` as nil, if it has.
+    /// Where the state of the last task has a `Some` that is read back as `None`, if it has one.
     pub(crate) nil_some: Option<String>,
 }
 
@@ -94,8 +94,7 @@ impl Saver {
     }
 
     pub(crate) fn run(&mut self) {
-        let ((), losses) = codec::watch(|| self.run_task());
-        self.nil_some = losses.nil_some;
+        self.nil_some = lossy::watch(self.read_back_bytes_max, || self.run_task());
     }
 
     fn run_task(&mut self) {

@@ -34,6 +34,10 @@ pub enum Alarm {
     /// the next start that ignores nothing.
     ///
     /// Types with serde's `tag`, `untagged` or `flatten` ignore fields without this alarm.
+    ///
+    /// An enum also raises it when it reads an unknown variant as its `#[serde(other)]`, except
+    /// under `untagged`, `flatten`, or `tag` without `content`. Before 1.0.211, serde does not list
+    /// the aliases of variants, so they count as unknown.
     FieldIgnored,
     /// The last snapshot could not be written, so the log grows. It ends with the next snapshot.
     SnapshotNotSaved,
@@ -42,6 +46,9 @@ pub enum Alarm {
     SnapshotUnreadable,
     /// The state has a `Some` that is encoded as nil, such as `Some(Value::Null)`. A member that
     /// loads the snapshot has `None` there. It ends with the next snapshot without such a value.
+    ///
+    /// A type that reads the `Some` back raises it only in a state that is larger than
+    /// [`read_back_bytes_max`](crate::server::Settings::read_back_bytes_max).
     SnapshotLossy,
 }
 
@@ -121,8 +128,8 @@ impl fmt::Display for Alarm {
             ),
             Alarm::Network(alarm) => alarm.fmt(f),
             Alarm::FieldIgnored => f.write_str(
-                "this program ignores a field of a command, a snapshot or a backup; the node's log \
-                 names the field, and says what to do",
+                "this program ignores a field or a variant in a command, a snapshot or a backup; \
+                 the node's log names it, and says what to do",
             ),
             Alarm::SnapshotNotSaved => f.write_str(
                 "the last snapshot could not be written, so the log grows; remove the cause that \

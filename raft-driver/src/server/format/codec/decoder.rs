@@ -19,6 +19,7 @@ use serde::de::{
 };
 
 use super::skipped::Skipped;
+use super::variant::{Named, Variants};
 use super::{Field, WATCHED_DEPTH_MAX, add_field};
 use crate::server::prelude::*;
 
@@ -65,6 +66,8 @@ struct Owner {
     name: &'static str,
     /// The fields of the struct or of the enum's variant, with their aliases.
     fields: Option<Names>,
+    /// The variants of the enum, until one of them is chosen.
+    variants: Names,
 }
 
 /// The position in the value that is being decoded.
@@ -102,10 +105,21 @@ impl<'a> Scope<'a> {
         if let Some(Owner {
             name,
             fields: Some(fields),
+            ..
         }) = self.owner
         {
             let unknown = (!fields.contains(&text)).then(|| Box::new(Field::new(name, text)));
             self.findings.unknown.set(unknown);
+        }
+    }
+
+    /// The enum at this position.
+    #[inline]
+    fn variants(&self) -> Variants<'a> {
+        Variants {
+            owner: self.owner.map_or("", |owner| owner.name),
+            names: self.owner.map_or(&[], |owner| owner.variants),
+            ignored: &self.findings.ignored,
         }
     }
 }
@@ -172,6 +186,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         let owner = Owner {
             name,
             fields: Some(fields),
+            variants: &[],
         };
         let visitor = self.scope.owned_by(&owner).wrap(visitor);
         self.inner.deserialize_struct(name, fields, visitor)
@@ -184,7 +199,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         variants: Names,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let owner = Owner { name, fields: None };
+        let owner = Owner {
+            name,
+            fields: None,
+            variants,
+        };
         let visitor = self.scope.owned_by(&owner).wrap(visitor);
         self.inner.deserialize_enum(name, variants, visitor)
     }
@@ -350,6 +369,10 @@ impl<'a, 'de, A: EnumAccess<'de>> EnumAccess<'de> for Watched<'a, A> {
         self,
         seed: S,
     ) -> Result<(S::Value, Self::Variant), A::Error> {
+        let seed = Named {
+            inner: seed,
+            variants: self.scope.variants(),
+        };
         let (name, variant) = self.inner.variant_seed(seed)?;
         Ok((name, self.scope.wrap(variant)))
     }
@@ -383,6 +406,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
         let owner = Owner {
             name: self.scope.owner.map_or("", |owner| owner.name),
             fields: Some(fields),
+            variants: &[],
         };
         let visitor = self.scope.owned_by(&owner).wrap(visitor);
         self.inner.struct_variant(fields, visitor)

@@ -1,10 +1,11 @@
-//! Finds a `Some` that is encoded as nil, and would be read back as `None`.
+//! Counts each `Some` that is encoded as nil, and may be read back as `None`.
 //!
 //! MessagePack writes `Some(value)` as the value alone. So `Some(None)`, `Some(())` and
 //! `Some(serde_json::Value::Null)` have the same byte as `None`. [`Watched`] wraps each object that
 //! passes between the type and the format, and changes no byte.
 
-use std::cell::OnceCell;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 use serde::ser::{
     Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
@@ -14,18 +15,41 @@ use serde::ser::{
 use super::{Field, WATCHED_DEPTH_MAX};
 use crate::server::prelude::*;
 
-/// Serializes a value. Returns where its first `Some` of nil is, if it has one.
+/// A struct or an enum, and one of its fields.
+type Place = (&'static str, Option<&'static str>);
+
+/// How many `Some`s of nil a value has in each place. `Some(Some(()))` counts as two.
+#[derive(Default)]
+pub(crate) struct NilSomes(BTreeMap<Place, usize>);
+
+impl NilSomes {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Describes a place in which `other` has fewer.
+    pub(crate) fn first_missing_in(&self, other: &Self) -> Option<String> {
+        let mut places = self.0.iter();
+        let (place, _) = places.find(|(place, count)| other.0.get(place) < Some(count))?;
+        Some(match *place {
+            (owner, Some(name)) => Field::new(owner, name).to_string(),
+            (_, None) => "a value without a field name".into(),
+        })
+    }
+}
+
+/// Serializes a value, and counts its `Some`s of nil.
 pub(super) fn serialize<S: Serializer>(
     value: &impl Serialize,
     into: S,
-) -> Result<Option<String>, S::Error> {
-    let found = OnceCell::new();
+) -> Result<NilSomes, S::Error> {
+    let found = RefCell::default();
     let scope = Scope {
         found: &found,
         depth: 0,
         owner: "",
         field: None,
-        is_in_some: false,
+        somes: 0,
     };
     value.serialize(scope.wrap(into))?;
     Ok(found.into_inner())
@@ -34,14 +58,14 @@ pub(super) fn serialize<S: Serializer>(
 /// The position in the value that is being encoded.
 #[derive(Clone, Copy)]
 struct Scope<'a> {
-    found: &'a OnceCell<String>,
+    found: &'a RefCell<NilSomes>,
     depth: usize,
     /// The name of the innermost struct, or enum with named fields.
     owner: &'static str,
     /// The field of `owner` that holds this position.
     field: Option<&'static str>,
-    /// Whether a `Some` has begun, and no byte of its content is written yet.
-    is_in_some: bool,
+    /// The number of `Some`s that have begun since the last byte was written.
+    somes: usize,
 }
 
 impl<'a> Scope<'a> {
@@ -52,16 +76,14 @@ impl<'a> Scope<'a> {
     /// The scope of an element, or of the value of a field or a variant.
     const fn inside(mut self) -> Self {
         self.depth += 1;
-        self.is_in_some = false;
+        self.somes = 0;
         self
     }
 
     fn note_nil(&self) {
-        if self.is_in_some {
-            self.found.get_or_init(|| match self.field {
-                Some(name) => Field::new(self.owner, name).to_string(),
-                None => "a value without a field name".into(),
-            });
+        if self.somes > 0 {
+            let NilSomes(counts) = &mut *self.found.borrow_mut();
+            *counts.entry((self.owner, self.field)).or_default() += self.somes;
         }
     }
 }
@@ -138,7 +160,7 @@ impl<'a, S: Serializer> Serializer for Watched<'a, S> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> Result<S::Ok, S::Error> {
-        self.scope.is_in_some = true;
+        self.scope.somes += 1;
         self.inner.serialize_some(&self.scope.wrap(value))
     }
 

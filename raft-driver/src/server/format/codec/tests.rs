@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::de::IgnoredAny;
+use serde::de::{EnumAccess, IgnoredAny, VariantAccess as _, Visitor};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -24,9 +24,9 @@ fn ignored<T: DeserializeOwned>(value: &impl Serialize) -> Vec<String> {
 
 fn nil_some(value: &impl Serialize) -> Option<String> {
     let mut bytes = Vec::new();
-    let (_, losses) = watch(|| write(value, &mut bytes).unwrap());
+    let written = write(value, &mut bytes).unwrap();
     assert_eq!(bytes, encoded(value));
-    losses.nil_some
+    written.first_missing_in(&NilSomes::default())
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -169,6 +169,132 @@ fn tagged_untagged_and_flattened_types_hide_ignored_fields() {
     assert!(ignored::<Untagged>(&value).is_empty());
     assert!(ignored::<Flattened>(&value).is_empty());
     assert_eq!(ignored::<Old>(&value).len(), 2);
+}
+
+#[derive(PartialEq, Debug, Deserialize)]
+enum Open {
+    #[serde(alias = "Earlier")]
+    Known,
+    #[serde(other, alias = "Retired")]
+    Other,
+}
+
+#[test]
+fn a_variant_that_is_read_as_other_is_reported() {
+    #[derive(Deserialize)]
+    #[serde(tag = "type", content = "value")]
+    enum Adjacent {
+        #[serde(other)]
+        Other,
+    }
+
+    for found in [
+        ignored::<Open>(&"Added"),
+        ignored::<Open>(&json!({"Added": null})),
+        ignored::<Variants<Vec<Open>>>(&Variants::Newtype(["Known", "Added"])),
+    ] {
+        assert_eq!(found, ["the variant `Added` of `Open`"]);
+    }
+    let found = ignored::<Adjacent>(&json!({"type": "Added"}));
+    assert_eq!(found, ["the variant `Added` of `Adjacent`"]);
+    assert!(decode::<Open>(&encoded(&Variants::Newtype(1))).is_err());
+}
+
+#[test]
+fn a_variant_is_read_by_its_name_alias_index_or_bytes_without_a_report() {
+    for (bytes, variant) in [
+        (encoded(&"Known"), Open::Known),
+        (encoded(&"Earlier"), Open::Known),
+        (encoded(&0), Open::Known),
+        (encoded(&ExactBytes(b"Known".into())), Open::Known),
+        (encoded(&"Other"), Open::Other),
+        (encoded(&"Retired"), Open::Other),
+    ] {
+        assert_eq!(decode(&bytes).unwrap(), (variant, vec![]));
+    }
+}
+
+/// An enum that lists no variants, and reads the name of one as a `T`.
+struct ByHand<T>(Option<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for ByHand<T> {
+    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_enum("ByHand", &[], ByHand(None))
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for ByHand<T> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a variant")
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, from: A) -> Result<Self, A::Error> {
+        let (name, variant) = from.variant()?;
+        variant.unit_variant().map(|()| ByHand(Some(name)))
+    }
+}
+
+#[test]
+fn an_enum_that_is_decoded_by_hand_reads_its_variant_as_any_type_without_a_report() {
+    #[derive(Deserialize)]
+    #[serde(variant_identifier)]
+    enum Identifier {
+        Known,
+    }
+
+    assert!(ignored::<ByHand<Identifier>>(&"Known").is_empty());
+    assert!(ignored::<ByHand<Wrapper<String>>>(&"Known").is_empty());
+    assert!(ignored::<ByHand<Open>>(&"Known").is_empty());
+}
+
+/// The manual states this limit.
+#[test]
+fn an_internally_tagged_enum_hides_a_variant_that_is_read_as_other() {
+    #[derive(Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        #[serde(other)]
+        Other,
+    }
+
+    assert!(ignored::<Tagged>(&json!({"type": "Added", "amount": 1})).is_empty());
+}
+
+/// The manual states this limit.
+#[test]
+fn an_empty_new_field_is_compatible_only_where_fields_have_names() {
+    #[derive(Serialize, Deserialize)]
+    enum Before {
+        Unit,
+        Newtype(u8),
+        Tuple(u8, u8),
+        Struct {},
+    }
+
+    #[derive(Serialize, Deserialize)]
+    enum After {
+        Unit(#[serde(default)] u8),
+        Newtype(u8, #[serde(default)] u8),
+        Tuple(u8, u8, #[serde(default)] u8),
+        Struct {
+            #[serde(default)]
+            added: u8,
+        },
+    }
+
+    // Whether the new program reads the old command, and the old program the new one.
+    for (before, after, expected) in [
+        (Before::Unit, After::Unit(0), (false, false)),
+        (Before::Newtype(1), After::Newtype(1, 0), (false, false)),
+        (Before::Tuple(1, 2), After::Tuple(1, 2, 0), (true, false)),
+        (Before::Struct {}, After::Struct { added: 0 }, (true, true)),
+    ] {
+        let new_reads_old = decode::<After>(&encoded(&before)).is_ok();
+        let old_reads_new = decode::<Before>(&encoded(&after)).is_ok();
+        assert_eq!((new_reads_old, old_reads_new), expected);
+    }
 }
 
 #[test]
