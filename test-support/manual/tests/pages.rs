@@ -52,6 +52,33 @@ mod changing_your_program {
     }
 
     #[test]
+    fn the_untagged_enum_stores_the_old_tuple_as_before() {
+        fn convert<T: raft_driver::server::Frozen>(
+            value: impl raft_driver::server::Frozen,
+        ) -> std::io::Result<T> {
+            let mut bytes = Vec::new();
+            value.write(&mut bytes)?;
+            T::read(SnapshotReader::from_bytes(0, bytes))
+        }
+
+        let tuple = || ("key".to_owned(), "value".to_owned());
+        let (key, value) = tuple();
+        let set = convert::<MapCommand>(tuple()).unwrap();
+        assert_eq!(set, MapCommand::Set(key.clone(), value.clone()));
+        assert_eq!(convert::<(String, String)>(set).unwrap(), tuple());
+
+        let expires = 1;
+        let new = convert::<MapCommand>(MapCommand::SetUntil {
+            key,
+            value,
+            expires,
+        })
+        .unwrap();
+        assert!(matches!(new, MapCommand::SetUntil { expires: 1, .. }));
+        assert!(convert::<(String, String)>(new).is_err());
+    }
+
+    #[test]
     fn the_new_shape_is_what_the_old_commands_give() {
         #[derive(Clone, Default, Serialize, Deserialize)]
         struct OldLog {
