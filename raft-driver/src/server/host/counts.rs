@@ -1,5 +1,5 @@
 //! Running totals over a host's replicas. They are updated whenever a replica changes, so that the
-//! host's status takes constant time.
+//! host's status takes constant time while no replica has an alarm.
 //!
 //! The replica table stores each replica's last [`Contribution`]. After each call into a replica,
 //! it replaces the old contribution in the [`Counts`] with the new one. The *catalog* is the host's
