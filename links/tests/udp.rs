@@ -184,3 +184,35 @@ fn a_host_and_a_board_talk_over_a_sealed_link() {
         }
     });
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs a network namespace; the step `network` runs it"]
+fn machines_that_are_off_do_not_hold_up_a_host() {
+    use loopback::Subnet;
+
+    let address = |node| std::net::SocketAddr::new(Subnet::ipv4(node), PORT);
+    let link = async |node: u8| {
+        let socket = tokio::net::UdpSocket::bind(address(node)).await.unwrap();
+        let peers = (1..=4).map(|peer| (id(peer.into()), address(peer)));
+        host::Udp::new(socket, id(node.into()), peers).unwrap()
+    };
+    Subnet::run(|subnet| {
+        subnet.switch_off(Subnet::ipv4(3));
+        subnet.switch_off(Subnet::ipv4(4));
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        runtime.enable_all().build().unwrap().block_on(async {
+            let (mut first, mut second) = (link(1).await, link(2).await);
+            let dead = [3, 4].repeat(5_000).into_iter();
+            for node in dead.take_while(|_| subnet.overflows() == 0) {
+                first.send(id(node), &[0; 1_000]).await.unwrap();
+            }
+            let (overflows, mut buffer) = (subnet.overflows(), [0; 4]);
+            first.send(id(2), b"ping").await.unwrap();
+            assert!(subnet.overflows() > overflows, "the buffer had room");
+            assert_eq!(second.receive(&mut buffer).await.unwrap(), (id(1), 4));
+            second.send(id(1), b"pong").await.unwrap();
+            assert_eq!(first.receive(&mut buffer).await.unwrap(), (id(2), 4));
+        });
+    });
+}

@@ -1,5 +1,5 @@
 //! Opens TCP sockets, for peers and for clients, so that they outlast a failing name server and do
-//! not outlast their other end.
+//! not outlast their other end. It also sends UDP datagrams.
 //!
 //! | Problem | Remedy |
 //! |---|---|
@@ -7,6 +7,7 @@
 //! | Lookups fail or lag, although no address has changed. | A [`Resolver`] remembers where a peer was verified. |
 //! | One address of a name does not answer. | `tokio::connect` dials the next one beside it. |
 //! | A machine's own name is a loopback address there. | [`Loopback`] recognises and explains that. |
+//! | Datagrams for a machine that is off fill a UDP socket. | [`send_datagram`] sends past them. |
 //!
 //! The transports of [`peer`](crate::peer) use this module by themselves. A service uses it for its
 //! own ports. Nagle's algorithm is off on all these sockets, so write whole messages.
@@ -21,6 +22,8 @@
 //! ```
 
 #[cfg(not(target_family = "wasm"))]
+mod datagram;
+#[cfg(not(target_family = "wasm"))]
 mod keepalive;
 mod loopback;
 #[cfg(all(feature = "tcp", not(target_family = "wasm")))]
@@ -33,6 +36,8 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+#[cfg(not(target_family = "wasm"))]
+pub use datagram::send_datagram;
 #[cfg(not(target_family = "wasm"))]
 pub use keepalive::Keepalive;
 pub use loopback::Loopback;
@@ -76,3 +81,13 @@ fn prepare(stream: &impl keepalive::Socket) {
 
 #[cfg(target_family = "wasm")]
 fn prepare(_: &TcpStream) {}
+
+/// Sends a datagram.
+///
+/// # Errors
+///
+/// The platform's error.
+#[cfg(target_family = "wasm")]
+pub fn send_datagram(socket: &std::net::UdpSocket, bytes: &[u8], to: SocketAddr) -> io::Result<()> {
+    socket.send_to(bytes, to).map(drop)
+}

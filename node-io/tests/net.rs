@@ -65,3 +65,52 @@ async fn a_name_without_an_address_is_not_found() {
     let error = net::tokio::connect(none, HOUR).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotFound);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs a network namespace; the step `network` runs it"]
+fn machines_that_are_off_change_neither_the_source_of_a_datagram_nor_its_answer() {
+    use std::net::{IpAddr, UdpSocket};
+
+    use loopback::Subnet;
+    use node_io::net::send_datagram;
+
+    Subnet::run(|subnet| {
+        let (ipv4, ipv6): (fn(u8) -> IpAddr, fn(u8) -> IpAddr) = (Subnet::ipv4, Subnet::ipv6);
+        for machine in [3, 4] {
+            subnet.switch_off(ipv4(machine));
+            subnet.switch_off(ipv6(machine));
+        }
+        let (any_ipv4, any_ipv6) = (IpAddr::from([0_u8; 4]), IpAddr::from([0_u8; 16]));
+        for (own, address_of) in [
+            (ipv4(1), ipv4),
+            (ipv6(1), ipv6),
+            (any_ipv4, ipv4),
+            (any_ipv6, ipv6),
+            (any_ipv6, ipv4),
+        ] {
+            let socket = UdpSocket::bind((own, 0)).unwrap();
+            let peer = UdpSocket::bind((address_of(2), 0)).unwrap();
+            let exchange = || {
+                let mut buffer = [0; 1];
+                send_datagram(&socket, b"?", peer.local_addr().unwrap()).unwrap();
+                let (_, source) = peer.recv_from(&mut buffer).unwrap();
+                peer.send_to(b"!", source).unwrap();
+                socket.recv(&mut buffer).unwrap();
+                assert_eq!(&buffer, b"!");
+                source
+            };
+            let source = exchange();
+
+            let (before, dead) = (subnet.overflows(), [3, 4].repeat(5_000).into_iter());
+            for machine in dead.take_while(|_| subnet.overflows() == before) {
+                send_datagram(&socket, &[0; 1_000], (address_of(machine), 7000).into()).unwrap();
+            }
+            let overflows = subnet.overflows();
+            assert_eq!(exchange(), source);
+            assert!(subnet.overflows() > overflows, "the buffer had room");
+            // A second node at this address is still refused.
+            UdpSocket::bind(socket.local_addr().unwrap()).unwrap_err();
+        }
+    });
+}

@@ -27,6 +27,7 @@ use quorum::NodeId;
 use super::sessions::{self, Arrived};
 use super::{Greeting, Handler, Peers, Security, frames, lock};
 use crate::file::take;
+use crate::net::send_datagram;
 
 /// Follows the sender's id in each datagram of a session. Earlier releases take it for a frame of
 /// an unknown version, and drop it.
@@ -57,7 +58,7 @@ impl sessions::Port for Port {
     fn send_legacy(&mut self, remote: &SocketAddr, frame: &[u8]) {
         let datagram = [&self.own.value().to_le_bytes(), frame].concat();
         // A failed send counts as packet loss.
-        let _ = self.socket.send_to(&datagram, remote);
+        let _ = send_datagram(&*self.socket, &datagram, *remote);
     }
 }
 
@@ -159,7 +160,7 @@ fn wake(socket: &UdpSocket) {
                 SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
             });
         }
-        let _ = socket.send_to(&[], own);
+        let _ = send_datagram(socket, &[], own);
     }
 }
 

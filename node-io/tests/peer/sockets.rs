@@ -71,7 +71,11 @@ fn over_tcp(peers: Peers, book: &Book) -> Running {
 }
 
 fn over_udp(peers: Peers, book: &Book) -> Running {
-    let (socket, (sender, inbox)) = (UdpSocket::bind("127.0.0.1:0").unwrap(), channel());
+    on_socket(UdpSocket::bind("127.0.0.1:0").unwrap(), peers, book)
+}
+
+fn on_socket(socket: UdpSocket, peers: Peers, book: &Book) -> Running {
+    let (sender, inbox) = channel();
     let address = socket.local_addr().unwrap();
     let transport = udp::Transport::start(&peers, socket, |_| Recorder(book.clone(), sender));
     let transport = Transport::Udp(transport.unwrap());
@@ -389,6 +393,53 @@ fn an_earlier_release_gets_its_own_datagrams_until_all_members_are_upgraded() {
     old.send_to(from_old, first.address).unwrap();
     eventually(|| first.peers.refusals() > refusals);
     assert!(first.inbox.try_iter().all(|(from, _)| from == id(3)));
+}
+
+/// A silent peer gets every frame, because it may run an earlier release.
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs a network namespace; the step `network` runs it"]
+fn machines_that_are_off_do_not_hold_up_the_udp_transport() {
+    use loopback::Subnet;
+
+    Subnet::run(|subnet| {
+        let book = Book::default();
+        for node in 2..=4 {
+            let address = format!("{}:7000", Subnet::ipv4(node));
+            book.lock().unwrap().insert(id(node.into()), address);
+        }
+        subnet.switch_off(Subnet::ipv4(3));
+        subnet.switch_off(Subnet::ipv4(4));
+        let old = UdpSocket::bind((Subnet::ipv4(2), 7000)).unwrap();
+        old.set_nonblocking(true).unwrap();
+        let socket = UdpSocket::bind((Subnet::ipv4(1), 7000)).unwrap();
+        let mut settings = settings(1);
+        settings.legacy = Some(Arc::new(OldHandshake::OneWay));
+        settings.security = Security::Insecure;
+        let first = on_socket(socket, node_with(1, 1, settings), &book);
+        eventually(|| {
+            (0..100).for_each(|_| {
+                [3, 4]
+                    .into_iter()
+                    .for_each(|to| first.send(to, &[0; 1_000]))
+            });
+            subnet.overflows() > 0
+        });
+
+        let mut buffer = [0; 2_000];
+        eventually(|| {
+            first.send(2, b"new");
+            old.recv_from(&mut buffer).is_ok_and(|(len, from)| {
+                assert_eq!(from, first.address);
+                buffer[..len] == *b"\x01\0\0\0\0\0\0\0new"
+            })
+        });
+        eventually(|| {
+            let frame = b"\x02\0\0\0\0\0\0\0old";
+            old.send_to(frame, first.address).unwrap();
+            first.inbox.try_recv() == Ok((id(2), b"old".to_vec()))
+        });
+    });
 }
 
 #[test]

@@ -15,6 +15,8 @@ pub mod network;
 mod node;
 pub mod process;
 pub mod proxy;
+#[cfg(target_os = "linux")]
+mod subnet;
 mod wait;
 #[cfg(target_os = "linux")]
 mod wall_clock;
@@ -27,6 +29,8 @@ use std::{fs, io};
 
 pub use node::{Cluster, Node};
 pub use process::Process;
+#[cfg(target_os = "linux")]
+pub use subnet::Subnet;
 pub use wait::Wait;
 #[cfg(target_os = "linux")]
 pub use wall_clock::WallClocks;

@@ -15,6 +15,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::{env, error::Error, sync::Arc, time::Duration};
 
 use minimal::{Arguments, Lines, address};
+use raft_driver::node_io::net::send_datagram;
 use raft_driver::{Config, Files, Instant, Node, NodeId, Origin, Outcome, Output, Place, Threaded};
 use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
 use tokio::{net::UdpSocket, sync::Notify, time};
@@ -46,8 +47,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         Output::Send { to, bytes } => {
             let datagram = [&me.id.to_le_bytes(), bytes].concat();
             let to = address(to.value()).parse().expect("it is an address");
-            // What does not leave now is lost, as on the way.
-            let _ = socket.try_send_to(&datagram, to);
+            // Unlike `try_send_to`, this goes on sending while a peer's machine is switched off.
+            let _ = send_datagram(&socket, &datagram, to);
         }
         Output::Answer { client, outcome } => match outcome {
             Outcome::Done(()) | Outcome::Unknown => {}
