@@ -14,8 +14,9 @@ use std::{env, fs, io};
 
 use loopback::{Cluster, Wait};
 use program::node::{Result, StateMachine};
-use program::udp::{self, Start};
+use program::udp::{self, Failure, Handle, Start};
 use tempfile::TempDir;
+use tokio::task::JoinSet;
 
 const ARGUMENTS: &str = "EXAMPLE_ARGUMENTS";
 const MEMBER_TEST: &str = "on_tokio::members_keep_every_write_through_kills_and_replacements";
@@ -23,15 +24,18 @@ const ANSWERS: [&str; 4] = ["was ", "is ", "removed ", "error: "];
 
 struct Group {
     nodes: Cluster<TempDir>,
-    addresses: [SocketAddr; 4],
+    addresses: Vec<SocketAddr>,
     /// The keys from 0 up to this one are acknowledged.
     written: usize,
 }
 
 impl Group {
     fn new() -> Self {
+        Self::at([(); 4].map(|()| loopback::free_address().unwrap()).into())
+    }
+
+    fn at(addresses: Vec<SocketAddr>) -> Self {
         let mut nodes = Cluster::new(tempfile::tempdir().unwrap());
-        let addresses = [(); 4].map(|()| loopback::free_address().unwrap());
         addresses.iter().for_each(|_| nodes.add());
         Self {
             nodes,
@@ -171,9 +175,13 @@ async fn run_newer(address: &str, directory: &str, count: usize) {
     let (member, running) = started.await.unwrap();
     tokio::spawn(running);
     for _ in 0..count {
-        while member.write(vec![0; 200]).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        write_with_retries(member.clone()).await;
+    }
+}
+
+async fn write_with_retries(member: Handle<Newer>) {
+    while member.write(vec![0; 200]).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -357,4 +365,87 @@ fn the_error_of_an_unreadable_snapshot_names_it() {
     assert!(group.nodes[0].expect_exit().success());
     group.start(0, &[]);
     group.expect_refusal(0, "cannot restore the snapshot");
+}
+
+/// Its members need the feature `test-tiers/slow`.
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs a network namespace; the step `network` runs it"]
+fn machines_that_are_off_do_not_stall_the_majority() {
+    use loopback::Subnet;
+
+    Subnet::run(|subnet| {
+        let addresses = (1..=5).map(|machine| (Subnet::ipv4(machine), 7001).into());
+        let mut group = Group::at(addresses.collect());
+        group.start(0, &["--bootstrap"]);
+        for node in 1..5 {
+            group.join(node, 0);
+            group.await_log(node, "has joined");
+        }
+        let leader = group.write(1);
+        for node in (0..5).filter(|node| *node != leader).take(2) {
+            group.nodes[node].kill();
+            subnet.switch_off(group.addresses[node].ip());
+        }
+        Wait::TEST.expect("a full send buffer", || {
+            group.write(5);
+            group.verify(leader);
+            (subnet.overflows() > 0).then_some(())
+        });
+        group.write(20);
+        group.verify(leader);
+    });
+}
+
+#[slow]
+#[tokio::test]
+async fn a_busy_member_stops_with_its_last_handle_and_starts_again() {
+    let group = Group::new();
+    for start in [Start::Bootstrap].into_iter().chain([Start::Restart; 5]) {
+        let address = group.address(0).parse().unwrap();
+        let started = udp::start::<Newer>(address, group.nodes.directory(0), start);
+        let (member, running) = started.await.unwrap();
+        let running = tokio::spawn(running);
+        let mut clients = JoinSet::from_iter((0..500).map(|_| write_with_retries(member.clone())));
+        drop(member);
+        clients.join_next().await.unwrap().unwrap();
+        assert!(!running.is_finished(), "the clients still have handles");
+
+        clients.shutdown().await;
+        let ended = tokio::time::timeout(Duration::from_secs(120), running).await;
+        ended.expect("the member stops").unwrap().unwrap();
+    }
+}
+
+#[slow]
+#[tokio::test]
+async fn a_write_that_finds_the_window_full_is_busy_and_a_long_one_is_refused() {
+    let group = Group::new();
+    let address = group.address(0).parse().unwrap();
+    let started = udp::start::<Newer>(address, group.nodes.directory(0), Start::Bootstrap);
+    let (member, running) = started.await.unwrap();
+    tokio::spawn(running);
+    write_with_retries(member.clone()).await;
+
+    let write = |member: Handle<Newer>| async move { member.write(vec![0; 1_000]).await };
+    let clients = JoinSet::from_iter((0..2_000).map(|_| write(member.clone())));
+    let failures = Vec::from_iter(clients.join_all().await.into_iter().filter_map(Result::err));
+    assert!(!failures.is_empty(), "the window was never full");
+    for failure in failures {
+        assert!(matches!(failure, Failure::Busy), "{failure:?}");
+    }
+    let long = member.write(vec![0; 1_001]).await;
+    assert!(matches!(long, Err(Failure::Refused(_))), "{long:?}");
+}
+
+/// A test cannot change a constant, so this one reads the source.
+#[test]
+fn every_other_timeout_follows_the_constant_that_users_raise() {
+    let source = concat!(
+        include_str!("../examples/event_loop/node.rs"),
+        include_str!("../examples/event_loop/udp.rs"),
+    );
+    let fixed = source.lines().filter(|it| it.contains("Duration::from_"));
+    let names = fixed.filter_map(|line| line.split(':').next()?.rsplit(' ').next());
+    assert_eq!(Vec::from_iter(names), ["TIMEOUT", "RETRY_INTERVAL"]);
 }

@@ -22,6 +22,7 @@ const MEMBERS_MAX: usize = 5;
 pub(crate) const WINDOW: usize = 1_024;
 /// The payload of a packet. It must be at least `Log::FRAME_BYTES_MIN`.
 pub(crate) const PACKET_BYTES: usize = 1_400;
+/// The timeout of `Multi`, and the time between two statuses. The other timeouts are multiples.
 const TIMEOUT: Duration = Duration::from_millis(50);
 /// The slots between two snapshots. A large state needs a large window, to make snapshots rare.
 const SNAPSHOT_INTERVAL: u64 = WINDOW as u64 / 4;
@@ -31,9 +32,9 @@ const SLOTS_KEPT: u64 = WINDOW as u64 / 4;
 /// After this many timeouts without a reply, a node looks for another source.
 const RETRIES_MAX: u32 = 10;
 /// A node that has sent no status for this long counts as down.
-const SILENCE_MAX: Duration = Duration::from_millis(500);
+pub(crate) const SILENCE_MAX: Duration = TIMEOUT.saturating_mul(10);
 /// How long a leader refuses commands while it hands over.
-const HANDOVER_MAX: Duration = Duration::from_millis(500);
+const HANDOVER_MAX: Duration = TIMEOUT.saturating_mul(10);
 
 type Log = Multi<Value, Threshold, Threshold, MEMBERS_MAX, WINDOW, Vec<SlotVote<Value>>>;
 

@@ -5,11 +5,12 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
-use std::time::Duration;
-use std::{fmt, iter};
+use std::pin::pin;
+use std::{fmt, future, iter};
 
+use node_io::net::send_datagram;
 use node_io::{Folder, random};
-use paxos_core::clocks::Instant;
+use paxos_core::clocks::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, oneshot};
@@ -17,18 +18,19 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::interface::{Event, Id, Output, Packet, Refusal};
-use super::node::Node;
+use super::node::{Node, SILENCE_MAX};
 use super::state::{COMMAND_BYTES_MAX, Identity, Result, State, StateMachine};
 use super::storage::Files;
 
 const DATAGRAM_BYTES_MAX: usize = 2_048;
 /// The most datagrams, and the most calls, that one turn takes. Its writes share a sync.
 const BATCH_MAX: usize = 256;
+/// The pause before a request is repeated. It only limits the load, so it suits any timeout.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+const REPLY_TIMEOUT: Duration = SILENCE_MAX;
+const REMOVAL_TIMEOUT: Duration = SILENCE_MAX.saturating_mul(20);
 /// Long enough to hear a member that runs, even if it is slow.
-const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
+const BOOTSTRAP_DELAY: Duration = SILENCE_MAX.saturating_mul(6);
 
 #[derive(Clone, Copy)]
 pub(crate) enum Start {
@@ -41,6 +43,9 @@ pub(crate) enum Start {
 }
 
 /// Opens a member. It runs while the returned future does, so pass that to `tokio::spawn`.
+///
+/// To stop it, drop every [`Handle`] and await the future, which frees the address and the
+/// directory. An aborted future may leave them in use for one more turn.
 pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     address: SocketAddr,
     directory: PathBuf,
@@ -53,8 +58,6 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     }
     let socket = UdpSocket::bind(address).await;
     let socket = socket.map_err(|error| format!("cannot listen on {address}: {error}"))?;
-    // `try_send_to` fails until the runtime has seen this once.
-    socket.writable().await?;
 
     let path = directory.display().to_string();
     let files = spawn_blocking(|| Files::open(Folder::open(directory)?)).await?;
@@ -102,7 +105,7 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
             ask(iter::once(contact).chain(own), Request::Add(me)).await?;
             eprintln!("this node has joined as a member");
         }
-        Ok(())
+        future::pending().await
     };
     let (sender, calls) = mpsc::channel(BATCH_MAX);
     let member = Member {
@@ -115,13 +118,13 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
         reads: HashMap::new(),
         logged: Vec::new(),
     };
-    let running = async { tokio::try_join!(member.run(), join).map(|_| ()) };
-    Ok((Handle(sender), running))
+    Ok((Handle(sender), member.run(join)))
 }
 
 /// Listens before a bootstrap. The other members keep sending to one that has lost its disk.
 async fn expect_no_group(socket: &UdpSocket) -> Result {
-    eprintln!("listening for an existing group for {BOOTSTRAP_DELAY:?}");
+    let delay = std::time::Duration::from(BOOTSTRAP_DELAY);
+    eprintln!("listening for an existing group for {delay:?}");
     let member = async {
         let mut buffer = [0; DATAGRAM_BYTES_MAX];
         loop {
@@ -132,7 +135,7 @@ async fn expect_no_group(socket: &UdpSocket) -> Result {
             }
         }
     };
-    let Ok(member) = timeout(BOOTSTRAP_DELAY, member).await else {
+    let Ok(member) = timeout(delay, member).await else {
         return Ok(());
     };
     let cure = "remove this address there, and join instead of bootstrapping";
@@ -224,7 +227,7 @@ impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
         });
         let (contact, request) = found.await?;
         let request = request.ok_or(format!("{address} is no member"))?;
-        let done = timeout(REMOVAL_TIMEOUT, ask([contact], request)).await;
+        let done = timeout(REMOVAL_TIMEOUT.into(), ask([contact], request)).await;
         let cure = "check that a majority runs, remove any dead member first, and retry";
         done.map_err(|_| format!("the removal is not confirmed: {cure}"))??;
         Ok(())
@@ -253,14 +256,19 @@ struct Member<S: StateMachine> {
 }
 
 impl<S: StateMachine<Answer: Send> + Send + 'static> Member<S> {
-    async fn run(mut self) -> Result {
-        let mut call = None;
+    /// `join` ends only if it fails. The loop ends between two turns, when no thread has `self`.
+    async fn run(mut self, join: impl Future<Output = Result>) -> Result {
+        let (mut call, mut join) = (None, pin!(join));
         loop {
             // A turn may sync, so it runs on one of tokio's threads for blocking work.
             self = spawn_blocking(move || self.turn(call).map(|()| self)).await??;
             let now = self.now();
             call = tokio::select! {
-                Some(call) = self.calls.recv() => Some(call),
+                call = self.calls.recv() => match call {
+                    Some(call) => Some(call),
+                    None => return Ok(()),
+                },
+                failure = &mut join => return failure,
                 _ = self.socket.readable() => None,
                 () = sleep(self.node.deadline().saturating_since(now).into()) => None,
             };
@@ -392,12 +400,11 @@ async fn ask(contacts: impl IntoIterator<Item = SocketAddr>, request: Request) -
         SocketAddr::V6(_) => IpAddr::from(Ipv6Addr::UNSPECIFIED),
     };
     let socket = UdpSocket::bind((any, 0)).await?;
-    socket.writable().await?;
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
         let to = contacts[0];
         send(&socket, to, &Datagram::Request(request));
-        let received = timeout(REPLY_TIMEOUT, socket.recv(&mut buffer)).await;
+        let received = timeout(REPLY_TIMEOUT.into(), socket.recv(&mut buffer)).await;
         let len = received.ok().and_then(Result::ok).unwrap_or(0);
         let reply = match postcard::from_bytes(&buffer[..len]) {
             Ok(Datagram::Reply(reply)) => reply,
@@ -420,13 +427,14 @@ async fn ask(contacts: impl IntoIterator<Item = SocketAddr>, request: Request) -
             Reply::NotLeader(None) => wait("it knows no leader"),
             Reply::Blocked(reason) => wait(&reason),
         }
-        sleep(RETRY_INTERVAL).await;
+        sleep(RETRY_INTERVAL.into()).await;
     }
 }
 
-/// A datagram that cannot be sent at once counts as lost.
+/// A datagram that cannot be sent at once counts as lost. With `try_send_to`, a member whose
+/// machine is switched off would stall the others.
 fn send(socket: &UdpSocket, to: SocketAddr, datagram: &Datagram) {
     if let Ok(bytes) = postcard::to_slice(datagram, &mut [0; DATAGRAM_BYTES_MAX]) {
-        _ = socket.try_send_to(bytes, to);
+        _ = send_datagram(socket, bytes, to);
     }
 }

@@ -19,8 +19,9 @@ use paxos_core::Epoch;
 use program::interface::Storage;
 use program::state::{Identity, Result, StateMachine, encode};
 use program::storage::Files;
-use program::udp::{self, Start};
+use program::udp::{self, Handle, Start};
 use tempfile::TempDir;
+use tokio::task::JoinSet;
 
 const ARGUMENTS: &str = "EXAMPLE_ARGUMENTS";
 const MEMBER_TEST: &str = "on_tokio::members_keep_every_write_through_kills_and_replacements";
@@ -28,15 +29,18 @@ const ANSWERS: [&str; 4] = ["was ", "is ", "removed ", "error: "];
 
 struct Group {
     nodes: Cluster<TempDir>,
-    addresses: [SocketAddr; 4],
+    addresses: Vec<SocketAddr>,
     /// The keys from 0 up to this one are acknowledged.
     written: usize,
 }
 
 impl Group {
     fn new() -> Self {
+        Self::at([(); 4].map(|()| loopback::free_address().unwrap()).into())
+    }
+
+    fn at(addresses: Vec<SocketAddr>) -> Self {
         let mut nodes = Cluster::new(tempfile::tempdir().unwrap());
-        let addresses = [(); 4].map(|()| loopback::free_address().unwrap());
         addresses.iter().for_each(|_| nodes.add());
         Self {
             nodes,
@@ -174,9 +178,13 @@ async fn run_newer(address: &str, directory: &str, count: usize) {
     let (member, running) = started.await.unwrap();
     tokio::spawn(running);
     for _ in 0..count {
-        while member.write(vec![0; 200]).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        write_with_retries(member.clone()).await;
+    }
+}
+
+async fn write_with_retries(member: Handle<Newer>) {
+    while member.write(vec![0; 200]).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -413,4 +421,66 @@ fn the_error_of_an_unreadable_snapshot_names_it() {
     assert!(group.nodes[0].expect_exit().success());
     group.start(0, &[]);
     group.expect_refusal(0, "cannot restore the snapshot");
+}
+
+/// Its members need the feature `test-tiers/slow`.
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs a network namespace; the step `network` runs it"]
+fn machines_that_are_off_do_not_stall_the_majority() {
+    use loopback::Subnet;
+
+    Subnet::run(|subnet| {
+        let addresses = (1..=5).map(|machine| (Subnet::ipv4(machine), 7001).into());
+        let mut group = Group::at(addresses.collect());
+        group.start(0, &["--bootstrap"]);
+        for node in 1..5 {
+            group.join(node, 0);
+            group.await_log(node, "has joined");
+        }
+        let leader = group.write(1);
+        for node in (0..5).filter(|node| *node != leader).take(2) {
+            group.nodes[node].kill();
+            subnet.switch_off(group.addresses[node].ip());
+        }
+        Wait::TEST.expect("a full send buffer", || {
+            group.write(5);
+            group.verify();
+            (subnet.overflows() > 0).then_some(())
+        });
+        group.write(20);
+        group.verify();
+    });
+}
+
+#[slow]
+#[tokio::test]
+async fn a_busy_member_stops_with_its_last_handle_and_starts_again() {
+    let group = Group::new();
+    for start in [Start::Bootstrap].into_iter().chain([Start::Restart; 5]) {
+        let address = group.address(0).parse().unwrap();
+        let started = udp::start::<Newer>(address, group.nodes.directory(0), start);
+        let (member, running) = started.await.unwrap();
+        let running = tokio::spawn(running);
+        let mut clients = JoinSet::from_iter((0..500).map(|_| write_with_retries(member.clone())));
+        drop(member);
+        clients.join_next().await.unwrap().unwrap();
+        assert!(!running.is_finished(), "the clients still have handles");
+
+        clients.shutdown().await;
+        let ended = tokio::time::timeout(Duration::from_secs(120), running).await;
+        ended.expect("the member stops").unwrap().unwrap();
+    }
+}
+
+/// A test cannot change a constant, so this one reads the source.
+#[test]
+fn every_other_timeout_follows_the_constant_that_users_raise() {
+    let source = concat!(
+        include_str!("../../examples/three_nodes/node.rs"),
+        include_str!("../../examples/three_nodes/udp.rs"),
+    );
+    let fixed = source.lines().filter(|it| it.contains("Duration::from_"));
+    let names = fixed.filter_map(|line| line.split(':').next()?.rsplit(' ').next());
+    assert_eq!(Vec::from_iter(names), ["TIMEOUT", "RETRY_INTERVAL"]);
 }

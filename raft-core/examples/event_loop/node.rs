@@ -26,8 +26,10 @@ const FRAME_BYTES_MAX: usize = 1_400;
 const COMMAND_BYTES_MAX: usize = 1_000;
 /// The memory for entries that are not compacted yet. `docs/sizing.md` says how to choose it.
 const WINDOW_BYTES: usize = 64 << 10;
+/// The shortest election timeout. The other timeouts are multiples of it.
+pub(crate) const TIMEOUT: Duration = Duration::from_millis(500);
 /// The longest wait between two turns, in case the clock was wrong when a timeout was set.
-const SLEEP_MAX: Duration = Duration::from_millis(1_000);
+const SLEEP_MAX: Duration = TIMEOUT.saturating_mul(2);
 const CONTRADICTED: &str = "the leader lacks committed commands, because a member has started from \
     an older copy of its storage; keep this storage, which may have the only copy of them, and \
     replace this member";
@@ -112,6 +114,9 @@ impl<S: StateMachine, D: Directory> Node<S, D> {
         now: Instant,
     ) -> Result<Self> {
         let config = Config::builder(id)
+            .election_timeout(TIMEOUT, TIMEOUT.saturating_mul(2))
+            .heartbeat_interval(TIMEOUT.saturating_div(5))
+            .persist_timeout(TIMEOUT.saturating_mul(20))
             .frame_bytes_max(FRAME_BYTES_MAX)
             .build()?;
         let window = vec![0; WINDOW_BYTES];

@@ -75,10 +75,11 @@ async fn serve(arguments: &[&str]) -> Result {
     let (member, running) = udp::start(parse(address)?, directory.into(), start).await?;
 
     // Reading a terminal blocks, so it has a thread. Clients on a network would get tasks.
-    let runtime = tokio::runtime::Handle::current();
+    // The thread gets a clone of the handle, so that the member outlasts the end of the input.
+    let (runtime, client) = (tokio::runtime::Handle::current(), member.clone());
     thread::spawn(move || {
         for line in io::stdin().lines().map_while(Result::ok) {
-            match runtime.block_on(execute(&member, &line)) {
+            match runtime.block_on(execute(&client, &line)) {
                 Ok(answer) => println!("{answer}"),
                 Err(error) => println!("error: {error}"),
             }

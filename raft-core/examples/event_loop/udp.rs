@@ -8,12 +8,13 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
-use std::time::Duration;
-use std::{fmt, iter};
+use std::pin::pin;
+use std::{fmt, future, iter};
 
 use node_io::Folder;
-use raft_core::clocks::Instant;
-use raft_core::error::{ChangeError, ProposeError, ReconfigureError, RestoreError};
+use node_io::net::send_datagram;
+use raft_core::clocks::{Duration, Instant};
+use raft_core::error::{ChangeError, ProposeError, ReadError, ReconfigureError, RestoreError};
 use raft_core::quorum::NodeId;
 use raft_core::{EntryId, Event, GroupId, Identity, ReadTicket};
 use serde::{Deserialize, Serialize};
@@ -22,16 +23,17 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use super::node::{EmptyStorage, Node, Origin, Output, Result, StateMachine};
+use super::node::{EmptyStorage, Node, Origin, Output, Result, StateMachine, TIMEOUT};
 
 const DATAGRAM_BYTES_MAX: usize = 1_472;
 /// The most datagrams, and the most calls, that one turn takes. Its writes share a sync.
 const BATCH_MAX: usize = 256;
+/// The pause before a request is repeated. It only limits the load, so it suits any timeout.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+const REPLY_TIMEOUT: Duration = TIMEOUT;
+const REMOVAL_TIMEOUT: Duration = TIMEOUT.saturating_mul(20);
 /// Longer than the longest pause between two campaigns of a member that has lost its leader.
-const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
+const BOOTSTRAP_DELAY: Duration = TIMEOUT.saturating_mul(6);
 
 #[derive(Clone, Copy)]
 pub(crate) enum Start {
@@ -44,6 +46,9 @@ pub(crate) enum Start {
 }
 
 /// Opens a member. It runs while the returned future does, so pass that to `tokio::spawn`.
+///
+/// To stop it, drop every [`Handle`] and await the future, which frees the address and the
+/// directory. An aborted future may leave them in use for one more turn.
 pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     address: SocketAddrV4,
     directory: PathBuf,
@@ -56,8 +61,6 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
     }
     let socket = UdpSocket::bind(address).await;
     let socket = socket.map_err(|error| format!("cannot listen on {address}: {error}"))?;
-    // `try_send_to` fails until the runtime has seen this once.
-    socket.writable().await?;
 
     let id = id_of(address);
     let path = directory.display().to_string();
@@ -95,7 +98,7 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
             ask(iter::once(contact).chain(own), request).await?;
             eprintln!("this node has joined as a voter");
         }
-        Ok(())
+        future::pending().await
     };
     let (sender, calls) = mpsc::channel(BATCH_MAX);
     let member = Member {
@@ -107,13 +110,13 @@ pub(crate) async fn start<S: StateMachine<Answer: Send> + Send + 'static>(
         reads: HashMap::new(),
         last_event: None,
     };
-    let running = async { tokio::try_join!(member.run(), join).map(|_| ()) };
-    Ok((Handle(sender), running))
+    Ok((Handle(sender), member.run(join)))
 }
 
 /// Listens before a bootstrap. The other members keep sending to one that has lost its disk.
 async fn expect_no_group(socket: &UdpSocket) -> Result {
-    eprintln!("listening for an existing group for {BOOTSTRAP_DELAY:?}");
+    let delay = std::time::Duration::from(BOOTSTRAP_DELAY);
+    eprintln!("listening for an existing group for {delay:?}");
     let member = async {
         let mut buffer = [0; DATAGRAM_BYTES_MAX];
         loop {
@@ -124,7 +127,7 @@ async fn expect_no_group(socket: &UdpSocket) -> Result {
             }
         }
     };
-    let Ok(member) = timeout(BOOTSTRAP_DELAY, member).await else {
+    let Ok(member) = timeout(delay, member).await else {
         return Ok(());
     };
     let cure = "remove this address there, and join instead of bootstrapping";
@@ -136,6 +139,8 @@ async fn expect_no_group(socket: &UdpSocket) -> Result {
 pub(crate) enum Failure {
     /// Nothing has changed. Retry at the leader, which has this address.
     NotLeader(SocketAddrV4),
+    /// Nothing has changed, because too many calls are in progress. Retry shortly.
+    Busy,
     /// Nothing has changed, for this reason.
     Refused(String),
     /// The leader has changed or this member has stopped. A write may or may not take effect.
@@ -146,6 +151,7 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotLeader(leader) => write!(f, "ask the leader, {leader}"),
+            Self::Busy => f.write_str("the member is busy: retry shortly"),
             Self::Refused(reason) => f.write_str(reason),
             Self::Unknown => f.write_str("the outcome is unknown: read before you write again"),
         }
@@ -177,6 +183,9 @@ impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
             ) => {
                 _ = client.send(Err(Failure::NotLeader(address_of(to))));
             }
+            Err(ProposeError::Full | ProposeError::Uncommitted { .. }) => {
+                _ = client.send(Err(Failure::Busy));
+            }
             Err(error) => _ = client.send(Err(Failure::Refused(error.to_string()))),
         })
         .await
@@ -191,6 +200,7 @@ impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
             let read: Read<S> = Box::new(|state| _ = client.send(state.map(query)));
             match member.node.raft.read(member.now()) {
                 Ok(ticket) => _ = member.reads.insert(ticket, read),
+                Err(ReadError::Full) => read(Err(Failure::Busy)),
                 Err(error) => read(Err(Failure::Refused(error.to_string()))),
             }
         })
@@ -207,7 +217,7 @@ impl<S: StateMachine<Answer: Send> + 'static> Handle<S> {
         });
         let (contact, request) = found.await?;
         let request = request.ok_or(format!("{address} is no member"))?;
-        let done = timeout(REMOVAL_TIMEOUT, ask([contact], request)).await;
+        let done = timeout(REMOVAL_TIMEOUT.into(), ask([contact], request)).await;
         let cure = "check that a majority runs, remove any dead member first, and retry";
         done.map_err(|_| format!("the removal is not confirmed: {cure}"))??;
         Ok(())
@@ -234,14 +244,19 @@ struct Member<S: StateMachine> {
 }
 
 impl<S: StateMachine<Answer: Send> + Send + 'static> Member<S> {
-    async fn run(mut self) -> Result {
-        let mut call = None;
+    /// `join` ends only if it fails. The loop ends between two turns, when no thread has `self`.
+    async fn run(mut self, join: impl Future<Output = Result>) -> Result {
+        let (mut call, mut join) = (None, pin!(join));
         loop {
             // A turn may sync, so it runs on one of tokio's threads for blocking work.
             self = spawn_blocking(move || self.turn(call).map(|()| self)).await??;
             let now = self.now();
             call = tokio::select! {
-                Some(call) = self.calls.recv() => Some(call),
+                call = self.calls.recv() => match call {
+                    Some(call) => Some(call),
+                    None => return Ok(()),
+                },
+                failure = &mut join => return failure,
                 _ = self.socket.readable() => None,
                 () = sleep(self.node.wake_at(now).saturating_since(now).into()) => None,
             };
@@ -367,13 +382,12 @@ async fn ask(
     request: Request,
 ) -> Result<GroupId> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
-    socket.writable().await?;
     let (mut contacts, mut logged) = (VecDeque::from_iter(contacts), HashSet::new());
     let mut buffer = [0; DATAGRAM_BYTES_MAX];
     loop {
         let to = contacts[0];
         send(&socket, to, &Datagram::Request(request));
-        let received = timeout(REPLY_TIMEOUT, socket.recv(&mut buffer)).await;
+        let received = timeout(REPLY_TIMEOUT.into(), socket.recv(&mut buffer)).await;
         let len = received.ok().and_then(Result::ok).unwrap_or(0);
         let reply = match postcard::from_bytes(&buffer[..len]) {
             Ok(Datagram::Reply(reply)) => reply,
@@ -396,14 +410,15 @@ async fn ask(
             Reply::NotLeader(None) => wait("it knows no leader"),
             Reply::Blocked(reason) => wait(&reason),
         }
-        sleep(RETRY_INTERVAL).await;
+        sleep(RETRY_INTERVAL.into()).await;
     }
 }
 
-/// A datagram that cannot be sent at once counts as lost.
+/// A datagram that cannot be sent at once counts as lost. With `try_send_to`, a member whose
+/// machine is switched off would stall the others.
 fn send(socket: &UdpSocket, to: SocketAddrV4, datagram: &Datagram<'_>) {
     if let Ok(bytes) = postcard::to_slice(datagram, &mut [0; DATAGRAM_BYTES_MAX]) {
-        _ = socket.try_send_to(bytes, to.into());
+        _ = send_datagram(socket, bytes, to.into());
     }
 }
 
