@@ -86,6 +86,21 @@ class Network:
     def unplug(self, host: int) -> None:
         shell(f"ip link delete v{host}; ip netns delete h{host}")
 
+    @contextlib.contextmanager
+    def silent_neighbour(self, host: int, others: list[int]) -> Iterator[None]:
+        """In this block, the others ask for a host's address with ARP, and nothing answers."""
+        route = f"{self.addresses[host]}/32 dev eth0"
+        for other in others:
+            shell(f"ip -n h{other} route add {route}")
+        yield
+        for other in others:
+            shell(f"ip -n h{other} route delete {route}")
+
+    def has_asked_in_vain(self, host: int, neighbour: int) -> bool:
+        """Whether the host's last ARP request for a neighbour is unanswered."""
+        entry = shell(f"ip -n h{host} neighbour show {self.addresses[neighbour]}")
+        return "INCOMPLETE" in entry or "FAILED" in entry
+
     def take_over(self, address: str, port: int) -> None:
         """Makes the traffic for an address end at this process, silently except at one port."""
         rule = f"ip daddr {address} tcp dport != {port} drop"

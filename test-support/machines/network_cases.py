@@ -132,6 +132,29 @@ def addresses_swap(cluster: Cluster) -> None:
     cluster.check_all()
 
 
+def machines_are_off(cluster: Cluster) -> None:
+    """The leader's minority loses power on the others' subnet, and later returns."""
+    network = cluster.network
+    roles = cluster.roles()
+    minority, majority = roles[: len(roles) // 2], roles[len(roles) // 2 :]
+    with contextlib.ExitStack() as outage:
+        for node in minority:
+            cluster.vanish(node)
+            outage.enter_context(network.silent_neighbour(node, majority))
+        until(
+            "packets wait for ARP",
+            lambda: all(any(network.has_asked_in_vain(a, b) for a in majority) for b in minority),
+        )
+        count, size = cluster.load
+        for turn in range(count):
+            cluster.write(majority[turn % len(majority)], size)
+        cluster.check_all()
+    for node in minority:
+        network.plug(node)
+        cluster.start(node)
+    cluster.verify()
+
+
 def slow_link(cluster: Cluster) -> None:
     """Nodes connect again although a round trip takes longer than a first dial may."""
     socket.setdefaulttimeout(30)

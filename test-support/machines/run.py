@@ -38,6 +38,7 @@ STEPS = {
             "service-five-tls redb locks host kv-paxos-tls shards files mesh-five",
         ),
         (network_cases.partitions_control, "mesh", "mesh-tls"),
+        (network_cases.machines_are_off, "service-five", "service-five-paxos host"),
         (network_cases.follower_vanishes, "kv", "kv-paxos-tls"),
         (
             network_cases.names_fail,

@@ -63,6 +63,16 @@ pub(crate) const PLAYGROUND: Selection =
     Selection::new("learn/playground", "--test=playground", &[]);
 pub(crate) const USABLE: Selection = Selection::new("xtask", "--bins", &["usable::"]);
 
+/// The tests of the step `network` in which UDP peers are switched off.
+pub(crate) const MACHINES_OFF: [Selection; 2] = [
+    Selection::new("", "--test=all", &["machines_that_are_off_"]),
+    Selection::new(
+        "paxos-core",
+        "--test=properties",
+        &["machines_that_are_off_"],
+    ),
+];
+
 /// The tests of the step `slow-tests` that need the CPUs or the memory for themselves.
 pub(crate) const LONG_ALONE: [Selection; 3] = [
     kv(&["fault_test::keys_that_a_move_loses"]),
@@ -113,6 +123,7 @@ const OTHERS: [Selection; 5] = [
 
 pub(crate) fn selections() -> Vec<Selection> {
     let mut all = vec![CLIENTS, REDIS, STORM, S3_CLIENTS, NTP, PLAYGROUND, USABLE];
+    all.extend(MACHINES_OFF);
     all.extend(LONG_ALONE);
     all.extend(SCHEDULES);
     all.extend(MODELS);

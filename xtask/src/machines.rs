@@ -3,10 +3,11 @@
 
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
+use crate::ignored;
 use crate::tools::{self, Context};
-use crate::unit;
+use crate::unit::{self, Tiers};
 
 /// The steps `mishaps` and `deploy` build the same programs.
 const PROGRAMS: [&str; 8] = [
@@ -46,5 +47,15 @@ pub(crate) fn step(context: &Context, name: &str) -> Result<()> {
         .arg(context.root.join("test-support/machines/run.py"))
         .arg(name)
         .env("PROGRAMS", context.target.join("debug"));
-    context.stream(&mut harness)
+    context.stream(&mut harness)?;
+
+    // The servers use only TCP, so the libraries' own test programs have the cases for UDP.
+    if name == "network" {
+        for selection in ignored::MACHINES_OFF {
+            let names = tools::passed_tests(&mut selection.command(context, Tiers::Slow)?)?;
+            ensure!(!names.is_empty(), "no test {:?} ran", selection.filters);
+            names.iter().for_each(|name| println!("   passed {name}"));
+        }
+    }
+    Ok(())
 }
