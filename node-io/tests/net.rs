@@ -76,7 +76,7 @@ fn machines_that_are_off_change_neither_the_source_of_a_datagram_nor_its_answer(
     use node_io::net::send_datagram;
 
     Subnet::run(|subnet| {
-        let (ipv4, ipv6): (fn(u8) -> IpAddr, fn(u8) -> IpAddr) = (Subnet::ipv4, Subnet::ipv6);
+        let [ipv4, ipv6] = [Subnet::ipv4, Subnet::ipv6];
         for machine in [3, 4] {
             subnet.switch_off(ipv4(machine));
             subnet.switch_off(ipv6(machine));

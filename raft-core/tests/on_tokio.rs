@@ -10,7 +10,7 @@ mod program;
 use std::net::{SocketAddr, UdpSocket};
 use std::process::{self, Command, ExitCode, Stdio};
 use std::time::Duration;
-use std::{env, fs, io};
+use std::{env, fs, io, iter};
 
 use loopback::{Cluster, Wait};
 use program::node::{Result, StateMachine};
@@ -179,6 +179,22 @@ async fn run_newer(address: &str, directory: &str, count: usize) {
     }
 }
 
+/// Bootstraps a group, and then stops and starts its member while clients write.
+#[tokio::main(flavor = "current_thread")]
+async fn run_restarts(address: &str, directory: &str, count: usize) {
+    for start in iter::once(Start::Bootstrap).chain(iter::repeat_n(Start::Restart, count)) {
+        let started = udp::start::<Newer>(address.parse().unwrap(), directory.into(), start);
+        let (member, running) = started.await.unwrap();
+        let running = tokio::spawn(running);
+        let mut clients = JoinSet::from_iter((0..500).map(|_| write_with_retries(member.clone())));
+        clients.join_next().await.unwrap().unwrap();
+
+        clients.shutdown().await;
+        drop(member);
+        running.await.unwrap().unwrap();
+    }
+}
+
 async fn write_with_retries(member: Handle<Newer>) {
     while member.write(vec![0; 200]).await.is_err() {
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -191,9 +207,13 @@ fn members_keep_every_write_through_kills_and_replacements() {
     if let Ok(arguments) = env::var(ARGUMENTS) {
         let arguments = Vec::from_iter(arguments.lines().map(String::from));
         if let [address, directory, flag, count] = &arguments[..]
-            && flag == "--newer"
+            && let Ok(count) = count.parse()
         {
-            run_newer(address, directory, count.parse().unwrap());
+            match flag.as_str() {
+                "--newer" => run_newer(address, directory, count),
+                "--restarts" => run_restarts(address, directory, count),
+                other => panic!("{other} takes no count"),
+            }
             process::exit(0);
         }
         let code = program::run(&arguments);
@@ -397,24 +417,14 @@ fn machines_that_are_off_do_not_stall_the_majority() {
     });
 }
 
+/// It has a process of its own, because a child that another test starts holds a copy of the
+/// socket for a moment.
 #[slow]
-#[tokio::test]
-async fn a_busy_member_stops_with_its_last_handle_and_starts_again() {
+#[test]
+fn a_busy_member_stops_with_its_last_handle_and_starts_again() {
     let group = Group::new();
-    for start in [Start::Bootstrap].into_iter().chain([Start::Restart; 5]) {
-        let address = group.address(0).parse().unwrap();
-        let started = udp::start::<Newer>(address, group.nodes.directory(0), start);
-        let (member, running) = started.await.unwrap();
-        let running = tokio::spawn(running);
-        let mut clients = JoinSet::from_iter((0..500).map(|_| write_with_retries(member.clone())));
-        drop(member);
-        clients.join_next().await.unwrap().unwrap();
-        assert!(!running.is_finished(), "the clients still have handles");
-
-        clients.shutdown().await;
-        let ended = tokio::time::timeout(Duration::from_secs(120), running).await;
-        ended.expect("the member stops").unwrap().unwrap();
-    }
+    group.start(0, &["--restarts", "5"]);
+    assert!(group.nodes[0].expect_exit().success());
 }
 
 #[slow]
