@@ -10,7 +10,7 @@ mod program;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::process::{self, Command, ExitCode, Stdio};
 use std::time::Duration;
-use std::{env, fs, io};
+use std::{env, fs, io, iter};
 
 use loopback::{Cluster, Wait};
 use node_io::Folder;
@@ -19,8 +19,9 @@ use paxos_core::Epoch;
 use program::interface::Storage;
 use program::state::{Identity, Result, StateMachine, encode};
 use program::storage::Files;
-use program::udp::{self, Start};
+use program::udp::{self, Handle, Start};
 use tempfile::TempDir;
+use tokio::task::JoinSet;
 
 const ARGUMENTS: &str = "EXAMPLE_ARGUMENTS";
 const MEMBER_TEST: &str = "on_tokio::members_keep_every_write_through_kills_and_replacements";
@@ -28,15 +29,18 @@ const ANSWERS: [&str; 4] = ["was ", "is ", "removed ", "error: "];
 
 struct Group {
     nodes: Cluster<TempDir>,
-    addresses: [SocketAddr; 4],
+    addresses: Vec<SocketAddr>,
     /// The keys from 0 up to this one are acknowledged.
     written: usize,
 }
 
 impl Group {
     fn new() -> Self {
+        Self::at([(); 4].map(|()| loopback::free_address().unwrap()).into())
+    }
+
+    fn at(addresses: Vec<SocketAddr>) -> Self {
         let mut nodes = Cluster::new(tempfile::tempdir().unwrap());
-        let addresses = [(); 4].map(|()| loopback::free_address().unwrap());
         addresses.iter().for_each(|_| nodes.add());
         Self {
             nodes,
@@ -174,9 +178,29 @@ async fn run_newer(address: &str, directory: &str, count: usize) {
     let (member, running) = started.await.unwrap();
     tokio::spawn(running);
     for _ in 0..count {
-        while member.write(vec![0; 200]).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        write_with_retries(member.clone()).await;
+    }
+}
+
+/// Bootstraps a group, and then stops and starts its member while clients write.
+#[tokio::main(flavor = "current_thread")]
+async fn run_restarts(address: &str, directory: &str, count: usize) {
+    for start in iter::once(Start::Bootstrap).chain(iter::repeat_n(Start::Restart, count)) {
+        let started = udp::start::<Newer>(address.parse().unwrap(), directory.into(), start);
+        let (member, running) = started.await.unwrap();
+        let running = tokio::spawn(running);
+        let mut clients = JoinSet::from_iter((0..500).map(|_| write_with_retries(member.clone())));
+        clients.join_next().await.unwrap().unwrap();
+
+        clients.shutdown().await;
+        drop(member);
+        running.await.unwrap().unwrap();
+    }
+}
+
+async fn write_with_retries(member: Handle<Newer>) {
+    while member.write(vec![0; 200]).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -186,9 +210,13 @@ fn members_keep_every_write_through_kills_and_replacements() {
     if let Ok(arguments) = env::var(ARGUMENTS) {
         let arguments = Vec::from_iter(arguments.lines().map(String::from));
         if let [address, directory, flag, count] = &arguments[..]
-            && flag == "--newer"
+            && let Ok(count) = count.parse()
         {
-            run_newer(address, directory, count.parse().unwrap());
+            match flag.as_str() {
+                "--newer" => run_newer(address, directory, count),
+                "--restarts" => run_restarts(address, directory, count),
+                other => panic!("{other} takes no count"),
+            }
             process::exit(0);
         }
         let code = program::run(&arguments);
@@ -413,4 +441,56 @@ fn the_error_of_an_unreadable_snapshot_names_it() {
     assert!(group.nodes[0].expect_exit().success());
     group.start(0, &[]);
     group.expect_refusal(0, "cannot restore the snapshot");
+}
+
+/// Its members need the feature `test-tiers/slow`.
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs a network namespace; the step `network` runs it"]
+fn machines_that_are_off_do_not_stall_the_majority() {
+    use loopback::Subnet;
+
+    Subnet::run(|subnet| {
+        let addresses = (1..=5).map(|machine| (Subnet::ipv4(machine), 7001).into());
+        let mut group = Group::at(addresses.collect());
+        group.start(0, &["--bootstrap"]);
+        for node in 1..5 {
+            group.join(node, 0);
+            group.await_log(node, "has joined");
+        }
+        let leader = group.write(1);
+        for node in (0..5).filter(|node| *node != leader).take(2) {
+            group.nodes[node].kill();
+            subnet.switch_off(group.addresses[node].ip());
+        }
+        Wait::TEST.expect("a full send buffer", || {
+            group.write(5);
+            group.verify();
+            (subnet.overflows() > 0).then_some(())
+        });
+        group.write(20);
+        group.verify();
+    });
+}
+
+/// It has a process of its own, because a child that another test starts holds a copy of the
+/// socket for a moment.
+#[slow]
+#[test]
+fn a_busy_member_stops_with_its_last_handle_and_starts_again() {
+    let group = Group::new();
+    group.start(0, &["--restarts", "5"]);
+    assert!(group.nodes[0].expect_exit().success());
+}
+
+/// A test cannot change a constant, so this one reads the source.
+#[test]
+fn every_other_timeout_follows_the_constant_that_users_raise() {
+    let source = concat!(
+        include_str!("../../examples/three_nodes/node.rs"),
+        include_str!("../../examples/three_nodes/udp.rs"),
+    );
+    let fixed = source.lines().filter(|it| it.contains("Duration::from_"));
+    let names = fixed.filter_map(|line| line.split(':').next()?.rsplit(' ').next());
+    assert_eq!(Vec::from_iter(names), ["TIMEOUT", "RETRY_INTERVAL"]);
 }
