@@ -458,3 +458,19 @@ impl Liar {
         self.say(to, lie);
     }
 }
+
+#[test]
+fn the_byzantine_member_survives_a_corrupted_member_number() {
+    use proof_kit::Process as _;
+
+    let (_, plan) = crate::member::Member::plan(&mut Random::new(1, Stream::Swarm));
+    let liar = Liar::new(
+        plan.config,
+        Toy::member(0),
+        plan.character,
+        1,
+        Instant::ZERO,
+    );
+    let sides = (64..=u8::MAX).map(|member| liar.side(Party::Member(member)));
+    assert_eq!(sides.max(), Some(1));
+}

@@ -57,31 +57,3 @@ fn persist_before_promise() {
 fn mutated_and_late_frames_violate_no_invariant() {
     prove(Word::Hostile(seeds(20)));
 }
-
-#[slow]
-#[test]
-fn thirteen_members_recover_within_the_event_limit() {
-    for history in [
-        proof_kit::storm::run::<Member, Laws>(100_002_684, Default::default()),
-        proof_kit::restarts::run::<Member, Laws>(100_000_098, Default::default()),
-    ] {
-        assert_eq!(history.breach, None);
-        println!("{} events after the faults", history.calm_events);
-    }
-}
-
-#[test]
-fn the_byzantine_member_survives_a_corrupted_member_number() {
-    prove(Word::Hostile(Seeds {
-        first: 100_000_031,
-        ..Seeds::first(1)
-    }));
-}
-
-#[test]
-fn the_simulation_survives_a_packet_to_a_node_beyond_63() {
-    prove(Word::Hostile(Seeds {
-        first: 100_000_161,
-        ..Seeds::first(1)
-    }));
-}

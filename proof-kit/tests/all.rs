@@ -6,6 +6,7 @@ extern crate test_tiers;
 mod diagrams;
 mod flawed;
 mod hazards;
+mod limits;
 #[allow(dead_code)]
 #[path = "../examples/lock.rs"]
 mod lock;

@@ -220,9 +220,3 @@ impl Judge<Node> for Truth {
 fn restarts_and_hazards() {
     super::check::<Node, Truth>("`clocks`: NTP client, `bounded::Clock`, `Discipline`", 50);
 }
-
-#[test]
-fn immediate_restarts_do_not_use_up_the_events_of_a_run() {
-    let history = restarts::run::<Node, Truth>(200_000_110, Default::default());
-    assert_eq!(history.breach, None);
-}
