@@ -1,7 +1,7 @@
 //! Corrupt, forged, delayed and duplicated driver messages, mixed with commands, crashes and
 //! timeouts. This is a short run of the fuzz target `driver_messages`, on random input.
 
-use harness::driver_messages::driver_messages;
+use harness::driver_messages::{driver_messages, receivers};
 
 use crate::common::variable;
 use crate::world::World;
@@ -30,7 +30,13 @@ fn no_message_stops_a_node_and_each_client_has_one_outcome() {
 
 #[test]
 fn the_simulated_network_survives_a_frame_to_node_zero() {
-    driver_messages(&input(100_001_250));
+    let unformed = [0];
+    // Node 1 seems to tell node 4 that group 1 exists, and that node 0 leads it.
+    let forged = [7, 0, 3, 1, 5, 1, 0, 0, 5, 0, 0];
+    let time_passes = [19, 63];
+    // Node 4 joins that group at the first message, and believes the leader at the second.
+    let input = [&unformed[..], &forged, &time_passes, &forged, &time_passes].concat();
+    assert!(receivers(&input).contains(&0));
 }
 
 /// The two nodes answered each other at once, in a loop limited only by the network.

@@ -33,22 +33,6 @@ fn a_sound_journal_passes() {
     }
 }
 
-/// Power fails after a snapshot was stored and before anybody was told. The node comes back with
-/// more than it ever promised.
-#[slow]
-#[test]
-fn a_snapshot_ahead_of_all_promises_is_no_fault() {
-    let options = Options {
-        histories: 1,
-        first: 1018,
-        ..QUICK
-    };
-    match examine(&mut rig(Flaw::None, false), &options) {
-        Ok(report) => println!("{report:?}"),
-        Err(breach) => panic!("{breach}"),
-    }
-}
-
 #[slow]
 #[test]
 fn every_flaw_is_found_and_its_duty_is_named() {

@@ -1,7 +1,7 @@
 //! Crash-point testing passes, and detects two injected harness faults.
 
 use simulator::crash_points::{Room, SCRIPTS, Settings};
-use simulator::{Oracle, Sabotage};
+use simulator::{Options, Oracle, Sabotage};
 
 #[slow]
 #[test]
@@ -20,14 +20,15 @@ fn every_script_survives_every_crash_and_every_decay() {
     assert_eq!(tally.decays, tally.rejoined);
 }
 
-/// The scripts changed the membership and called elections without telling the oracles, and the
-/// model, which looks at one seed in 32, missed the step.
+/// The scripts change the membership and call elections, and the model has to follow those steps.
 #[slow]
 #[test]
 fn the_model_is_told_of_what_a_script_does() {
+    let is_modelled = |seed: &u64| Options::default().reference.has(*seed);
+    let seed = (1..1_000).find(is_modelled).unwrap();
     let mut room = Room::new(Settings::default());
     for script in SCRIPTS {
-        if let Err(finding) = room.run(script, 32) {
+        if let Err(finding) = room.run(script, seed) {
             panic!("{finding}");
         }
     }

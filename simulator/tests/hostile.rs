@@ -1,7 +1,8 @@
 //! Hostile input: a smoke test, and detection of injected bugs.
 
+use raft_core::{LogIndex, Term};
 use simulator::hostile::traitor::{self, Traitor};
-use simulator::hostile::{Manner, Rule, Sabotage, Stage, shrink};
+use simulator::hostile::{Manner, Rule, Sabotage, Stage, opening, shrink};
 use simulator::world::Progress;
 use simulator::{Bench, Options, Oracle, Violation, World};
 
@@ -24,13 +25,16 @@ fn episodes_break_no_rule() {
     assert!(stage.tally.reads > 10_000, "{:?}", stage.tally);
 }
 
-/// In this episode the node backs off, because its timeout expires before that term is stored.
+/// Otherwise the node's backoff, while it stores that term, would count as a violation.
 #[test]
 fn a_term_raised_by_a_restart_is_not_yet_stored() {
-    Stage::new()
-        .unwrap()
-        .run(137_722, &Manner::default())
-        .unwrap();
+    let mut openings = opening::all().unwrap().into_iter();
+    let behind = openings.find(|it| it.name == "term behind the log");
+    let mut subject = behind.unwrap().subject;
+    let records = subject.journal.clone().unwrap();
+    subject.restart(records, LogIndex::ZERO, 1).unwrap();
+    let terms = [subject.promised.term, subject.raft.hard_state().term];
+    assert_eq!(terms, [2, 4].map(Term::new));
 }
 
 #[test]

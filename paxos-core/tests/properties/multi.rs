@@ -279,29 +279,51 @@ fn converged(seed: u64) -> Simulation {
     for _ in 0..steps {
         sim.step(false);
     }
-    // After the faults, commands are decided. After the last one, every member catches up.
-    let mut steps = 0;
-    loop {
-        sim.step(true);
-        steps += 1;
-        let decided = sim.decided.len();
-        let is_caught_up = sim.hosts.iter().all(|host| host.applied.len() == decided);
-        sim.is_proposing = steps <= 1_000 || decided <= 10;
-        if !sim.is_proposing && is_caught_up {
-            break;
-        }
-        if steps >= 200_000 {
-            let nodes = sim.hosts.iter().map(|host| &host.node);
-            panic!("seed {seed}: no progress: {:#?}", nodes.collect::<Vec<_>>());
-        }
-    }
+    // After the faults, commands are decided.
+    (0..1_000).for_each(|_| sim.step(true));
+    run_until(&mut sim, seed, |sim| sim.decided.len() > 10);
+    catch_up(&mut sim, seed);
     sim
+}
+
+/// Ends the proposals, because a leader that is a write quorum alone can stay ahead of its
+/// followers for as long as they arrive. Then every member has to catch up.
+fn catch_up(sim: &mut Simulation, seed: u64) {
+    sim.is_proposing = false;
+    run_until(sim, seed, |sim| {
+        (sim.hosts.iter()).all(|host| host.applied.len() == sim.decided.len())
+    });
+}
+
+fn run_until(sim: &mut Simulation, seed: u64, is_done: fn(&Simulation) -> bool) {
+    for _ in 0..200_000 {
+        if is_done(sim) {
+            return;
+        }
+        sim.step(true);
+    }
+    let nodes = sim.hosts.iter().map(|host| &host.node);
+    panic!("seed {seed}: no progress: {:#?}", nodes.collect::<Vec<_>>());
 }
 
 #[test]
 fn followers_catch_up_with_a_leader_that_is_a_write_quorum_alone() {
-    let sim = converged(100_002_799);
+    let mut sim = Simulation::new(5, 5, 1);
+    sim.lead(0);
+    // The leader decides alone, and its frames pile up in the network.
+    for _ in 0..1_000 {
+        sim.commands += u32::from(sim.hosts[0].node.propose(sim.commands).is_ok());
+        sim.persist(0);
+        sim.send(0);
+        sim.apply(0);
+    }
+    let is_behind = |host: &Host| host.applied.len() + WINDOW < sim.decided.len();
+    assert!(sim.hosts[1..].iter().all(is_behind));
+
+    let commands = sim.commands;
+    catch_up(&mut sim, 1);
     assert!(sim.hosts.iter().all(|host| host.applied == sim.decided));
+    assert_eq!(sim.commands, commands, "they chased further commands");
 }
 
 #[slow]

@@ -6,10 +6,17 @@ use raft_core::{
     Append, Body, Entries, EntryId, LogIndex, PreVote, Round, Term, Vote, VoteReply, wire,
 };
 
+use super::application::Application;
 use super::duty::Duty;
 use super::rig::Input;
 use super::stage::{Stage, node};
 use super::witness::Seen;
+
+/// Whether a node's state differs from the one that its promised entries make. A snapshot may have
+/// brought it further than it ever said, and then the two cannot be compared.
+fn contradicts(state: Application, promised: Application) -> bool {
+    state.applied <= promised.applied && state.digest != promised.digest
+}
 
 impl Stage<'_> {
     /// Whether the node remembers what it promised.
@@ -101,11 +108,11 @@ impl Stage<'_> {
         if verified < promised.index {
             return Err(self.forgotten(term, promised));
         }
-        let application = self.rig.application();
-        let expected = self.witness.digest(promised);
-        // A snapshot may have brought it further than it ever said, and than anybody asked here.
-        let is_comparable = application.applied <= promised.index;
-        if is_comparable && expected.is_some_and(|expected| expected != application.digest) {
+        let expected = self.witness.digest(promised).map(|digest| Application {
+            applied: promised.index,
+            digest,
+        });
+        if expected.is_some_and(|expected| contradicts(self.rig.application(), expected)) {
             return Err((
                 Duty::ApplyCommands,
                 format!(
@@ -170,5 +177,22 @@ impl Stage<'_> {
                 promised.index, promised.term
             ),
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_ahead_of_all_promises_is_no_fault() {
+        let state = |applied, digest| Application {
+            applied: LogIndex::new(applied),
+            digest,
+        };
+        let promised = state(5, 50);
+        let found = [promised, state(5, 51), state(4, 40), state(6, 60)];
+        let verdicts = found.map(|it| contradicts(it, promised));
+        assert_eq!(verdicts, [false, true, true, false]);
     }
 }

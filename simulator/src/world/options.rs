@@ -33,7 +33,8 @@ pub enum Share {
 }
 
 impl Share {
-    pub(super) const fn has(self, seed: u64) -> bool {
+    /// Whether this seed is in the share.
+    pub const fn has(self, seed: u64) -> bool {
         match self {
             Share::Few => seed.is_multiple_of(32),
             Share::Every => true,

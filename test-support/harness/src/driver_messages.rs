@@ -3,7 +3,7 @@
 //! The fuzz target `driver_messages` runs this, and so does a test of `raft-driver`, with seeded
 //! random input.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::mem;
 
@@ -214,6 +214,7 @@ struct World {
     nodes: Vec<Machine>,
     given: Given,
     clients: u32,
+    receivers: BTreeSet<u64>,
 }
 
 fn name(place: usize) -> NodeId {
@@ -236,6 +237,11 @@ fn start(place: usize, disk: Memory, now: Instant) -> Machine {
 /// If a node panics, or stops for another reason than a forged notice of lost entries; if a client
 /// gets no outcome or two; or if members diverge without forgery or data loss.
 pub fn driver_messages(data: &[u8]) {
+    receivers(data);
+}
+
+/// As [`driver_messages`]. Returns the ids to which the network has carried frames.
+pub fn receivers(data: &[u8]) -> BTreeSet<u64> {
     let (mut bytes, now) = (Bytes::new(data), Instant::from_micros(1_000_000));
     let mut world = World {
         now,
@@ -244,6 +250,7 @@ pub fn driver_messages(data: &[u8]) {
             .collect(),
         given: Given::default(),
         clients: 0,
+        receivers: BTreeSet::new(),
     };
     if !bytes.one_in(4) {
         // The group has formed.
@@ -262,6 +269,7 @@ pub fn driver_messages(data: &[u8]) {
         BTreeMap::new(),
         "each client has an outcome"
     );
+    world.receivers
 }
 
 impl World {
@@ -307,6 +315,7 @@ impl World {
     }
 
     fn arrive(&mut self, message: &Message) {
+        self.receivers.insert(message.to.value());
         // A forged frame can make a node send to any id, even to 0.
         let place = (message.to.value() as usize).wrapping_sub(1);
         if let Some(node) = self.nodes.get_mut(place) {

@@ -208,3 +208,15 @@ pub(crate) fn check_hazards<P: Process, J: Judge<P>>(name: &str) {
     let verdicts = harness::fault_table::verdicts::<P, J>(seeds(20));
     harness::fault_table::check(&hazard::rows(name, &verdicts));
 }
+
+#[test]
+fn a_foreign_tick_does_not_freeze_the_simulated_clock() {
+    let (now, mut out) = (Instant::ZERO, Out::<()>::default());
+    let mut gossip = Gossip::<u8>::new(0, now);
+    let foreign = write(&Packet::<u8>::Items(Vec::new(), LAST_TICK));
+    gossip.handle(now, Input::Packet(1, &foreign), &mut out);
+    assert_eq!(gossip.clock(now), LAST_TICK);
+
+    gossip.handle(now, Input::Wish(&1), &mut out);
+    assert_eq!(gossip.clock(now), 1);
+}

@@ -194,12 +194,6 @@ fn hazards_have_the_declared_effects() {
     gossip::check_hazards::<Miner, Checker>("`chains`: proof of work");
 }
 
-#[test]
-fn a_foreign_tick_does_not_freeze_the_simulated_clock() {
-    let history = hazard::run::<Miner, Checker>(Hazard::ForeignCluster, 195, Default::default());
-    assert_eq!(history.breach, None);
-}
-
 /// If blocks come faster than they travel, the miners may never have the same head at one moment.
 #[test]
 fn a_slowdown_keeps_miners_apart_but_each_follows_the_most_work() {
