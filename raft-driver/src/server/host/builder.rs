@@ -180,7 +180,10 @@ impl Builder {
     /// Starts one of the first hosts of a cluster. All of them get the same list of ids and
     /// addresses, and the cluster is created once all of them are running.
     ///
-    /// A host whose disk was lost is started in the same way, and gets its replicas back.
+    /// A host whose disk was lost is started in the same way, and gets its replicas back. **The
+    /// exception is a list with only this host.** After a lost disk it creates a second cluster,
+    /// unless another host reaches it in time. So once the cluster has grown, use
+    /// [`join`](Self::join).
     ///
     /// # Errors
     ///
