@@ -65,6 +65,20 @@ fn restarted_follower_repeats_its_handshake_until_the_leader_answers() {
     assert_eq!((version(&mut group, 1, 3), sent.get()), (Some(1), 6));
 }
 
+/// The leader sends its waiver unasked, before or after the follower has begun to follow it.
+#[test]
+fn waiver_of_leases_does_not_count_as_an_answer() {
+    for heartbeats_before in [0, 2] {
+        let mut group = group(None);
+        upgrade(&mut group, 3, None);
+        lose_handshakes(&mut group, (3, 1), 5);
+        group.run(heartbeats_before * HEARTBEAT_MILLIS);
+        group.peer(1).waive_lease();
+        group.run(10 * HEARTBEAT_MILLIS);
+        assert_eq!(version(&mut group, 1, 3), Some(1));
+    }
+}
+
 #[test]
 fn follower_that_hears_its_leader_before_its_first_poll_sends_a_handshake() {
     let mut group = group(None);

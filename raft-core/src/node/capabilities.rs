@@ -9,8 +9,8 @@
 //!
 //! - A leader asks a member that it does not know with its first heartbeats. Only acknowledged
 //!   heartbeats count, so a member that is down is not mistaken for one on version 1.
-//! - A leader cannot tell that a member has restarted with other settings. So a follower that does
-//!   not know its leader repeats its own handshake in each round, until the leader answers.
+//! - A leader cannot tell that a member has restarted with other settings. So a follower sends its
+//!   own handshake to each new leader, and repeats it in each round until the leader answers.
 //!
 //! Followers of earlier releases do not repeat theirs, so a leader also asks all members again
 //! about every 256 heartbeats.
@@ -56,6 +56,9 @@ const UNANSWERED_MAX: u8 = 32;
 const BEFORE_QUIESCENCE_MAX: u8 = 4;
 
 impl FollowerState {
+    /// How often a follower may send its handshake to one leader.
+    pub(super) const HANDSHAKES_MAX: u8 = UNANSWERED_MAX + BEFORE_QUIESCENCE_MAX;
+
     /// Whether the next round calls for another handshake with the leader.
     pub(super) const fn repeats_handshake(&self) -> bool {
         self.handshakes_left > BEFORE_QUIESCENCE_MAX
@@ -154,14 +157,6 @@ impl Node {
     /// Queues the handshakes that are due with this heartbeat.
     pub(super) fn handshake_when_due(&mut self) {
         self.queue_handshakes(Slot::count_heartbeat);
-    }
-
-    /// How often this node may send its handshake to a leader that it begins to follow.
-    pub(super) fn handshakes_for(&self, leader: Identity) -> u8 {
-        match self.capacity(leader.node) {
-            Some(_) => 0,
-            None => UNANSWERED_MAX + BEFORE_QUIESCENCE_MAX,
-        }
     }
 
     /// At a follower: queues another handshake to the leader, unless the leader has answered or the

@@ -61,7 +61,8 @@ impl Node {
                 && Some(member) != self.membership.me
             {
                 slot.progress.got_waiver = true;
-                slot.replies.handshake.get_or_insert(WantsReply::No);
+                // It asks for a reply, because only an answer may end the handshakes of a follower.
+                slot.replies.handshake = Some(WantsReply::Yes);
                 self.sending.reply_due.insert(member);
                 self.sending.is_idle = Hint(false);
             }

@@ -32,6 +32,7 @@ pub trait Peer {
     fn force_change(&mut self, changes: &[Change]) -> Result<EntryId, ChangeError>;
     fn change_stickiness(&mut self, stickiness: Duration) -> Result<EntryId, ChangeError>;
     fn campaign(&mut self, now: Instant);
+    fn waive_lease(&mut self);
 }
 
 pub struct Driven<const N: usize> {
@@ -229,6 +230,10 @@ impl<const N: usize> Peer for Driven<N> {
 
     fn change_stickiness(&mut self, stickiness: Duration) -> Result<EntryId, ChangeError> {
         self.raft.change_stickiness(stickiness)
+    }
+
+    fn waive_lease(&mut self) {
+        self.raft.waive_lease();
     }
 
     fn campaign(&mut self, now: Instant) {
