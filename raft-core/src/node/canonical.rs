@@ -216,7 +216,7 @@ impl Node {
         if let Some(after) = self.config.quiet_after {
             form.flag(leader.last_activity == self.activity());
             form.put(u64::from(leader.idle_ticks.min(after.get())));
-            form.flag(leader.is_quiescing);
+            form.put(u64::from(leader.is_quiescing) | u64::from(leader.is_woken_for_absent) << 1);
         }
         for timer in [Timer::Heartbeat, Timer::Quorum, Timer::Transfer] {
             form.option(self.timers.deadline(timer), |form, deadline| {

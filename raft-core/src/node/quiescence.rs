@@ -19,7 +19,8 @@
 //!
 //! The leader does not wait for an unreachable member that is known to have the configuration. A
 //! node that lacks the configuration may not know that it is a member, and only the leader can tell
-//! it.
+//! it. So the leader waits for that node, unless its driver has promised to wake it when the node
+//! returns.
 //!
 //! # Waking
 //!
@@ -49,7 +50,7 @@
 //! caught up, and announces when it wakes.
 
 use clocks::Instant;
-use quorum::{Member, MemberSet};
+use quorum::{Member, MemberSet, NodeId};
 
 use super::{Node, Role, Timer};
 use crate::compiled;
@@ -284,11 +285,6 @@ impl Node {
                     && (slot.is_handshake_done() || !self.sending.has_handshakes)
             })
         };
-        // A node that may not know of its membership would be left behind, reachable or not.
-        let has_configuration = |member: Member| {
-            let slot = self.slot(member);
-            slot.is_some_and(|slot| slot.progress.matched >= self.membership.index)
-        };
         let has_pending_read = |slot: &Slot| slot.progress.forwarded_read.get().is_some();
         leader.step_down_round.is_none()
             && leader.transfer.is_none()
@@ -296,7 +292,24 @@ impl Node {
             && self.is_idle(last)
             && !self.slots.iter().any(has_pending_read)
             && self.reachable().iter().all(is_caught_up)
-            && self.peers().iter().all(has_configuration)
+            && (leader.is_woken_for_absent || self.may_lack_configuration().next().is_none())
+    }
+
+    /// The peers that may not know of their membership, and so would not wake the group.
+    fn may_lack_configuration(&self) -> impl Iterator<Item = NodeId> {
+        let peers = self.peers().iter().filter_map(|member| self.slot(member));
+        let behind = peers.filter(|slot| slot.progress.matched < self.membership.index);
+        behind.map(|slot| slot.identity.node)
+    }
+
+    /// Records for whose return the driver will wake this node.
+    pub(crate) fn set_absent(&mut self, absent: &[NodeId]) {
+        let are_all_absent = self
+            .may_lack_configuration()
+            .all(|node| absent.contains(&node));
+        if let Role::Leader(leader) = &mut self.role {
+            leader.is_woken_for_absent = are_all_absent;
+        }
     }
 
     /// Whether the log ends at `last`, is committed and durable, and no read is pending.

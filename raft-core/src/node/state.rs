@@ -90,6 +90,8 @@ pub(crate) struct LeaderState {
     pub(crate) idle_ticks: u8,
     /// The current round is a request to quiesce.
     pub(crate) is_quiescing: bool,
+    /// The driver wakes this leader when a member that may lack the configuration returns.
+    pub(crate) is_woken_for_absent: bool,
 }
 
 impl LeaderState {
@@ -106,6 +108,7 @@ impl LeaderState {
             last_activity: 0,
             idle_ticks: 0,
             is_quiescing: false,
+            is_woken_for_absent: false,
         };
         leader.open_round(now);
         leader

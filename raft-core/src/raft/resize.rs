@@ -3,6 +3,8 @@
 
 use core::num::NonZeroU8;
 
+use quorum::NodeId;
+
 use super::Raft;
 use crate::node::Node;
 
@@ -26,5 +28,13 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     pub fn set_idle_heartbeats(&mut self, count: NonZeroU8) {
         let node: &mut Node = &mut self.node;
         node.config.quiet_after = node.config.quiet_after.and(Some(count));
+    }
+
+    /// Lets a leader quiesce without these members, although it has never heard them. The caller
+    /// must [wake](Raft::wake) it when one of them returns, and call this again, as it must after
+    /// a change of members.
+    pub fn set_absent(&mut self, absent: &[NodeId]) {
+        let node: &mut Node = &mut self.node;
+        node.set_absent(absent);
     }
 }

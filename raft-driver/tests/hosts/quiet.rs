@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_driver::server::host::Placement;
-use raft_driver::server::{Alarm, Error, Position, Status};
+use raft_driver::server::{Alarm, Error, Position, SmallGroups, Status};
 
 use super::repairs::with_group;
 use super::world::{Command, SECOND, SETTINGS, World, names, push};
@@ -135,6 +135,40 @@ fn a_host_that_returns_catches_up_and_leads_its_groups_again() {
     world.fall_asleep();
     let read = world.group(3, "g0").read_local(|it| it.data.numbers.len());
     assert_eq!(world.block_on(read), Ok(3));
+}
+
+/// A new leader has never heard the dead member, and cannot tell which entries it has.
+#[test]
+fn groups_sleep_while_the_host_of_their_former_leader_is_down() {
+    let (mut world, _) = asleep(2);
+    world.kill(1);
+    world.push(2, "g0", 2..=2, 0);
+    world.fall_asleep();
+    assert_eq!(world.host(2).status().leading, 2);
+
+    world.restart(1);
+    world.wait(|it| it.host(1).status().leading == 2);
+    world.assert_holds(1, "g0", 1..=2);
+}
+
+#[test]
+fn a_lost_question_of_ok_to_stop_is_repeated_once_the_slowdown_has_ended() {
+    let (mut world, names) = asleep(12);
+    (1..=3).for_each(|id| world.set_turn_time(id, SECOND / 100));
+    let reads = names.iter().map(|name| world.group(1, name).read(|_| ()));
+    for read in Vec::from_iter(reads) {
+        world.block_on(read).unwrap();
+    }
+    world.wait(|it| it.host(3).status().slowdown > 10);
+
+    // Host 1 leads all groups, and the catalog. It gets the barrier, but not the question.
+    let call = world.host(3).ok_to_stop(3, SmallGroups::Protect);
+    (1..=3).for_each(|id| world.set_turn_time(id, Duration::ZERO));
+    world.run_for(SECOND / 1000);
+    world.cut(3, 1);
+    world.run_for(SECOND / 4);
+    world.heal();
+    assert_eq!(world.block_on(call), Ok(()));
 }
 
 /// Whether a member's status counts the voter on host 3 as sound.

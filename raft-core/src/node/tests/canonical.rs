@@ -351,6 +351,7 @@ fn state_of_a_leader_is_in_the_form() {
             |node| leading(node).last_activity = node.activity(),
             |node| leading(node).idle_ticks = 3,
             |node| leading(node).is_quiescing = true,
+            |node| leading(node).is_woken_for_absent = true,
             |node| node.reads.lease_after = at(99_999),
             |node| peer(node).heard_at = at(99_999),
             |node| peer(node).matched = FAR,

@@ -88,8 +88,8 @@ struct Check {
     /// A pending command of the catalog. Once it has ended, this host's copy is up to date.
     /// At first it is the empty command, and later it may be a renewal's `Command::Rejoin`.
     barrier: Option<Call<()>>,
-    /// When the groups that have not answered are asked again.
-    next_round: Instant,
+    /// When the groups that have not answered were last asked.
+    last_round: Option<Instant>,
     /// By group id: the epoch in which the group was found safe, and when.
     safe: BTreeMap<u32, (u64, Instant)>,
     /// For a renewal: the group as it was when the call began.
@@ -144,7 +144,7 @@ impl Checks {
             reply,
             deadline,
             barrier: Some(barrier.call()),
-            next_round: Instant::ZERO,
+            last_round: None,
             safe: BTreeMap::new(),
             original: None,
             has_stopped: false,
@@ -240,8 +240,11 @@ impl Check {
             let why = "it has not answered in time; check that it has a leader, or allow more time";
             return Err(self.refusal(first, why));
         }
-        if context.now >= self.next_round {
-            self.next_round = context.now.saturating_add(context.pause);
+        // The questions wake groups, which lengthens the pause for a while. So use its current
+        // value.
+        let is_due = |last| context.now.saturating_since(last) >= context.pause;
+        if self.last_round.is_none_or(is_due) {
+            self.last_round = Some(context.now);
             self.ask((context.start, number), &pending, actions);
         }
         Ok(true)

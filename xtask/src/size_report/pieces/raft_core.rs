@@ -159,6 +159,7 @@ pub(super) const PIECES: &[Piece] = &[
             "poll_confirmed_read",
             "resize_window",
             "set_idle_heartbeats",
+            "set_absent",
             "in_flight",
             "uncommitted_bytes",
             "held",

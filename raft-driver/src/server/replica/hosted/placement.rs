@@ -20,6 +20,7 @@ use quorum::NodeId;
 use raft_core::{Identity, Incarnation, LogIndex};
 
 use super::Hosted;
+use super::window::raft_of;
 use crate::network::Link;
 use crate::server::Stop;
 use crate::server::calls::call::{Reply, Slot};
@@ -174,6 +175,11 @@ impl Hosted {
             self.steering.claims = Vec::new();
             if leads {
                 self.advance_clock(now);
+                // The host wakes the group when one of these hosts returns.
+                let absent = Vec::from_iter(group.hosts().filter(|host| is_down(*host)));
+                if let Some(raft) = raft_of(&mut self.replica.machine) {
+                    raft.set_absent(&absent);
+                }
                 self.transfer_to_preferred(group, is_down)?;
             }
             return Ok(None);
