@@ -36,8 +36,7 @@ pub enum Alarm {
     /// Types with serde's `tag`, `untagged` or `flatten` ignore fields without this alarm.
     ///
     /// An enum also raises it when it reads an unknown variant as its `#[serde(other)]`, except
-    /// under `untagged`, `flatten`, or `tag` without `content`. Before 1.0.211, serde does not list
-    /// the aliases of variants, so they count as unknown.
+    /// under `untagged`, `flatten`, or `tag` without `content`.
     FieldIgnored,
     /// The last snapshot could not be written, so the log grows. It ends with the next snapshot.
     SnapshotNotSaved,
