@@ -109,8 +109,12 @@ fn machines_that_are_off_change_neither_the_source_of_a_datagram_nor_its_answer(
             let overflows = subnet.overflows();
             assert_eq!(exchange(), source);
             assert!(subnet.overflows() > overflows, "the buffer had room");
-            // A second node at this address is still refused.
-            UdpSocket::bind(socket.local_addr().unwrap()).unwrap_err();
+            // A second socket at this address is still refused, even if it offers to share the
+            // port.
+            let own = socket2::SockAddr::from(socket.local_addr().unwrap());
+            let second = socket2::Socket::new(own.domain(), socket2::Type::DGRAM, None).unwrap();
+            second.set_reuse_port(true).unwrap();
+            second.bind(&own).unwrap_err();
         }
     });
 }

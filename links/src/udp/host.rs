@@ -8,7 +8,6 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::vec::Vec;
 
-use node_io::net::send_datagram;
 use quorum::NodeId;
 use tokio::net::UdpSocket;
 
@@ -22,7 +21,8 @@ const RECEIVE_BYTES: usize = 1 << 16;
 
 /// A [`Link`] over a tokio socket, for node ids up to 254.
 ///
-/// It sends with [`send_datagram`], so a peer that is switched off does not hold up the others.
+/// It sends with [`node_io::net::send_datagram`], so a peer that is switched off does not hold up
+/// the others.
 pub struct Udp {
     socket: UdpSocket,
     /// This node's id, as it appears in datagrams.
@@ -67,14 +67,14 @@ impl Link for Udp {
         let target = *self.peers.get(&to).ok_or(Error::UnknownPeer)?;
         let room = self.datagram.get_mut(..DATAGRAM_BYTES_MAX);
         let datagram = encode(self.address, to, message, room.unwrap_or_default())?;
-        let sent = match send_datagram(&self.socket, datagram, target) {
-            // The system has no way past the full send buffer.
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                self.socket.send_to(datagram, target).await.map(drop)
-            }
-            sent => sent,
-        };
-        sent.map_err(Error::Driver)
+        #[cfg(target_os = "linux")]
+        if node_io::net::send_datagram(&self.socket, datagram, target).is_ok() {
+            // That call never waits, so a loop of sends would starve the runtime's other tasks.
+            tokio::task::yield_now().await;
+            return Ok(());
+        }
+        let sent = self.socket.send_to(datagram, target).await;
+        sent.map(|_| ()).map_err(Error::Driver)
     }
 
     async fn receive(&mut self, buffer: &mut [u8]) -> Result<(NodeId, usize), Error<io::Error>> {

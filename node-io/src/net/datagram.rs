@@ -27,9 +27,13 @@ use super::keepalive::Socket;
 /// if one socket serves several peers.
 ///
 /// On Linux, datagrams for a machine that is switched off wait for ARP, and fill the socket's send
-/// buffer. This call does not wait for room there. It then sets `SO_REUSEPORT` on the socket, and
-/// sends through a temporary one with the same address, port and device. Other options, such as a
-/// firewall mark, do not apply to that datagram. On other systems it is a plain `send_to`.
+/// buffer. This call does not wait for room there. It sends through a temporary socket with the
+/// same address, port and device, and sets `SO_REUSEPORT` for a moment to bind it. Other options,
+/// such as a firewall mark, do not apply to that datagram. On other systems it is a plain
+/// `send_to`.
+///
+/// A slow link therefore does not slow the caller down either. The kernel drops what exceeds the
+/// interface's queue, so limit the bytes in flight, as the protocols of Quorate do.
 ///
 /// # Errors
 ///
@@ -73,10 +77,14 @@ fn spare(socket: &socket2::Socket, mut peer: SocketAddr) -> io::Result<socket2::
     if let Some(device) = socket.device()? {
         spare.bind_device(Some(&device))?;
     }
-    // Only a socket of the same user that sets this option too can share the port.
-    socket.set_reuse_port(true)?;
+    // Both sockets need this option for the `bind`. If it stayed, another program of the same user
+    // could bind the port too.
+    let was_shared = socket.reuse_port()?;
     spare.set_reuse_port(true)?;
-    spare.bind(&own)?;
+    socket.set_reuse_port(true)?;
+    let bound = spare.bind(&own);
+    socket.set_reuse_port(was_shared)?;
+    bound?;
     // This sends nothing. It also selects the source address, so it names the peer's machine.
     peer.set_port(SILENT_PORT);
     spare.connect(&peer.into())?;
