@@ -7,12 +7,17 @@
 //! | Heartbeat | What it carries |
 //! |---|---|
 //! | 1 | only the holes, because later slots may still be in flight |
-//! | 2 and 3 | all unacknowledged slots |
-//! | from 4 on | a *probe*: the first unacknowledged slot |
-//! | after four probes without a reply | nothing, and the *silent* peer gets no new slots either |
+//! | 2 to 9 | all unacknowledged slots |
+//! | from 10 on | a *probe*: the first unacknowledged slot |
+//! | after eight probes without a reply | nothing, and the *silent* peer gets no new slots either |
 //!
 //! A peer that acknowledges a probe, or ends its silence, gets the rest at once. One that is too
 //! far behind to acknowledge any slot of the window gets no retransmission until it has caught up.
+//!
+//! A peer that has never answered this leader gets each new slot once, and neither retransmissions
+//! nor probes, because the leader does not know what it lacks. It is silent after about nine
+//! heartbeats with unacknowledged slots. Its first reply brings it what it lacks at once, unless
+//! the reply comes before the first heartbeat and those slots may all be in flight.
 
 use core::ops::Range;
 
@@ -21,10 +26,11 @@ use super::Slot;
 /// How many slots after its first hole an acknowledgement describes.
 pub(super) const ACK_BITMAP_SLOTS: u64 = 64;
 
-/// The value of [`Peer::stalls`] from which only probes are retransmitted.
-const PROBING: u8 = 4;
+/// The value of [`Peer::stalls`] from which only probes are retransmitted. It is so high that a
+/// link which loses half of its frames seldom reaches it.
+const PROBING: u8 = 10;
 /// The value of [`Peer::stalls`] at which the peer is silent.
-const SILENT: u8 = PROBING + 4;
+const SILENT: u8 = PROBING + 8;
 
 /// What is known of the link to a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
@@ -44,6 +50,8 @@ pub(super) enum Contact {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Peer {
     /// While this node leads: the first slot that the peer has not acknowledged (`matchIndex` + 1).
+    /// Until its first reply, the first slot that it was sent. The slots before that one were
+    /// already chosen, so counting them as acknowledged chooses nothing.
     pub(super) acked_end: Slot,
     /// While this node leads: a bitmap of the peer's acknowledgements for the 64 slots after
     /// `acked_end`. Bit 0 stands for `acked_end + 1`.
@@ -170,6 +178,14 @@ impl Peer {
     #[inline]
     pub(super) fn record_ack(&mut self, acked_end: Slot, ack_bitmap: u64, base: Slot) -> bool {
         let is_first = !self.has_replied();
+        if is_first {
+            // The peer lacks slots that were never sent to it, or has missed a heartbeat interval's
+            // frames. Then its reply tells the leader where to start, as that to a probe does.
+            if acked_end < self.acked_end || self.stalls > 0 {
+                self.stalls = PROBING;
+            }
+            (self.contact, self.acked_end) = (Contact::Established, acked_end);
+        }
         let is_progress =
             is_first || acked_end > self.acked_end || ack_bitmap & !self.ack_bitmap != 0;
         if is_progress && acked_end >= self.acked_end {
@@ -177,10 +193,6 @@ impl Peer {
             self.retransmitted_len = self.retransmitted_len.saturating_sub(advance);
             (self.acked_end, self.ack_bitmap) = (acked_end, ack_bitmap);
             self.next = self.next.max(acked_end);
-        }
-        if is_first {
-            // The first reply tells the leader where to start sending, as that to a probe does.
-            (self.contact, self.stalls) = (Contact::Established, PROBING);
         }
         let is_news = is_progress || self.stalls >= SILENT;
         if self.stalls >= PROBING {

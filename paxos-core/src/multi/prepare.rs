@@ -211,6 +211,7 @@ where
             is_stop_parked: false,
         };
         self.peers = [Peer {
+            acked_end: self.log.chosen(),
             next: self.log.chosen(),
             round: self.round,
             asks_for_reply: true,

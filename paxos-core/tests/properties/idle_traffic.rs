@@ -15,7 +15,7 @@ const COUNTED_HEARTBEATS: usize = 5;
 fn fill(group: &mut Group, commands: usize) {
     group.compacts[..2].fill(false);
     assert_eq!(group.propose(commands), commands);
-    group.pass(8 * HEARTBEAT_MS);
+    group.pass(18 * HEARTBEAT_MS);
     assert_eq!(group.nodes[0].chosen(), group.nodes[0].window().end);
 }
 

@@ -40,6 +40,13 @@ pub(crate) struct Group {
 impl Group {
     /// Three voters, of which the first leads.
     pub(crate) fn new(commands_per_frame: usize) -> Self {
+        let mut group = Self::just_elected(commands_per_frame);
+        group.pass(10 - group.now_ms);
+        group
+    }
+
+    /// Like [`new`](Self::new), but no follower has answered the leader yet.
+    fn just_elected(commands_per_frame: usize) -> Self {
         let nodes = [0, 1, 2].map(|index| {
             let rule = Sizes { read: 2, write: 2 }.among(MemberSet::first(3));
             let timeout = Duration::from_millis(HEARTBEAT_MS);
@@ -58,10 +65,18 @@ impl Group {
             cut: &[],
             compacts: [true; 3],
         };
-        assert!(group.nodes[0].campaign(Instant::ZERO));
-        (0..10).for_each(|_| group.step());
-        assert_eq!(group.nodes[0].role(), Role::Leader);
+        group.elect(0);
         group
+    }
+
+    /// Lets this member campaign, and returns as soon as it leads.
+    fn elect(&mut self, index: usize) {
+        assert!(self.nodes[index].campaign(Instant::from_micros(self.now_ms * 1_000)));
+        let has_won = (0..10).any(|_| {
+            self.step();
+            self.nodes[index].role() == Role::Leader
+        });
+        assert!(has_won);
     }
 
     /// Proposes up to `count` commands, and returns how many the leader took.
@@ -218,4 +233,50 @@ fn hole_is_not_sent_again_while_the_transport_has_a_backlog() {
     assert_eq!(group.long_frames, 2 * 3);
     (0..2 * HEARTBEAT_MS).for_each(|_| group.step());
     assert_eq!(group.long_frames, 2 * 4);
+}
+
+#[test]
+fn first_reply_does_not_make_a_new_leader_repeat_the_frames_in_flight() {
+    let mut group = Group::just_elected(1);
+    assert_eq!(group.propose(10), 10);
+    group.pass(3 * ROUND_TRIP_MS);
+    assert_eq!(group.nodes[0].chosen(), group.nodes[0].window().end);
+    assert_eq!(group.long_frames, 2 * 10);
+}
+
+#[test]
+fn follower_that_lags_at_an_election_gets_its_slots_with_its_first_reply() {
+    for lacking in [1, 100] {
+        let mut group = Group::new(1);
+        (group.cut, group.compacts) = (&[(0, 2)], [false; 3]);
+        assert_eq!(group.propose(lacking), lacking);
+        group.pass(2 * ROUND_TRIP_MS);
+        group.elect(1);
+        assert!(group.nodes[2].chosen() < group.nodes[1].chosen());
+        group.pass(2 * ROUND_TRIP_MS);
+        assert_eq!(group.nodes[2].chosen(), group.nodes[1].chosen());
+    }
+}
+
+#[test]
+fn first_heartbeat_repairs_the_loss_of_all_frames_of_a_new_leader() {
+    let mut group = Group::just_elected(1);
+    group.cut = &[(0, 1), (0, 2)];
+    assert_eq!(group.propose(10), 10);
+    group.pass(2 * ROUND_TRIP_MS);
+    group.cut = &[];
+    group.pass(HEARTBEAT_MS + ROUND_TRIP_MS);
+    assert_eq!(group.nodes[0].chosen(), group.nodes[0].window().end);
+}
+
+#[test]
+fn each_of_eight_heartbeats_repeats_a_whole_burst_that_is_lost_again() {
+    for losses in 1..=8 {
+        let mut group = Group::new(1);
+        group.lose(&Vec::from_iter(0..8 * losses));
+        assert_eq!(group.propose(8), 8);
+        group.pass((losses as u64 + 1) * HEARTBEAT_MS);
+        let leader = &group.nodes[0];
+        assert_eq!(leader.chosen(), leader.window().end, "{losses}");
+    }
 }
