@@ -47,6 +47,7 @@ use self::durable::Storage;
 use self::pause::Pause;
 use self::poll::Unsent;
 use self::queue::Queue;
+use self::repair::Unanswered;
 use self::slot::Slot;
 use self::timer::ViewTimer;
 use self::transfer::Transfer;
@@ -133,10 +134,7 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     tick: Option<Instant>,
     /// The members that have caught up: their latest status matched this replica's.
     in_sync: Set,
-    /// The members that were queried at the latest tick, and have not answered yet.
-    awaited: Set,
-    /// The members that have left a query unanswered for a whole tick, and are still awaited.
-    silent: Set,
+    unanswered: Unanswered,
     /// The members whose messages came too early. They are asked to resend once this replica has
     /// advanced.
     deferred: Set,
@@ -155,8 +153,7 @@ impl<K: fmt::Debug, const F: usize, const W: usize, const C: usize, const B: usi
         Replica:
         config, peers, batching, time, view, is_established, changes, basis, views, timer,
         slots, queue, decided, executed, executed_in_batch, reports, reporters, stable, certified,
-        ballot, transfer, pause, tick, in_sync, awaited, silent, deferred, evidence, unsent,
-        storage,
+        ballot, transfer, pause, tick, in_sync, unanswered, deferred, evidence, unsent, storage,
     }
 }
 
@@ -253,8 +250,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             pause: Pause::NONE,
             tick: None,
             in_sync: Set::EMPTY,
-            awaited: Set::EMPTY,
-            silent: Set::EMPTY,
+            unanswered: Unanswered::NONE,
             deferred: Set::EMPTY,
             evidence: [None; F],
             unsent: Unsent::NOTHING,

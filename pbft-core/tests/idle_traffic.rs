@@ -42,7 +42,6 @@ fn idle_traffic_does_not_grow_with_what_a_member_lacks() {
             assert_eq!(stage.counts(), [commands; 4]);
             bytes
         });
-        println!("{bytes:?}");
         assert_eq!(bytes, [bytes[0]; 3]);
     }
 }
@@ -55,4 +54,17 @@ fn member_that_hears_nothing_is_not_sent_the_new_view_again_and_again() {
     assert_eq!(stage.views(), [1, 1, 1, 0]);
     stage.wait(500, ALL);
     assert_eq!((stage.views(), stage.counts()), (vec![1; 4], vec![1; 4]));
+}
+
+#[test]
+fn member_asks_for_what_it_lacks_until_four_ticks_have_gone_unanswered() {
+    for lost_ticks in 1..=3 {
+        let mut stage = idle_group(1, DEAD);
+        stage.wait(lost_ticks * 100, DEAD);
+        // Only questions leave member 3, so the repair takes no more than a question and its reply.
+        stage.wait(100, &|from, _, it| {
+            from != 3 || matches!(it, Message::Status(it) if it.is_question)
+        });
+        assert_eq!(stage.counts(), [1; 4], "{lost_ticks}");
+    }
 }

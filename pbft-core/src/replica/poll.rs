@@ -188,7 +188,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .zip(&mut self.unsent.control)
         {
             if let Some(to) = to.pop() {
-                if message == ControlMessage::Question && self.silent.contains(to) {
+                if message == ControlMessage::Question && self.unanswered.silent().contains(to) {
                     return Some((to, Next::Probe));
                 }
                 return Some((to, Next::Control(message)));

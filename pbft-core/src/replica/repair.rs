@@ -6,15 +6,44 @@
 //! only those whose status differed from its own. An idle group therefore falls silent, even if one
 //! member has left the view alone.
 //!
-//! A member that is heard but hears nothing would be sent all that it lacks at every tick. So its
-//! query to a silent peer is a *probe*, which asks only for a status, and it forwards no requests
-//! to that peer. It sends its whole status once the peer answers.
+//! A member that is heard but hears nothing would be sent all that it lacks at every tick. So a
+//! peer counts as *silent* after four ticks without an answer. A query to it is a *probe*, which
+//! asks only for a status, and no requests are forwarded to it. It gets the whole status once it
+//! answers.
 
 use super::Replica;
 use super::poll::ControlMessage;
 use super::slot::{SlotMessage, Stance};
 use crate::members::Set;
 use crate::{Digest, Keys, Request, Sequence, Status};
+
+/// How many queries in a row a peer leaves unanswered before it counts as silent.
+const UNANSWERED_TICKS_MAX: usize = 4;
+
+/// The peers that owe an answer. Set `i` holds those that were queried at the latest tick and at
+/// the `i` ticks before it, and have not answered since the first of them.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Unanswered([Set; UNANSWERED_TICKS_MAX + 1]);
+
+impl Unanswered {
+    pub(super) const NONE: Self = Self([Set::EMPTY; UNANSWERED_TICKS_MAX + 1]);
+
+    pub(super) const fn silent(&self) -> Set {
+        let [.., silent] = self.0;
+        silent
+    }
+
+    fn on_tick(&mut self, asked: Set) {
+        let mut previous = asked;
+        for peers in &mut self.0 {
+            previous = core::mem::replace(peers, Set(previous.0 & asked.0));
+        }
+    }
+
+    fn on_answer(&mut self, peer: Set) {
+        self.0 = self.0.map(|peers| peers.without(peer));
+    }
+}
 
 /// Whether two members have nothing to send each other. One of them may be waiting for a later
 /// view.
@@ -88,12 +117,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         };
         asked.extend(core::mem::take(&mut self.deferred));
         self.request_status(asked);
-        self.silent = Set(self.awaited.0 & asked.0);
-        self.awaited = asked;
+        self.unanswered.on_tick(asked);
         self.tick_transfer();
 
         // A member that has left its view alone does not know the group's primary.
-        let responsive = peers.without(self.silent);
+        let responsive = peers.without(self.unanswered.silent());
         let primary = if self.is_established {
             Set(Set::one(self.primary()).0 & responsive.0)
         } else {
@@ -221,10 +249,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Notes that a peer has answered. If it was silent, it has yet to learn what is missing here.
     fn on_answer(&mut self, peer: Set) {
-        let probed = Set(self.silent.0 & peer.0);
+        let probed = Set(self.unanswered.silent().0 & peer.0);
         self.unsent.schedule(ControlMessage::Status, probed);
-        self.silent = self.silent.without(peer);
-        self.awaited = self.awaited.without(peer);
+        self.unanswered.on_answer(peer);
     }
 
     /// Resumes proposing if the primary was paused only for these members.
