@@ -151,23 +151,32 @@ impl<C: Command, const N: usize> Slot<C, N> {
 
     /// Retransmits a request that timed out, or falls back to the slow path.
     pub(super) fn retransmit(&mut self, me: Member) -> Step {
+        if let Role::PreAccepting {
+            answered, union, ..
+        } = self.role
+            && answered.len() >= quorum(N)
+        {
+            return self.begin_accept(me, Some(union));
+        }
+        self.awaited(me).map_or(Step::Nothing, Step::Send)
+    }
+
+    /// The members whose replies are missing, if `me` coordinates this instance.
+    pub(super) fn awaited(&self, me: Member) -> Option<MemberSet> {
         match self.role {
-            Role::PreAccepting {
-                answered, union, ..
-            } if answered.len() >= quorum(N) => self.begin_accept(me, Some(union)),
             Role::PreAccepting { answered, .. } | Role::Accepting { answered } => {
-                Step::Send(others::<N>(me) - answered)
+                Some(others::<N>(me) - answered)
             }
             Role::Recovering(recovery) => {
                 // Skip the members that have promised, unless they still have to validate.
                 let finished = recovery.answered - (recovery.validators - recovery.found_no_rival);
-                Step::Send(others::<N>(me) - finished)
+                Some(others::<N>(me) - finished)
             }
             Role::Idle
             | Role::ReplyingToPreAccept
             | Role::ReplyingToAccept
             | Role::ReplyingToRecover
-            | Role::ReplyingToValidate => Step::Nothing,
+            | Role::ReplyingToValidate => None,
         }
     }
 }

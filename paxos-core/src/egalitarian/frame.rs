@@ -4,7 +4,8 @@
 //! as fit. A *status* reports what its sender has executed, and the owners whose instances it has
 //! made no progress in executing for a timeout. The receiver replies with the missing commits of
 //! those owners, or with a snapshot if it no longer has them. A status asks nothing of a silent
-//! peer, because its replies may never arrive, and would be sent again at every timeout.
+//! peer, because its replies may never arrive, and would be sent again at every timeout. The peer
+//! is asked when its next frame arrives, so one lost status delays a repair by up to a timeout.
 //!
 //! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
 //! this member's state for one instance, and each owner has a *ring* (buffer) of `W` slots.
@@ -86,6 +87,12 @@ impl<const N: usize> Peers<N> {
     /// Whether the members that are not silent, this one included, are a majority.
     pub(super) const fn hears_majority(&self) -> bool {
         self.silent.len() + quorum(N) <= N
+    }
+
+    /// Whether missing replies from `awaited` suggest that this member is cut off. They do not if
+    /// it hears a majority and waits only for silent members, as a recovery with a rival does.
+    pub(super) fn may_be_cut_off(&self, awaited: MemberSet) -> bool {
+        !awaited.is_subset(self.silent) || !self.hears_majority()
     }
 }
 

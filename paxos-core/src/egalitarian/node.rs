@@ -132,8 +132,8 @@ pub struct Egalitarian<C: Command, const N: usize, const W: usize, const K: usiz
     /// The latest clock reading, with detection of a clock that was set back.
     pub(super) clock: Latest,
     pub(super) backoff: Backoff,
-    /// The timeouts at which this member has sent requests since it last received a message about
-    /// any instance.
+    /// The timeouts since the last message about any instance at which this member was waiting for
+    /// a reply, and [may have been cut off](Peers::may_be_cut_off).
     pub(super) unanswered_timeouts: u8,
     pub(super) counters: Counters,
 }
@@ -395,5 +395,6 @@ where
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         (self.me, &self.window, &self.state).hash(hasher);
         (&self.journal, &self.peers, &self.pending).hash(hasher);
+        self.unanswered_timeouts.hash(hasher);
     }
 }

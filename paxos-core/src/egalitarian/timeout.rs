@@ -18,8 +18,8 @@ use super::window::Ring;
 /// The age at which a request is retransmitted. It is 2 because the first timeout can fire right
 /// after the request.
 const RETRANSMIT_AGE: u16 = 2;
-/// After this many timeouts with requests and no reply, a member may be cut off. Until a message
-/// arrives, it sends the request of only one instance, and the later instances do not age.
+/// After waiting this many timeouts without any reply, a member may be cut off. Until a message
+/// arrives, the instances after the first one that waits in this way do not age or send requests.
 const UNANSWERED_TIMEOUTS_MAX: u8 = 4;
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, N, W, K> {
@@ -86,7 +86,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 let instance = Instance { owner, number };
                 self.age_instance(instance);
                 let slot = self.window.get(instance);
-                if slot.is_some_and(|slot| slot.role.is_coordinator()) {
+                let awaited = slot.and_then(|slot| slot.awaited(self.me));
+                if awaited.is_some_and(|awaited| self.peers.may_be_cut_off(awaited)) {
                     if unanswered == UNANSWERED_TIMEOUTS_MAX {
                         return;
                     }

@@ -1,6 +1,6 @@
 //! What an idle group sends while its last member is cut off in one or both directions.
 
-use super::group::Group;
+use super::group::{Group, Packet};
 
 /// Whether a frame from one member to another arrives.
 type Links = fn(usize, usize) -> bool;
@@ -70,4 +70,25 @@ fn member_that_gets_no_replies_repeats_only_one_of_its_requests() {
         });
         assert_eq!(small, large);
     }
+}
+
+#[test]
+fn recovery_that_waits_for_a_rival_does_not_hold_back_the_requests_of_that_rival() {
+    let mut group = Group::new((3, 4));
+    let (orphan, rival) = (group.write(0, 0), group.write(1, 0));
+    group.tell(0, orphan, &[2]);
+    group.hosts[0].is_down = true;
+    group.network.clear();
+    group.recover(1, orphan);
+    // Member 2 promises and validates, so only the dead member is asked again.
+    (0..2).for_each(|_| group.ask(1, orphan, &[2]));
+    for _ in 0..5 {
+        group.network.clear();
+        group.tick(&[1, 2]);
+        let is_status = |it: &&Packet| (it.from, it.to, it.bytes[8]) == (2, 1, 12);
+        group.deliver(&group.network.iter().find(is_status).unwrap().clone());
+    }
+    assert!(group.oracle.committed.is_empty());
+    (0..2).for_each(|_| group.ask(1, rival, &[2]));
+    assert!(group.oracle.committed.contains_key(&rival));
 }
