@@ -34,6 +34,8 @@ struct Character {
     censors: bool,
     /// Kinds of frames that it never sends to the members on one side.
     withheld: u64,
+    /// As primary, it proposes an old request to all members in every third slot.
+    repeats: bool,
 }
 
 #[derive(Clone)]
@@ -71,6 +73,7 @@ impl Liar {
             requests: rate(100),
             censors: rate(2) > 1,
             withheld: rate(1 << 16),
+            repeats: Random::new(character, Stream::Hosts).chance(500),
         };
         let twin = || {
             let mut node = start(config, keys, Medium::default(), seed, now);
@@ -181,9 +184,26 @@ impl Liar {
             }
             match self.chance.chance(self.character.bends) {
                 true => self.bend(to, *Frame::decode(&frame).unwrap().message()),
-                false => self.said.push((to, frame)),
+                false => self
+                    .said
+                    .push((to, self.repeat(to, &frame).unwrap_or(frame))),
             }
         }
+    }
+
+    /// The proposal of the oldest request that it remembers, if that is to replace this frame.
+    fn repeat(&self, to: Party, frame: &[u8]) -> Option<Vec<u8>> {
+        let Message::PrePrepare { view, sequence, .. } = *Frame::decode(frame).ok()?.message()
+        else {
+            return None;
+        };
+        if !self.character.repeats || sequence % 3 != 0 {
+            return None;
+        }
+        let mut heard = self.heard.iter().flat_map(|it| Frame::decode(it));
+        let old = heard.find_map(|it| it.message().request().copied());
+        let proposal = (self.keys).pre_prepare(self.group, (view, sequence), old, None);
+        Some(self.keys.frame(self.group, to, &proposal))
     }
 
     fn say(&mut self, to: Party, message: Message<'_>) {
