@@ -16,7 +16,7 @@ use std::time::Duration;
 use proof_kit::Random;
 use proof_kit::random::Stream;
 use raft_driver::server::host::Placement;
-use raft_driver::server::{Settings, SmallGroups};
+use raft_driver::server::{Handle, Settings, SmallGroups};
 use raft_driver::testing::{Chaos, Hosts};
 
 use super::simulation::seeds;
@@ -118,14 +118,21 @@ impl Rollout {
         self.hosts.restart(id);
     }
 
+    /// A member stays unchecked if all its summaries are lost for a while, so it gets more tries.
     fn verify(&mut self) {
         let first = self.hosts.host(1);
         let groups = names(GROUPS).into_iter();
-        let groups = groups.filter_map(|name| first.group::<Account<2>>(&name).ok());
-        for call in Vec::from_iter(groups.map(|group| group.verify())) {
-            let verification = self.hosts.block_on(call).unwrap();
-            assert!(verification.is_unanimous(), "{verification:?}");
+        let mut groups =
+            Vec::from_iter(groups.filter_map(|it| first.group::<Account<2>>(&it).ok()));
+        for _ in 0..3 {
+            let mut calls = Vec::from_iter(groups.iter().map(Handle::verify)).into_iter();
+            groups.retain(|_| {
+                let verification = self.hosts.block_on(calls.next().unwrap()).unwrap();
+                assert_eq!(verification.differing, []);
+                !verification.is_unanimous()
+            });
         }
+        assert!(groups.is_empty(), "a member stays unchecked");
     }
 }
 

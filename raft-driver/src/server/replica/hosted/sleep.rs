@@ -13,6 +13,10 @@
 //! | ending calls at their deadlines, ending alarms, expiring the idempotency keys of a full state | The replica does not [fall asleep](Hosted::fall_asleep). |
 //! | `verify_interval` | The leader keeps [a timer](Hosted::next_verification). |
 //! | repeating a snapshot that has failed | It waits for the next command or call. Until then the log does not grow, and the alarm stays. |
+//!
+//! A follower cannot tell another follower that has stopped from one whose last summaries were all
+//! lost. It counts that member as not sound until the group next wakes, which errs on the safe
+//! side.
 
 use clocks::{Duration, Instant};
 
