@@ -60,9 +60,11 @@ fn version(group: &mut Mixed, at: u64, of: u64) -> Option<u8> {
 fn restarted_follower_repeats_its_handshake_until_the_leader_answers() {
     let mut group = group(None);
     upgrade(&mut group, 3, None);
-    let sent = lose_handshakes(&mut group, (3, 1), 5);
-    group.run(10 * HEARTBEAT_MILLIS);
-    assert_eq!((version(&mut group, 1, 3), sent.get()), (Some(1), 6));
+    let sent = lose_handshakes(&mut group, (3, 1), 3);
+    group.run(7 * HEARTBEAT_MILLIS);
+    assert_eq!((version(&mut group, 1, 3), sent.get()), (Some(0), 3));
+    group.run(50 * HEARTBEAT_MILLIS);
+    assert_eq!((version(&mut group, 1, 3), sent.get()), (Some(1), 4));
 }
 
 /// The leader sends its waiver unasked, before or after the follower has begun to follow it.
@@ -71,10 +73,10 @@ fn waiver_of_leases_does_not_count_as_an_answer() {
     for heartbeats_before in [0, 2] {
         let mut group = group(None);
         upgrade(&mut group, 3, None);
-        lose_handshakes(&mut group, (3, 1), 5);
+        lose_handshakes(&mut group, (3, 1), 4);
         group.run(heartbeats_before * HEARTBEAT_MILLIS);
         group.peer(1).waive_lease();
-        group.run(10 * HEARTBEAT_MILLIS);
+        group.run(20 * HEARTBEAT_MILLIS);
         assert_eq!(version(&mut group, 1, 3), Some(1));
     }
 }
@@ -98,7 +100,7 @@ fn follower_that_hears_its_leader_before_its_first_poll_sends_a_handshake() {
 #[cfg(feature = "quiet")]
 #[test]
 fn follower_does_not_quiesce_before_its_leader_has_its_handshake() {
-    for (idle_heartbeats, lost) in [(Some(10), 20), (Some(50), 34)] {
+    for (idle_heartbeats, lost) in [(Some(10), 6), (Some(50), 8)] {
         let mut group = group(idle_heartbeats);
         upgrade(&mut group, 3, idle_heartbeats);
         let sent = lose_handshakes(&mut group, (3, 1), lost);
@@ -110,19 +112,6 @@ fn follower_does_not_quiesce_before_its_leader_has_its_handshake() {
 
 #[cfg(feature = "quiet")]
 #[test]
-fn restarted_leader_does_not_quiesce_before_it_knows_its_followers() {
-    let mut group = group(Some(10));
-    upgrade(&mut group, 1, Some(10));
-    upgrade(&mut group, 2, Some(10));
-    lose_handshakes(&mut group, (1, 3), 20);
-    group.elect(1);
-    group.run(50 * HEARTBEAT_MILLIS);
-    assert_eq!(version(&mut group, 1, 3), Some(0));
-    assert!(group.peer(1).status().is_quiet);
-}
-
-#[cfg(feature = "quiet")]
-#[test]
 fn leader_of_the_first_version_gets_a_limited_number_of_handshakes_and_quiesces() {
     let old = Driven::<3>::old(&past(1, Some(10)), past(1, Some(10)).config());
     let mut group = Mixed::new(vec![old, member(2, Some(10)), member(3, Some(10))]);
@@ -130,5 +119,5 @@ fn leader_of_the_first_version_gets_a_limited_number_of_handshakes_and_quiesces(
     group.elect(1);
     group.run(200 * HEARTBEAT_MILLIS);
     assert!((1..=3).all(|id| group.peer(id).status().is_quiet));
-    assert_eq!((version(&mut group, 3, 1), sent.get()), (None, 36));
+    assert_eq!((version(&mut group, 3, 1), sent.get()), (None, 12));
 }

@@ -5,12 +5,15 @@
 //! campaigns, when it starts to follow a leader, and when the membership changes.
 //!
 //! A handshake can be lost, and members on protocol version 1 never answer one. So it is repeated a
-//! limited number of times, and a group does not [quiesce](super::quiescence) before that ends:
+//! limited number of times:
 //!
 //! - A leader asks a member that it does not know with its first heartbeats. Only acknowledged
 //!   heartbeats count, so a member that is down is not mistaken for one on version 1.
 //! - A leader cannot tell that a member has restarted with other settings. So a follower sends its
-//!   own handshake to each new leader, and repeats it in each round until the leader answers.
+//!   own handshake to each new leader, and repeats it until the leader answers. It does so in
+//!   rounds 2, 4, 8, 16 and 32. On a shared radio channel, a handshake in every round can collide
+//!   with the leader's next frame every time. The follower also repeats it instead of agreeing to
+//!   [quiesce](super::quiescence).
 //!
 //! Followers of earlier releases do not repeat theirs, so a leader also asks all members again
 //! about every 256 heartbeats.
@@ -51,17 +54,17 @@ use crate::wire::{APPEND_HEADER_BYTES, Handshake};
 
 /// A member that ignores this many handshakes is assumed to run protocol version 1.
 const UNANSWERED_MAX: u8 = 32;
-/// A follower keeps this many more handshakes for requests to quiesce. Unlike a round, such a
-/// request shows that the leader hears the follower.
+/// After as many rounds, a follower still answers this many requests to quiesce with a handshake.
+/// Unlike a round, such a request shows that the leader hears the follower.
 const BEFORE_QUIESCENCE_MAX: u8 = 4;
 
 impl FollowerState {
-    /// How often a follower may send its handshake to one leader.
-    pub(super) const HANDSHAKES_MAX: u8 = UNANSWERED_MAX + BEFORE_QUIESCENCE_MAX;
+    /// For how many rounds and requests to quiesce a follower awaits its leader's answer.
+    pub(super) const ANSWER_WAITS_MAX: u8 = UNANSWERED_MAX + BEFORE_QUIESCENCE_MAX;
 
-    /// Whether the next round calls for another handshake with the leader.
-    pub(super) const fn repeats_handshake(&self) -> bool {
-        self.handshakes_left > BEFORE_QUIESCENCE_MAX
+    /// Whether rounds still count towards another handshake with the leader.
+    pub(super) const fn counts_rounds(&self) -> bool {
+        self.answer_waits_left > BEFORE_QUIESCENCE_MAX
     }
 }
 
@@ -159,14 +162,30 @@ impl Node {
         self.queue_handshakes(Slot::count_heartbeat);
     }
 
+    /// At a follower that awaits its leader's answer: counts a new round, and repeats the handshake
+    /// if that is due.
+    #[inline(never)]
+    pub(super) fn count_round(&mut self) {
+        let Some(follower) = self.follower() else {
+            return;
+        };
+        let left = follower.answer_waits_left.saturating_sub(1);
+        let rounds = FollowerState::ANSWER_WAITS_MAX.saturating_sub(left);
+        if rounds.is_power_of_two() {
+            self.repeat_handshake();
+        } else {
+            follower.answer_waits_left = left;
+        }
+    }
+
     /// At a follower: queues another handshake to the leader, unless the leader has answered or the
-    /// attempts are used up. Returns whether it has queued one.
+    /// wait is over. Returns whether it has queued one.
     #[inline(never)]
     pub(super) fn repeat_handshake(&mut self) -> bool {
-        let Some(follower) = self.follower().filter(|it| it.handshakes_left > 0) else {
+        let Some(follower) = self.follower().filter(|it| it.answer_waits_left > 0) else {
             return false;
         };
-        follower.handshakes_left = follower.handshakes_left.saturating_sub(1);
+        follower.answer_waits_left = follower.answer_waits_left.saturating_sub(1);
         let leader = follower.leader;
         if self.sending.has_handshakes
             && let Some(member) = find_identity(&self.slots, leader)
@@ -246,7 +265,7 @@ impl Node {
             && follower.leader == sender
             && !handshake.wants_reply
         {
-            follower.handshakes_left = 0;
+            follower.answer_waits_left = 0;
         }
         self.update_entry_limits();
     }

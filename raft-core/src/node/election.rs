@@ -92,7 +92,7 @@ impl Node {
             resend_ack: false,
             room_sent: u32::MAX,
             quiet_round: Round::ZERO,
-            handshakes_left: FollowerState::HANDSHAKES_MAX,
+            answer_waits_left: FollowerState::ANSWER_WAITS_MAX,
         }));
         self.set_leader(Some(leader.node));
         self.reset_backoff();

@@ -77,7 +77,7 @@ impl Node {
             && follower.leader == Identity::new(from, append.sender.incarnation)
             && append.sender.term == self.storage.term()
             && append.sender.group == self.storage.group
-            && !follower.repeats_handshake()
+            && !follower.counts_rounds()
             // A node that cannot campaign, or is quiescent, has no election timer.
             && self.timers.is_set(Timer::Election);
         if !extends_log {

@@ -48,8 +48,8 @@ impl Node {
             && round > follower.round
         {
             follower.round = round;
-            if follower.repeats_handshake() {
-                self.repeat_handshake();
+            if follower.counts_rounds() {
+                self.count_round();
             }
         }
         self.mark_leader_heard();

@@ -11,11 +11,10 @@
 //!
 //! After an idle period the leader sends [`Quiet`] in place of a heartbeat. A follower agrees and
 //! stops its election timer if it has the whole log, committed, and its settings allow it.
-//! Otherwise it refuses. Neither goes on while it still repeats its
-//! [handshake](super::capabilities) with the other, because nothing would repeat it later.
-//! The leader stops its own timers when all reachable members have agreed and
-//! form a quorum with it. Each attempt has its own round and ends at the next heartbeat, so a lost
-//! frame only causes a delay.
+//! Otherwise it refuses. It also refuses while its [handshake](super::capabilities) is unanswered,
+//! because nothing would repeat that later. The leader stops its own timers when all reachable
+//! members have agreed and form a quorum with it. Each attempt has its own round and ends at the
+//! next heartbeat, so a lost frame only causes a delay.
 //!
 //! The leader does not wait for an unreachable member that is known to have the configuration. A
 //! node that lacks the configuration may not know that it is a member, and only the leader can tell
@@ -270,7 +269,7 @@ impl Node {
     }
 
     /// Whether nothing is pending, and all reachable members have the whole log and its commit
-    /// index, and have told their capabilities.
+    /// index.
     fn leader_can_quiesce(&self) -> bool {
         let Role::Leader(leader) = &self.role else {
             return false;
@@ -282,7 +281,6 @@ impl Node {
                 matches!(progress.flow, Flow::Replicate { .. })
                     && progress.matched == last
                     && progress.commit_sent == last
-                    && (slot.is_handshake_done() || !self.sending.has_handshakes)
             })
         };
         let has_pending_read = |slot: &Slot| slot.progress.forwarded_read.get().is_some();

@@ -60,8 +60,9 @@ pub(crate) struct FollowerState {
     pub(crate) room_sent: u32,
     /// The latest round in which the leader asked to quiesce.
     pub(crate) quiet_round: Round,
-    /// How often this node may still repeat its handshake. It is zero once the leader has answered.
-    pub(crate) handshakes_left: u8,
+    /// For how many more rounds and requests to quiesce this node awaits the answer to its
+    /// handshake. It is zero once the leader has answered.
+    pub(crate) answer_waits_left: u8,
 }
 
 /// State that a leader keeps for the length of its term.

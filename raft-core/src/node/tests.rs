@@ -74,7 +74,7 @@ fn follower() -> TestNode {
             resend_ack: false,
             room_sent: 0,
             quiet_round: Round::ZERO,
-            handshakes_left: 0,
+            answer_waits_left: 0,
         }));
     })
 }
