@@ -321,6 +321,12 @@ impl Operator {
         let node = self.node(id);
         (node.fault, node.full_until) = (None, None);
         node.may_be_removed &= !is_quiet;
+        // A duplicate from the bootstrap would give the empty node the log, without the first data.
+        // A real transport drops the frames of an earlier session.
+        if world.plan.needs_snapshots {
+            let drained_at = world.cluster.elapsed() + FRAME_DELAY_MAX;
+            node.restart_at = node.restart_at.max(drained_at);
+        }
     }
 
     /// An operator who reads `Stop::Removed` empties the directory, and lets the node join.

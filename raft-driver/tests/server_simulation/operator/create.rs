@@ -12,6 +12,23 @@ use super::Operator;
 /// The node first listens for a running cluster.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// Creates the cluster at node 1, unless it has one, and sees to it that a snapshot has its data.
+fn create_and_save(world: &mut World) -> Result<(), Error> {
+    let node = world.cluster.handle(1).with_timeout(CREATE_TIMEOUT);
+    let is_held = world.processes[&1].limits.version_held.is_some();
+    let needs_snapshot = match world.cluster.block_on(node.create_cluster()) {
+        Ok(()) => is_held,
+        Err(Error::Refused(Refusal::InCluster(_))) => true,
+        Err(error) => return Err(error),
+    };
+    if needs_snapshot {
+        let barrier = world.processes[&1].read(Some(CREATE_TIMEOUT));
+        world.cluster.block_on(barrier)?;
+        world.cluster.block_on(node.snapshot())?;
+    }
+    Ok(())
+}
+
 impl Operator {
     /// Does what the manual says: creates the cluster at node 1, and then adds the others.
     pub(in super::super) fn create_cluster(&mut self, world: &mut World) {
@@ -22,17 +39,13 @@ impl Operator {
             self.interrupt_creation(world);
         }
 
-        let node = world.cluster.handle(1).with_timeout(CREATE_TIMEOUT);
-        let is_held = world.processes[&1].limits.version_held.is_some();
-        let needs_snapshot = match world.cluster.block_on(node.create_cluster()) {
-            Ok(()) => is_held,
-            Err(Error::Refused(Refusal::InCluster(_))) => true,
-            Err(error) => Invariant::Recovery.broken(format!("no cluster is created: {error}")),
-        };
-        if needs_snapshot {
-            let barrier = world.processes[&1].read(Some(CREATE_TIMEOUT));
-            world.cluster.block_on(barrier).expect("a leader");
-            world.cluster.block_on(node.snapshot()).expect("a snapshot");
+        while let Err(error) = create_and_save(world) {
+            // The node may have come back from the interruption with an outdated program.
+            let Error::Stopped(stop) = error else {
+                Invariant::Recovery.broken(format!("no cluster is created: {error}"));
+            };
+            self.handle_stop(world, 1, &stop);
+            self.start(world, 1);
         }
         world.coverage.add("created late", 1);
 
