@@ -51,6 +51,9 @@ struct Acceptor<V, const N: usize, const W: usize> {
 struct Peer {
     /// The member's latest status. Its other frames are ignored until the first one arrives.
     status: Option<Status>,
+    /// When that status arrived.
+    #[cfg(feature = "std")]
+    status_heard: Instant,
     /// The commit index in the member's latest frame.
     commit: LogIndex,
     /// The highest stored index that the member has reported. It is echoed in each status, so that

@@ -137,6 +137,8 @@ where
             // The sender may have committed entries that this log lacks, and would serve the read
             // from them. If it only lags, it has to catch up for the read anyway, and asks again.
             (Body::Multi(frame), _) if self.lacks_term(from, frame) => {}
+            #[cfg(feature = "std")]
+            (Body::Multi(_), _) if self.is_uncompared(from) => {}
             (Body::Multi(frame), Some(member)) if header.epoch == self.configuration.epoch => {
                 self.handle_multi_frame(member, frame, header.commit);
             }
@@ -191,6 +193,18 @@ where
                 .is_some_and(is_earlier)
     }
 
+    /// Whether this log has begun a term since the last status of a member, and no status has come
+    /// for the shortest election timeout. After a rolled-back disk, only a status shows that the
+    /// logs differ, so this node must not lead or read with that member's help.
+    #[cfg(feature = "std")]
+    fn is_uncompared(&self, from: NodeId) -> bool {
+        self.peer(from).is_some_and(|peer| {
+            let is_earlier = |status: Status| status.commit_term < self.log.end.id.term;
+            peer.status.is_some_and(is_earlier)
+                && self.since(peer.status_heard) >= self.settings.election_timeout_min
+        })
+    }
+
     /// Handles a status from the node `from`, which is `member` in this epoch, if it is one.
     /// Returns `None` if the status shows that this node has to stop.
     fn take_status(
@@ -232,9 +246,11 @@ where
 
         // After a rolled-back disk has voted, two logs can have different committed entries. The
         // node with the earlier term stops. The lookup is slow, so it runs only when contact
-        // begins, or if the logs end in different terms.
+        // begins, if the logs end in different terms, or if both may have begun that term apart.
         let may_differ =
             member.is_some() && is_listed && (!was_heard || self.ends_in_other_term(status));
+        #[cfg(feature = "std")]
+        let may_differ = may_differ || (member.is_some() && is_listed && self.is_uncompared(from));
         let own_entry = may_differ.then(|| self.log.seek(header.commit)).flatten();
         let own_term = own_entry.map_or(status.commit_term, |cursor| cursor.id.term);
         if own_term < status.commit_term {
@@ -249,6 +265,10 @@ where
                     peer.stored = wire::INDEX_MAX;
                 }
                 peer.status = Some(status);
+                #[cfg(feature = "std")]
+                {
+                    peer.status_heard = self.clock.now();
+                }
                 peer.stored = peer.stored.max(status.stored);
                 // Reply at once while contact is not yet established in both directions.
                 peer.is_status_due |= !(status.is_answer || was_heard && status.hears_you);
