@@ -165,7 +165,13 @@ impl<S: Asked, P: Drivable> Loop<S, P> {
         if voters.count() < SEEDS {
             return Ok(());
         }
-        match raft.change(now, &[change]) {
+        let changed = raft.change(now, &[change]);
+        if let (Loop::Bare(bare), Err(ChangeError::Refused(ReconfigureError::Full))) =
+            (self, changed)
+        {
+            bare.is_window_full = true;
+        }
+        match changed {
             Err(ChangeError::Refused(ReconfigureError::Faulted(fault))) => {
                 Err(HandleError::Faulted(fault).into())
             }
