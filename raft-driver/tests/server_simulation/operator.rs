@@ -423,6 +423,27 @@ impl Operator {
         }
     }
 
+    /// Restarts a member with the leader's window, as the manual says, if the leader cannot commit
+    /// entries that the member's smaller window has not taken. Returns whether there was one.
+    pub(super) fn restore_window(&mut self, world: &mut World) -> bool {
+        let Some(leader) = world.leader().filter(|it| it.commit() < it.last().index) else {
+            return false;
+        };
+        let limits = world.processes[&leader.identity().node.value()].limits;
+        let is_too_small = |id: &u64| {
+            let last = world.cluster.raft(*id).map(|raft| raft.last().index);
+            world.processes[id].limits.window_bytes < limits.window_bytes
+                && last < Some(leader.last().index)
+        };
+        let Some(id) = world.cluster.running().into_iter().find(is_too_small) else {
+            return false;
+        };
+        self.starts.limits = Some(limits);
+        self.kill(world, id);
+        self.start(world, id);
+        true
+    }
+
     /// Checks on all nodes and pending membership changes.
     pub(super) fn attend(&mut self, world: &mut World) {
         let now = world.cluster.elapsed();

@@ -355,7 +355,7 @@ impl Run {
             job_delay_max: Duration::from_millis(5),
             ..Chaos::default()
         });
-        let until = cluster.elapsed() + RECOVERY_TIME_MAX;
+        let mut until = cluster.elapsed() + RECOVERY_TIME_MAX;
         let mut mark = None;
         loop {
             self.step(Duration::from_millis(40));
@@ -369,7 +369,10 @@ impl Run {
                 }
             }
             if self.world.cluster.elapsed() > until {
-                self.stuck("the members do not catch up under load");
+                if !self.operator.restore_window(&mut self.world) {
+                    self.stuck("the members do not catch up under load");
+                }
+                until += RECOVERY_TIME_MAX;
             }
         }
     }
