@@ -426,7 +426,10 @@ impl Operator {
     /// Restarts a member with the leader's window, as the manual says, if the leader cannot commit
     /// entries that the member's smaller window has not taken. Returns whether there was one.
     pub(super) fn restore_window(&mut self, world: &mut World) -> bool {
-        let Some(leader) = world.leader().filter(|it| it.commit() < it.last().index) else {
+        // Such a leader has committed nothing in its term, so `World::leader` does not return it.
+        let running = world.cluster.running();
+        let mut rafts = running.iter().filter_map(|id| world.cluster.raft(*id));
+        let Some(leader) = rafts.find(|it| it.is_leader() && it.commit() < it.last().index) else {
             return false;
         };
         let limits = world.processes[&leader.identity().node.value()].limits;
@@ -435,7 +438,7 @@ impl Operator {
             world.processes[id].limits.window_bytes < limits.window_bytes
                 && last < Some(leader.last().index)
         };
-        let Some(id) = world.cluster.running().into_iter().find(is_too_small) else {
+        let Some(id) = running.into_iter().find(is_too_small) else {
             return false;
         };
         self.starts.limits = Some(limits);
