@@ -243,6 +243,11 @@ where
                 peer.heard = now;
                 peer.contact = now;
                 peer.request = None;
+                // The age of the status is unknown, so it must not count as recent.
+                #[cfg(feature = "std")]
+                {
+                    peer.status_heard = Instant::ZERO;
+                }
             }
             self.next_heartbeat = now;
             self.leader_heard = now;

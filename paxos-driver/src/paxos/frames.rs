@@ -184,13 +184,13 @@ where
     /// Whether `frame` is the query of a quorum read, from a member whose log is not known to have
     /// reached this log's last term. Only servers check this.
     fn lacks_term(&self, from: NodeId, frame: &[u8]) -> bool {
-        let is_earlier = |status: Status| status.commit_term < self.log.end.id.term;
-        cfg!(feature = "std")
-            && multi::is_read_query(frame)
-            && self
-                .peer(from)
-                .and_then(|peer| peer.status)
-                .is_some_and(is_earlier)
+        cfg!(feature = "std") && multi::is_read_query(frame) && self.has_earlier_term(from)
+    }
+
+    /// Whether the last status of a member showed a log that ends in an earlier term than this one.
+    fn has_earlier_term(&self, node: NodeId) -> bool {
+        let status = self.peer(node).and_then(|peer| peer.status);
+        status.is_some_and(|status| status.commit_term < self.log.end.id.term)
     }
 
     /// Whether this log has begun a term since the last status of a member, and no status has come
@@ -198,11 +198,8 @@ where
     /// logs differ, so this node must not lead or read with that member's help.
     #[cfg(feature = "std")]
     fn is_uncompared(&self, from: NodeId) -> bool {
-        self.peer(from).is_some_and(|peer| {
-            let is_earlier = |status: Status| status.commit_term < self.log.end.id.term;
-            peer.status.is_some_and(is_earlier)
-                && self.since(peer.status_heard) >= self.settings.election_timeout_min
-        })
+        let is_old = |heard| self.since(heard) >= self.settings.election_timeout_min;
+        self.has_earlier_term(from) && self.peer(from).is_some_and(|it| is_old(it.status_heard))
     }
 
     /// Handles a status from the node `from`, which is `member` in this epoch, if it is one.
@@ -446,3 +443,6 @@ where
         Some((to.identity.node, HEADER_BYTES + len))
     }
 }
+
+#[cfg(all(test, feature = "std"))]
+mod tests;
