@@ -242,8 +242,8 @@ impl<S: StateMachine<Answer: PartialEq + Debug>> Replay<'_, S> {
     fn compare(&self, snapshot: &[u8]) -> Result<(), Finding> {
         let mut restored = (self.make)();
         let reader = SnapshotReader::from_bytes(self.version, snapshot.to_vec());
-        let (result, losses) = codec::watch(|| restored.restore(read_state::<S>(reader)?));
-        whole("snapshot", result.map(|()| ((), losses.ignored)))?;
+        let (result, ignored) = codec::watch(|| restored.restore(read_state::<S>(reader)?));
+        whole("snapshot", result.map(|()| ((), ignored)))?;
 
         (self.compare)(&restored, &self.state).map_or(Ok(()), |contrast| {
             let what = format!(

@@ -248,9 +248,9 @@ impl<S: StateMachine> App for Typed<S> {
 
         let failed = |error| Stop::State(format!("the state machine's `restore` failed: {error}"));
         // A streamed state is read only now.
-        let (restored, losses) = codec::watch(|| self.state.restore(state));
+        let (restored, ignored) = codec::watch(|| self.state.restore(state));
         restored.map_err(failed)?;
-        for fields in [value.ignored, losses.ignored] {
+        for fields in [value.ignored, ignored] {
             ignored::note(
                 &mut self.ignored,
                 fields,
@@ -357,7 +357,7 @@ fn load<S: StateMachine>(
         }
         _ => true,
     };
-    let (state, losses) = codec::watch(|| needs_state.then(|| read_state::<S>(reader)));
+    let (state, ignored) = codec::watch(|| needs_state.then(|| read_state::<S>(reader)));
 
     let clock = header.clock;
     let value = Value {
@@ -366,7 +366,7 @@ fn load<S: StateMachine>(
         keys,
         version: header.roster.floor,
         state: state.transpose()?,
-        ignored: losses.ignored,
+        ignored,
     };
     Ok(Loaded {
         last: EntryId::new(LogIndex::new(clock.index), Term::new(clock.term)),

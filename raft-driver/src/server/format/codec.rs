@@ -13,6 +13,10 @@
 //!
 //! A snapshot is read by the application's own code, through `Frozen`, which has no way to return
 //! what it has ignored. So `read` leaves that with its thread, for [`watch`].
+//!
+//! The application's types are compiled again for each type of serializer and deserializer that they
+//! meet. So the wrappers never hand a value to rmp-serde directly, however deep it is: that second
+//! path would make the code of those types almost half as large again.
 
 mod decoder;
 mod encoder;
@@ -39,10 +43,9 @@ pub(crate) use skipped::Skipped;
 const COMMAND_DEPTH_MAX: usize = 256;
 /// The same limit for a snapshot, which is decoded on a thread of the node.
 const SNAPSHOT_DEPTH_MAX: usize = 1024;
-/// The deepest nesting that is searched for losses, and that a new command may have. It also counts
-/// the enums around those containers, which rmp-serde's limit does not. Deeper stored values are
-/// passed to rmp-serde directly, which bounds the stack that the search adds.
-const WATCHED_DEPTH_MAX: usize = 2 * COMMAND_DEPTH_MAX;
+/// The deepest nesting that a new command may have. It also counts the enums around those
+/// containers, which rmp-serde's limit does not. A stored value may be deeper.
+const NEW_COMMAND_DEPTH_MAX: usize = 2 * COMMAND_DEPTH_MAX;
 /// The number of different fields that are reported of one value.
 const FIELDS_MAX: usize = 16;
 
@@ -96,22 +99,16 @@ fn add_field(fields: &mut Vec<Field>, field: Field) {
     }
 }
 
-/// The data that serde has lost while it read snapshots.
-#[derive(Default)]
-pub(crate) struct Losses {
-    /// The variants, and the fields with a value, that the type which read them does not have.
-    pub(crate) ignored: Vec<Field>,
-}
-
 std::thread_local! {
-    static LOSSES: RefCell<Losses> = RefCell::default();
+    /// The variants, and the fields with a value, that the types which read snapshots do not have.
+    static IGNORED: RefCell<Vec<Field>> = RefCell::default();
 }
 
-/// Calls `run`, and also returns what `read` has lost on this thread meanwhile.
-pub(crate) fn watch<T>(run: impl FnOnce() -> T) -> (T, Losses) {
-    let outer = LOSSES.take();
+/// Calls `run`, and also returns what `read` has ignored on this thread meanwhile.
+pub(crate) fn watch<T>(run: impl FnOnce() -> T) -> (T, Vec<Field>) {
+    let outer = IGNORED.take();
     let result = run();
-    (result, LOSSES.replace(outer))
+    (result, IGNORED.replace(outer))
 }
 
 /// An `InvalidData` error. The message may quote a user's data, so it is escaped and truncated.
@@ -209,7 +206,7 @@ pub(crate) fn read<T: DeserializeOwned>(from: impl Read) -> io::Result<T> {
     })?;
 
     for field in findings.ignored.into_inner() {
-        LOSSES.with_borrow_mut(|losses| add_field(&mut losses.ignored, field));
+        IGNORED.with_borrow_mut(|ignored| add_field(ignored, field));
     }
     Ok(value)
 }

@@ -20,7 +20,7 @@ use serde::de::{
 
 use super::skipped::Skipped;
 use super::variant::{Named, Variants};
-use super::{Field, WATCHED_DEPTH_MAX, add_field};
+use super::{Field, NEW_COMMAND_DEPTH_MAX, add_field};
 use crate::server::prelude::*;
 
 type Names = &'static [&'static str];
@@ -29,7 +29,7 @@ type Names = &'static [&'static str];
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) ignored: RefCell<Vec<Field>>,
-    /// Whether a part that is nested too deeply to be searched is an error.
+    /// Whether a part that is nested more deeply than [`NEW_COMMAND_DEPTH_MAX`] is an error.
     limits_depth: bool,
     /// Whether a byte string has reached a type that had not asked for bytes or text.
     pub(super) has_untyped_bytes: Cell<bool>,
@@ -302,7 +302,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
 #[cold]
 fn too_deep<E: Error>() -> E {
     E::custom(format_args!(
-        "it is nested more than {WATCHED_DEPTH_MAX} levels deep"
+        "it is nested more than {NEW_COMMAND_DEPTH_MAX} levels deep"
     ))
 }
 
@@ -311,13 +311,10 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
 
     #[inline(always)]
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<S::Value, D::Error> {
-        if self.scope.depth <= WATCHED_DEPTH_MAX {
-            self.inner.deserialize(self.scope.wrap(from))
-        } else if self.scope.findings.limits_depth {
-            Err(too_deep())
-        } else {
-            self.inner.deserialize(from)
+        if self.scope.depth > NEW_COMMAND_DEPTH_MAX && self.scope.findings.limits_depth {
+            return Err(too_deep());
         }
+        self.inner.deserialize(self.scope.wrap(from))
     }
 }
 

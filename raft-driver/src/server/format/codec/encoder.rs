@@ -12,7 +12,7 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
-use super::{Field, WATCHED_DEPTH_MAX};
+use super::Field;
 use crate::server::prelude::*;
 
 /// A struct or an enum, and one of its fields.
@@ -46,7 +46,6 @@ pub(super) fn serialize<S: Serializer>(
     let found = RefCell::default();
     let scope = Scope {
         found: &found,
-        depth: 0,
         owner: "",
         field: None,
         somes: 0,
@@ -59,7 +58,6 @@ pub(super) fn serialize<S: Serializer>(
 #[derive(Clone, Copy)]
 struct Scope<'a> {
     found: &'a RefCell<NilSomes>,
-    depth: usize,
     /// The name of the innermost struct, or enum with named fields.
     owner: &'static str,
     /// The field of `owner` that holds this position.
@@ -75,7 +73,6 @@ impl<'a> Scope<'a> {
 
     /// The scope of an element, or of the value of a field or a variant.
     const fn inside(mut self) -> Self {
-        self.depth += 1;
         self.somes = 0;
         self
     }
@@ -96,9 +93,6 @@ struct Watched<'a, T> {
 
 impl<T: Serialize + ?Sized> Serialize for Watched<'_, &T> {
     fn serialize<S: Serializer>(&self, into: S) -> Result<S::Ok, S::Error> {
-        if self.scope.depth > WATCHED_DEPTH_MAX {
-            return self.inner.serialize(into);
-        }
         self.inner.serialize(self.scope.wrap(into))
     }
 }

@@ -17,8 +17,8 @@ fn encoded(value: &impl Serialize) -> Vec<u8> {
 fn ignored<T: DeserializeOwned>(value: &impl Serialize) -> Vec<String> {
     let bytes = encoded(value);
     let (_, fields) = decode::<T>(&bytes).unwrap();
-    let (_, losses) = watch(|| read::<T>(&bytes[..]).unwrap());
-    assert_eq!(fields, losses.ignored);
+    let (_, in_snapshot) = watch(|| read::<T>(&bytes[..]).unwrap());
+    assert_eq!(fields, in_snapshot);
     fields.iter().map(ToString::to_string).collect()
 }
 
@@ -375,6 +375,23 @@ fn deep_enums_are_refused_in_a_new_command_and_read_from_the_log() {
     assert!(decode::<Chain>(&encoded(&deep)).unwrap().0 == deep);
     assert!(read::<Chain>(&encoded(&deep)[..]).unwrap() == deep);
     assert_eq!(nil_some(&deep), None);
+}
+
+#[test]
+fn thread_of_a_node_reads_what_rmp_serde_alone_reads_with_a_stack_of_8_mib() {
+    // Without optimisation, this takes about half of that stack.
+    let chain = (0..7_000).fold(Chain::End, |inner, _| Chain::Link(Box::new(inner)));
+    let plain = std::thread::Builder::new().stack_size(8 << 20);
+    let plain = plain.spawn(move || rmp_serde::from_slice::<Chain>(&encoded(&chain)).unwrap());
+    let chain = plain.unwrap().join().unwrap();
+
+    let watched = crate::server::sync::spawn("deep", move || {
+        let mut bytes = Vec::new();
+        write(&chain, &mut bytes).unwrap();
+        assert!(read::<Chain>(&bytes[..]).unwrap() == chain);
+        assert!(decode::<Chain>(&bytes).unwrap().0 == chain);
+    });
+    watched.unwrap().join().unwrap();
 }
 
 /// Encodes a command behind a header. It must be read back as the same value, also by rmp-serde
