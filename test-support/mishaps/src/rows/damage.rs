@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use rustix::process::Signal;
 
 use super::directories::{image, recover};
@@ -252,25 +252,49 @@ fn next_version(bytes: &[u8]) -> Option<Vec<u8>> {
     Some([line.as_bytes(), &bytes[end..]].concat())
 }
 
+/// The first of the `unread` files that the node had to read. A node that was shut down between
+/// saving a snapshot and deleting the previous one has both, and reads only one of them.
+fn wrongly_unread<'a>(files: &Files, unread: &[&'a PathBuf]) -> Option<&'a PathBuf> {
+    let snapshots = files.0.iter().filter_map(|(name, bytes)| {
+        let is_snapshot = bytes.starts_with(SNAPSHOT_HEADER.as_bytes());
+        is_snapshot.then_some(name)
+    });
+    let (spare, read): (Vec<_>, Vec<_>) = snapshots.partition(|name| unread.contains(name));
+    let is_excused = |name: &PathBuf| {
+        spare.contains(&name) && read.iter().any(|other| other.parent() == name.parent())
+    };
+    unread.iter().copied().find(|name| !is_excused(name))
+}
+
 /// The cure is the program that wrote the file, for which the unchanged file stands here.
 pub(super) fn newer_format(cell: &Cell) -> Result<Outcome> {
     let stage = Stage::new(cell)?;
     let (cluster, node) = (&stage.cluster, stage.cluster.last_node());
-    let (mut last, mut worst) = (None, Outcome::Waits);
+    let trial = |name: &Path, newer: &[u8]| {
+        let outcome = stage.trial(name, newer, &[Cause::NEWER_FORMAT]);
+        outcome.with_context(|| format!("a newer {}", name.display()))
+    };
+    let (mut last, mut unread, mut worst) = (None, Vec::new(), Outcome::Waits);
     for (name, bytes) in stage.chosen_files() {
         if let Some(newer) = next_version(bytes) {
-            let outcome = stage.trial(name, &newer, &[Cause::NEWER_FORMAT]);
-            let outcome = outcome.with_context(|| format!("a newer {}", name.display()))?;
-            ensure!(
-                outcome >= Outcome::Waits,
-                "a newer {} is not refused",
-                name.display()
-            );
-            last = Some((name, bytes));
+            let outcome = trial(name, &newer)?;
+            if outcome >= Outcome::Waits {
+                last = Some((name, bytes, newer));
+            } else {
+                unread.push(name);
+            }
             worst = worst.max(outcome);
         }
     }
-    let (name, bytes) = last.context("no file has a version in its first line")?;
+    if let Some(name) = wrongly_unread(stage.files(), &unread) {
+        bail!("a newer {} is not refused", name.display());
+    }
+
+    let (name, bytes, newer) = last.context("no file has a version in its first line")?;
+    // The cure follows a refusal, which the last trial may not have ended in.
+    if !unread.is_empty() {
+        trial(name, &newer)?;
+    }
     node.kill();
     std::fs::write(node.directory.join(name), bytes)?;
     cluster.program.start(node)?;
@@ -300,4 +324,25 @@ fn a_file_that_is_zeroed_ahead_is_harmed_in_its_written_part() {
         [4 * BLOCK + 9, 100 * BLOCK - 1]
     );
     assert!(targets(&[], Harm::FlippedBit, Part::End).is_empty());
+}
+
+#[test]
+fn only_a_snapshot_beside_one_that_is_read_may_stay_unread() {
+    let names = ["a/old", "a/new", "a/journal", "b/only"].map(PathBuf::from);
+    let [old, new, journal, only] = &names;
+    let content = |name| {
+        if name == journal {
+            HEADER
+        } else {
+            SNAPSHOT_HEADER
+        }
+    };
+    let files = names
+        .iter()
+        .map(|name| (name.clone(), content(name).into()));
+    let files = Files(files.collect());
+    assert_eq!(wrongly_unread(&files, &[old]), None);
+    assert_eq!(wrongly_unread(&files, &[old, new]), Some(old));
+    assert_eq!(wrongly_unread(&files, &[old, journal]), Some(journal));
+    assert_eq!(wrongly_unread(&files, &[only]), Some(only));
 }
