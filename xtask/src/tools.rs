@@ -11,6 +11,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+/// The options of the compiler's jemalloc: huge pages, in one arena that keeps its freed memory.
+/// They save page faults, and `.ci/run` sets the same.
+const COMPILER_ALLOCATOR: &str = "thp:always,metadata_thp:always,narenas:1,dirty_decay_ms:-1";
+
 /// The directories and output settings that all steps share.
 pub(crate) struct Context {
     /// The repository's root.
@@ -64,8 +68,7 @@ impl Context {
             command.env("CARGO_INCREMENTAL", "0");
             command.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
             command.env("CARGO_PROFILE_LTO_DEBUG", "0");
-            // With huge pages the compiler is 4 % faster.
-            command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+            command.env("MALLOC_CONF", COMPILER_ALLOCATOR);
         }
         command
     }
