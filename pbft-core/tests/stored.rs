@@ -5,6 +5,7 @@ use pbft_core::*;
 use crate::stage::*;
 
 const NAMES: [&str; 3] = ["batch-proposal", "batch-record", "suspecting-status"];
+const PROBE: &str = "probe-status";
 
 fn path(name: &str) -> String {
     format!("{}/tests/specimens/{name}", env!("CARGO_MANIFEST_DIR"))
@@ -67,11 +68,34 @@ fn batches_and_suspicions_keep_their_format() {
     assert_eq!(stage.counts(), [0, 0, 2, 0]);
 }
 
+/// The last status of a member that waits for a request, and that nobody answers.
+fn probe() -> Vec<u8> {
+    let mut stage = Stage::new(None);
+    stage.ask(request(0, 1, "a"), &[1]);
+    stage.wait(2_000, &|_, _, _| false);
+    let is_status =
+        |it: &&Vec<u8>| matches!(Frame::decode(it).unwrap().message(), Message::Status(_));
+    stage.sent.iter().rfind(is_status).unwrap().clone()
+}
+
+#[test]
+fn probes_keep_their_format() {
+    let fixture = std::fs::read(path(PROBE)).unwrap();
+    assert_eq!(probe(), fixture);
+    let Message::Status(status) = *Frame::decode(&fixture).unwrap().message() else {
+        panic!("the fixture is no status");
+    };
+    assert!(status.is_question);
+    let slots = [status.accepted, status.prepared, status.committed];
+    assert_eq!(slots, [0, u64::MAX, u64::MAX]);
+}
+
 #[test]
 #[ignore = "writes the fixtures, which never change"]
 fn fixtures_are_written() {
-    for (name, bytes) in NAMES.into_iter().zip(written()) {
-        std::io::Write::write_all(&mut std::fs::File::create_new(path(name)).unwrap(), &bytes)
-            .unwrap();
+    for (name, bytes) in NAMES.into_iter().zip(written()).chain([(PROBE, probe())]) {
+        if !std::fs::exists(path(name)).unwrap() {
+            std::fs::write(path(name), bytes).unwrap();
+        }
     }
 }
