@@ -278,10 +278,12 @@ pub(super) fn newer_format(cell: &Cell) -> Result<Outcome> {
     for (name, bytes) in stage.chosen_files() {
         if let Some(newer) = next_version(bytes) {
             let outcome = trial(name, &newer)?;
-            if outcome >= Outcome::Waits {
-                last = Some((name, bytes, newer));
-            } else {
-                unread.push(name);
+            match outcome {
+                Outcome::Waits | Outcome::Stops => last = Some((name, bytes, newer)),
+                Outcome::Works => unread.push(name),
+                Outcome::Impossible | Outcome::Rejoins => {
+                    bail!("a newer {} is not refused", name.display())
+                }
             }
             worst = worst.max(outcome);
         }
