@@ -243,7 +243,7 @@ where
                 peer.heard = now;
                 peer.contact = now;
                 peer.request = None;
-                // The age of the status is unknown, so it must not count as recent.
+                // The age of the status is unknown, so it gets the earliest time.
                 #[cfg(feature = "std")]
                 {
                     peer.status_heard = Instant::ZERO;
