@@ -190,8 +190,8 @@ fn a_command_that_is_nested_too_deeply_in_enums_is_refused_when_it_is_submitted(
 
 #[test]
 fn a_state_that_is_nested_as_deeply_as_a_snapshot_allows_is_verified() {
-    // A real node has a larger stack than this.
-    let thread = std::thread::Builder::new().stack_size(8 << 20);
+    // A real node has a stack of this size.
+    let thread = std::thread::Builder::new().stack_size(32 << 20);
     let test = thread.spawn(|| {
         let mut cluster = Cluster::new(1, |_| State::default());
         let node = cluster.handle(1);
