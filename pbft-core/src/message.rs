@@ -116,8 +116,8 @@ pub enum Message<'a> {
 /// A member's progress. `accepted`, `prepared` and `committed` are bit sets of slots in its current
 /// view, with bit `sequence % W` for each slot, where `W` is the size of the window.
 ///
-/// A status with no bit in `accepted` and all bits in `prepared` is a *probe*. It asks a silent peer
-/// only for its status, and says nothing about the sender's slots.
+/// A status with no bit in `accepted` and all bits in `prepared` is a *probe*. It asks a silent
+/// peer only for its status, and says nothing about the sender's slots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

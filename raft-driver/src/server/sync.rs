@@ -10,8 +10,8 @@ use super::prelude::*;
 pub(super) use crate::network::lock;
 
 /// The stack size of a node's threads. Serde recurses, and so may a state machine. The codec's
-/// wrappers take up to 3.3 times the stack of rmp-serde alone, so this holds every stored value that
-/// rmp-serde reads with 8 MiB. Only the part that is used takes memory.
+/// wrappers take up to 3.3 times the stack of rmp-serde alone, so this holds every stored value
+/// that rmp-serde reads with 8 MiB. Only the part that is used takes memory.
 const STACK_BYTES: usize = 32 << 20;
 
 std::thread_local! {

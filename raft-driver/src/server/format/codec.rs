@@ -14,9 +14,9 @@
 //! A snapshot is read by the application's own code, through `Frozen`, which has no way to return
 //! what it has ignored. So `read` leaves that with its thread, for [`watch`].
 //!
-//! The application's types are compiled again for each type of serializer and deserializer that they
-//! meet. So the wrappers never hand a value to rmp-serde directly, however deep it is: that second
-//! path would make the code of those types almost half as large again.
+//! The application's types are compiled again for each type of serializer and deserializer that
+//! they meet. So the wrappers never hand a value to rmp-serde directly, however deep it is: that
+//! second path would make the code of those types almost half as large again.
 
 mod decoder;
 mod encoder;
