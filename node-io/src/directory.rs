@@ -128,11 +128,15 @@ impl Folder {
     /// Any I/O error, or [`ErrorKind::ResourceBusy`] if another process holds the lock.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
-        create(&path, |parent| {
-            descriptors::wait(|| Self::unlocked(parent).sync_names())
-        })?;
+        let unusable = |error: Error| {
+            let why = format!("{} cannot be the data directory: {error}", path.display());
+            Error::new(error.kind(), why)
+        };
+        let sync = |parent: &Path| descriptors::wait(|| Self::unlocked(parent).sync_names());
+        create(&path, sync).map_err(unusable)?;
 
-        let lock = descriptors::wait(|| private::options().create(true).open(path.join("lock")))?;
+        let lock = descriptors::wait(|| private::options().create(true).open(path.join("lock")));
+        let lock = lock.map_err(unusable)?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => {
                 let why = format!(
@@ -438,6 +442,18 @@ mod tests {
         };
         assert_eq!(synced(), [&root.path().join("cluster"), root.path()]);
         assert!(synced().is_empty());
+    }
+
+    #[test]
+    fn a_directory_that_cannot_be_opened_is_named() {
+        let root = tempfile::tempdir().unwrap();
+        let (file, unlockable) = (root.path().join("file"), root.path().join("unlockable"));
+        fs::write(&file, "").unwrap();
+        fs::create_dir_all(unlockable.join("lock")).unwrap();
+        for path in [file.join("below"), file, unlockable] {
+            let error = Folder::open(&path).unwrap_err().to_string();
+            assert!(error.contains(path.to_str().unwrap()), "{error}");
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use raft_driver::server::{Alarm, Context, Error, InMemory, Settings};
 use raft_driver::testing::Cluster as Simulated;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Cluster, SETTINGS, padding, push};
+use super::cluster::{Cluster, SETTINGS, assert_says, padding, push};
 use super::ledger::Command;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -214,6 +214,25 @@ fn full_disks_are_cured_by_room_for_a_majority_and_a_deletion() {
     }
     (0..200).for_each(|_| put(&mut cluster, 0).unwrap());
     assert_eq!(cluster.assert_converged_by(|map| map.0.len()), 1);
+}
+
+#[test]
+fn a_large_snapshot_that_finds_the_disk_full_says_so_and_gets_the_reserve() {
+    let settings = Settings::new().snapshot_log_bytes_min(16 << 20);
+    let mut cluster = maps(1, settings);
+    let leader = cluster.handle(1);
+    let command = Some((0, "x".repeat(1 << 20)));
+    cluster.block_on(leader.execute(&command)).unwrap();
+    let files = cluster.directory(1).files();
+    let used: usize = files.values().map(Vec::len).sum();
+    // There is room for the journal's records, and for half of the snapshot.
+    let capacity = used as u64 + (1 << 19);
+    cluster.directory(1).set_capacity(Some(capacity));
+
+    let error = cluster.block_on(leader.snapshot()).unwrap_err();
+    assert_says(&error, "full");
+    cluster.run_for(SECOND);
+    cluster.block_on(leader.snapshot()).unwrap();
 }
 
 #[slow]

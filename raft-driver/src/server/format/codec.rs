@@ -183,12 +183,16 @@ pub(crate) fn decode_untyped<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> io::Res
     T::deserialize(&mut from).map_err(invalid)
 }
 
-/// Encodes a value into a stream, such as a snapshot file.
+/// Encodes a value into a stream, such as a snapshot file. An I/O error is passed on as it is.
 pub(crate) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<NilSomes> {
+    use rmp_serde::encode::Error;
     // The encoder writes each number separately. The buffer saves a dynamic call for each of them.
     let mut out = BufWriter::new(out);
     let mut into = rmp_serde::Serializer::new(&mut out).with_struct_map();
-    let nil_somes = encoder::serialize(value, &mut into).map_err(invalid)?;
+    let nil_somes = encoder::serialize(value, &mut into).map_err(|error| match error {
+        Error::InvalidValueWrite(error) => error.into(),
+        error => invalid(error),
+    })?;
     out.flush()?;
     Ok(nil_somes)
 }
