@@ -146,11 +146,11 @@ impl Folder {
                 );
                 Error::new(ErrorKind::ResourceBusy, why)
             }
-            TryLockError::Error(error) => error,
+            TryLockError::Error(error) => unusable(error),
         })?;
         Ok(Folder {
             #[cfg(unix)]
-            options: options_like(&lock)?,
+            options: options_like(&lock).map_err(unusable)?,
             lock: Some(Arc::new(Lock {
                 file: lock,
                 background: Background::default(),

@@ -300,6 +300,7 @@ pub trait Frozen: Sized + Send + 'static {
     /// # Errors
     ///
     /// After an error the node abandons this snapshot, reports the error, and keeps its log.
+    /// Pass an error of `out` on with its kind, by which the node recognises a full disk.
     fn write(self, out: &mut dyn Write) -> io::Result<()>;
 
     /// Reads what [`write`](Self::write) wrote. A node also calls it to check its own snapshots
@@ -348,7 +349,8 @@ enum Stream {
 
 impl Streamed {
     /// A snapshot whose bytes `write` produces. It runs on another thread while commands go on, so
-    /// it needs a view of the state that does not change.
+    /// it needs a view of the state that does not change. Pass the writer's errors on with their
+    /// kind, by which the node recognises a full disk and gives up its reserve.
     ///
     /// The node may drop `write` without calling it, on any of its threads, for example at a
     /// shutdown. A transaction whose drop needs an async runtime has to enter that runtime itself.

@@ -7,14 +7,14 @@
 //! The file also stores the lowest `VERSION` that can use it. A program that is rolled back would
 //! otherwise create the tables that a later one has renamed, and serve them empty.
 
-use std::io::{self, Read, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use raft_driver::GroupId;
 use raft_driver::server::{Commands, Context, StateMachine, Streamed};
 use redb::{
-    Database, Durability, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
+    Database, Durability, Error, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
     ReadableTableMetadata as _, Table, TableDefinition, WriteTransaction,
 };
 use serde::{Deserialize, Serialize};
@@ -148,7 +148,11 @@ impl StateMachine for Store {
         let (view, applied, path) = (self.view(), self.applied, self.path.clone());
         Streamed::new(move |out| {
             let exported = view.and_then(|view| export(&view, applied, out));
-            exported.map_err(|error| file::explain(&path, error))
+            exported.map_err(|error| match error {
+                // Only `out` is written, and the node has to see that its disk is full.
+                Error::Io(error) if error.kind() == ErrorKind::StorageFull => error,
+                error => file::explain(&path, error),
+            })
         })
     }
 

@@ -40,6 +40,17 @@ fn batches_and_snapshots_agree_with_single_commands() {
     raft_driver::testing::check_state_by(make, &commands, rows).unwrap();
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_snapshot_that_finds_the_disk_full_keeps_that_error() {
+    use raft_driver::server::Frozen as _;
+    let directory = tempfile::tempdir().unwrap();
+    let store = Store::open(directory.path()).unwrap();
+    let mut full = fs::File::options().write(true).open("/dev/full").unwrap();
+    let error = store.freeze().write(&mut full).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::StorageFull, "{error}");
+}
+
 /// The store without its `apply_batch`.
 struct Single(Store);
 
