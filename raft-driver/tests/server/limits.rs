@@ -223,6 +223,11 @@ fn a_large_snapshot_that_finds_the_disk_full_says_so_and_gets_the_reserve() {
     let leader = cluster.handle(1);
     let command = Some((0, "x".repeat(1 << 20)));
     cluster.block_on(leader.execute(&command)).unwrap();
+    // After this, the journal has no cause to write that long command again.
+    cluster.block_on(leader.snapshot()).unwrap();
+    put(&mut cluster, 1).unwrap();
+    cluster.run_for(SECOND);
+
     let files = cluster.directory(1).files();
     let used: usize = files.values().map(Vec::len).sum();
     // There is room for the journal's records, and for half of the snapshot.
