@@ -20,16 +20,19 @@ struct Seen {
     /// Since when it has been ready, on a healthy network.
     ready_since: Option<Duration>,
     common_version: u8,
-    /// Since when it has waited for a leader, and how many leaders it had known by then.
+    /// Since when it has waited for a leader.
     leaderless_since: Option<Duration>,
-    leaders: u64,
+    /// How many leaders it had known by then, and whether it still knew the last of them.
+    leaders: (u64, bool),
 }
 
 impl Seen {
     fn note_leader(&mut self, status: &Status, now: Duration) {
-        // A leader may have come and gone within one step.
-        if self.leaders != status.counters.leader_changes {
-            self.leaders = status.counters.leader_changes;
+        // The node may have been ready for a part of this step: a leader may have come and gone, and
+        // a Paxos candidate may have followed its leader again before it lost that leader.
+        let leaders = (status.counters.leader_changes, status.leader.is_some());
+        if self.leaders != leaders {
+            self.leaders = leaders;
             self.leaderless_since = None;
         }
         let is_leaderless = matches!(
@@ -209,4 +212,24 @@ impl World {
             _ => self.coverage.add("timeout with a reason", 1),
         }
     }
+}
+
+#[test]
+fn the_wait_for_a_leader_counts_from_the_loss_of_the_last_one() {
+    use raft_driver::server::Settings;
+    use raft_driver::testing::Cluster;
+
+    use super::preference::Counter;
+
+    let mut cluster = Cluster::with_settings(1, Settings::new(), 0, |_| Counter(0));
+    cluster.run_until(|it| it.handle(1).status().is_ready());
+    let (mut status, mut seen) = (cluster.handle(1).status(), Seen::default());
+    status.waiting = Some(Waiting::Leader);
+    let mut since = |status: &Status, seconds| {
+        seen.note_leader(status, Duration::from_secs(seconds));
+        seen.leaderless_since.map(|it| it.as_secs())
+    };
+    assert_eq!([since(&status, 1), since(&status, 2)], [Some(1); 2]);
+    status.leader = None;
+    assert_eq!([since(&status, 3), since(&status, 4)], [Some(3); 2]);
 }
