@@ -54,7 +54,8 @@ pub enum Hazard {
     /// The cluster is [overloaded](Hazard::Overload), and the links or the disk of one follower
     /// become 5 or 20 times slower. The clients must get at least a third of the answers that they
     /// get with that node healthy, in the same simulated time. They avoid the node in both cases,
-    /// and answers are counted from the 30th timeout of the run to the 60th.
+    /// and answers are counted from the 30th timeout of the run to the 60th. A run does not count
+    /// if that node comes to lead while it is healthy.
     /// [`Group::struck`](crate::Group::struck) reports this hazard as `Overload`.
     SlowMember,
     /// All links and disks become twenty times slower, so that a packet or a write takes about two

@@ -20,6 +20,8 @@ const SERVES_LOWEST_CLIENT: u8 = 8;
 const ASKS_BOTH: u8 = 9;
 const AWAITS_THE_SLOWEST: u8 = 10;
 const DROPS_LATE_ANSWERS: u8 = 11;
+/// Not a bug: the gateway awaits both servers, which lead once a slow member has been chosen.
+const LEADS_LATE: u8 = 12;
 
 thread_local! {
     /// The planted bug. As a const parameter, it would compile the whole kit once for each bug.
@@ -80,7 +82,7 @@ impl Ids {
             attempt,
         };
         out.say(self.server, &want);
-        if [ASKS_BOTH, AWAITS_THE_SLOWEST].contains(&BUG.get()) {
+        if [ASKS_BOTH, AWAITS_THE_SLOWEST, LEADS_LATE].contains(&BUG.get()) {
             out.say(self.server ^ 1, &want);
         }
     }
@@ -100,7 +102,7 @@ impl Ids {
             Message::Id { client, id, .. } => {
                 let servers = &mut self.answered_by[usize::from(client)];
                 *servers |= 1 << (id % 2);
-                if BUG.get() == AWAITS_THE_SLOWEST && *servers != 0b11 {
+                if [AWAITS_THE_SLOWEST, LEADS_LATE].contains(&BUG.get()) && *servers != 0b11 {
                     return;
                 }
                 if !self.waiting.contains(&client) && BUG.get() >= ASKS_BOTH {
@@ -140,6 +142,11 @@ impl Process for Ids {
 
     fn is_exposed(_: &u8, hazard: Hazard, node: usize) -> bool {
         hazard != Hazard::SlowMember || node != GATEWAY
+    }
+
+    fn is_leader(&self) -> bool {
+        // The 20th retry comes after 40 timeouts, while the throughput is measured.
+        BUG.get() == LEADS_LATE && self.attempt >= 20
     }
 
     fn has_halted(&self) -> bool {
@@ -357,6 +364,13 @@ fn a_starved_client_is_found() {
 fn waiting_for_a_slow_member_is_found() {
     let report = refutation(AWAITS_THE_SLOWEST, Hazard::SlowMember);
     assert!(report.contains("throughput: "), "{report}");
+}
+
+#[test]
+fn a_member_that_is_about_to_lead_is_not_judged_as_a_slow_follower() {
+    BUG.set(LEADS_LATE);
+    let verdict = hazard::check_one::<Ids, Unique>(Hazard::SlowMember, &Seeds::first(300));
+    assert_eq!(verdict.unwrap_or_else(|it| panic!("{it}")).struck, 0);
 }
 
 #[slow]

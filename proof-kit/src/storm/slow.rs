@@ -53,12 +53,14 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let factor = if self.seed.is_multiple_of(2) { 5 } else { 20 };
 
         let saved = self.clone();
-        let healthy = self.count_answers();
+        let (healthy, has_led) = self.count_answers(me);
+        // A member that leads even at its usual speed was a candidate, and no follower.
+        let is_comparable = healthy >= ANSWERS_MIN && !has_led;
         for (part, slowness) in [
             ("links", Slowness::links_of(me, factor)),
             ("disk", Slowness::disk_of(me, factor)),
         ] {
-            if healthy < ANSWERS_MIN || self.world.court.breach.is_some() {
+            if !is_comparable || self.world.court.breach.is_some() {
                 break;
             }
             // Rewind to the saved state.
@@ -66,7 +68,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
                 slowness,
                 ..saved.clone()
             };
-            let slow = self.count_answers();
+            let (slow, _) = self.count_answers(me);
 
             // Record that the hazard took effect, and require a third of the healthy throughput.
             self.count_case(STRUCK);
@@ -82,14 +84,18 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         true
     }
 
-    /// Runs until the recovery phase, and returns how many answers the clients got meanwhile.
-    fn count_answers(&mut self) -> u64 {
+    /// Runs until the recovery phase. Returns how many answers the clients got meanwhile, and
+    /// whether `member` has led.
+    fn count_answers(&mut self, member: usize) -> (u64, bool) {
         let total =
             |run: &Self| -> u64 { run.world.judge.answered(&run.world.group()).iter().sum() };
         let before = total(self);
+        let mut has_led = false;
         while !self.is_over() && !self.world.is_calm {
             self.step();
+            let process = self.world.hosts[member].process.as_ref();
+            has_led |= process.is_some_and(P::is_leader);
         }
-        total(self).saturating_sub(before)
+        (total(self).saturating_sub(before), has_led)
     }
 }
