@@ -250,6 +250,9 @@ pub(crate) struct Slot {
     /// On a leader: how many of the member's snapshot transfers in a row were overtaken by a
     /// compaction. The byte fills padding here, and would enlarge `progress`.
     pub(crate) overtaken: Hint<u8>,
+    /// On a leader: how many more heartbeats ask for the member's capabilities, although they are
+    /// known. This byte fills padding too.
+    pub(crate) rechecks_left: u8,
 }
 
 impl Slot {

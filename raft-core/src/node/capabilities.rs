@@ -14,6 +14,9 @@
 //!   rounds 2, 4, 8, 16 and 32. On a shared radio channel, a handshake in every round can collide
 //!   with the leader's next frame every time. The follower also repeats it instead of agreeing to
 //!   [quiesce](super::quiescence).
+//! - A handshake that lowers a member's version of the commands may follow a rollback, or be a late
+//!   one from before an upgrade. Nothing in it tells which. So a leader accepts it, but asks that
+//!   member again with its next heartbeats, and stays awake for them.
 //!
 //! Followers of earlier releases do not repeat theirs, so a leader also asks all members again
 //! about every 256 heartbeats.
@@ -43,6 +46,7 @@ use quorum::{Member, NodeId};
 
 use super::Node;
 use super::outbox::Ready;
+use super::quiescence::WakeReason;
 use super::state::FollowerState;
 use crate::capacity::{Capacity, VERSION_LATEST};
 use crate::compiled;
@@ -57,6 +61,9 @@ const UNANSWERED_MAX: u8 = 32;
 /// After as many rounds, a follower still answers this many requests to quiesce with a handshake.
 /// Unlike a round, such a request shows that the leader hears the follower.
 const BEFORE_QUIESCENCE_MAX: u8 = 4;
+/// How often a leader asks a member whose version has fallen. An answer does not end that, because
+/// it may be a late one too.
+const RECHECKS: u8 = 8;
 
 impl FollowerState {
     /// For how many rounds and requests to quiesce a follower awaits its leader's answer.
@@ -79,7 +86,9 @@ impl Slot {
         let next = acked_heartbeats.checked_add(1);
         // Do not wrap to zero: a member on protocol version 1 stays classified as such.
         *acked_heartbeats = next.unwrap_or(UNANSWERED_MAX);
-        next.is_none() || !self.is_handshake_done()
+        let is_recheck = self.rechecks_left > 0;
+        self.rechecks_left = self.rechecks_left.saturating_sub(1);
+        is_recheck || next.is_none() || !self.is_handshake_done()
     }
 
     /// Whether the member has sent its capabilities, or runs protocol version 1 and never will.
@@ -252,6 +261,15 @@ impl Node {
             self.frame_entry_bytes_max(),
             handshake.wants_reply && self.sending.has_handshakes,
         );
+        if self.is_leader()
+            && self.sending.has_handshakes
+            && self.fault.is_none()
+            && let Some(slot) = self.slot_mut(member)
+            && handshake.capacity.commands_version < slot.capacity.commands_version
+        {
+            slot.rechecks_left = RECHECKS;
+            self.wake_up(WakeReason::UntimedCall);
+        }
         if let Some(slot) = self.slot_mut(member) {
             slot.capacity = handshake.capacity;
             slot.capacity.entry_bytes_max = handshake.capacity.entry_bytes_max.min(frame_limit);

@@ -157,6 +157,7 @@ impl Node {
                 progress: initial_progress,
                 capacity,
                 overtaken: Hint(0),
+                rechecks_left: 0,
             };
             self.slots.push(slot).map_err(|_| Fault::WindowDamaged)?;
         }

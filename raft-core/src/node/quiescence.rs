@@ -269,7 +269,7 @@ impl Node {
     }
 
     /// Whether nothing is pending, and all reachable members have the whole log and its commit
-    /// index.
+    /// index, and need not be [asked again](super::capabilities) for their capabilities.
     fn leader_can_quiesce(&self) -> bool {
         let Role::Leader(leader) = &self.role else {
             return false;
@@ -281,6 +281,7 @@ impl Node {
                 matches!(progress.flow, Flow::Replicate { .. })
                     && progress.matched == last
                     && progress.commit_sent == last
+                    && slot.rechecks_left == 0
             })
         };
         let has_pending_read = |slot: &Slot| slot.progress.forwarded_read.get().is_some();

@@ -111,6 +111,48 @@ fn an_idle_group_commits_the_version_and_sleeps_although_an_upgraded_host_has_di
     assert!(is_asleep(&hosts));
 }
 
+/// Nothing in a handshake shows that it is from an earlier process of its sender.
+#[test]
+fn an_idle_group_commits_the_version_although_a_handshake_of_the_old_program_comes_late() {
+    let (mut hosts, upgraded) = hosts::<Account<1>, Account<2>>(&[1], Settings::new());
+    create::<Account<2>>(&mut hosts);
+    hosts.run_until(is_asleep);
+    let group = hosts.host(1).group::<Account<2>>("a").unwrap();
+    assert!(group.status().is_leader());
+
+    // A replica's frame follows a header of 13 bytes, and a handshake begins with 0x21.
+    let mut late = Vec::new();
+    hosts.restart(2);
+    for _ in 0..10_000 {
+        hosts.run_for(SECOND / 10_000);
+        let handshakes = hosts.frames().filter(|(from, to, packet)| {
+            (*from, *to, packet[0], packet.get(13)) == (2, 1, 32, Some(&0x21))
+        });
+        late.extend(handshakes.map(|(_, _, packet)| packet.to_vec()));
+    }
+    late.dedup();
+    assert!(!late.is_empty());
+
+    upgraded.borrow_mut().push(2);
+    hosts.restart(2);
+    hosts.run_for(8 * SECOND);
+    assert!(is_asleep(&hosts));
+
+    // The leader's first questions stay unanswered.
+    late.iter().for_each(|packet| hosts.inject(2, 1, packet));
+    hosts.cut(1, 2);
+    hosts.run_for(SECOND / 4);
+    hosts.heal();
+    hosts.run_for(8 * SECOND);
+    assert!(is_asleep(&hosts));
+
+    upgraded.borrow_mut().push(3);
+    hosts.restart(3);
+    hosts.run_for(8 * SECOND);
+    assert_eq!(group.status().common_version, 2);
+    assert!(is_asleep(&hosts));
+}
+
 #[test]
 fn a_held_version_keeps_no_group_awake() {
     let settings = Settings::new().hold_version(1);
