@@ -228,7 +228,8 @@ impl Liar {
                 request,
                 ..
             } => (view, sequence, digest(request)),
-            Message::Request(request) => {
+            // A corrupted request can name a client that no frame can address.
+            Message::Request(request) if request.client < 1 << 15 => {
                 return self.say(
                     Party::Client(request.client),
                     Message::Reply {
@@ -493,4 +494,20 @@ fn the_byzantine_member_survives_a_corrupted_member_number() {
     );
     let sides = (64..=u8::MAX).map(|member| liar.side(Party::Member(member)));
     assert_eq!(sides.max(), Some(1));
+}
+
+#[test]
+fn the_byzantine_member_sends_no_reply_to_a_client_that_no_frame_can_address() {
+    use proof_kit::Process as _;
+
+    let (_, plan) = crate::member::Member::plan(&mut Random::new(1, Stream::Swarm));
+    let (config, keys) = (plan.config, Toy::member(0));
+    let mut liar = Liar::new(config, keys, plan.character, 1, Instant::ZERO);
+    let request = Request::new(config.group, &Toy::client(0), 0, 1, b"a");
+    for client in [0x7fff, 0x8000, u16::MAX] {
+        let corrupted = Message::Request(Request { client, ..request });
+        liar.flatter(Party::Member(1), &corrupted);
+    }
+    let receivers: Vec<Party> = liar.said.iter().map(|(to, _)| *to).collect();
+    assert_eq!(receivers, [Party::Client(0x7fff)]);
 }
