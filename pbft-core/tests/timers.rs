@@ -104,6 +104,28 @@ fn a_slow_primary_cannot_keep_a_timeout_that_has_grown() {
 }
 
 #[test]
+fn requests_that_were_slow_together_do_not_reset_the_timeout() {
+    let mut net: Net = Net::new(2, ms(1));
+    net.link = Box::new(|_, frame| match frame.message() {
+        Message::PrePrepare { view: ..3, .. } => None,
+        Message::Commit { .. } => Some(ms(1_500)),
+        _ => Some(ms(1)),
+    });
+    // The timeout grows to 8 s. The first pair of requests halves it, which is enough for the next.
+    net.want(2);
+    assert!(net.finishes_within(20_000));
+    assert_eq!(net.views(), [3; 4]);
+
+    // Requests that really are fast reset it to 1 s.
+    net.link = Box::new(|_, _| Some(ms(1)));
+    net.want(1);
+    assert!(net.finishes_within(100));
+    net.is_down[3] = true;
+    net.want(1);
+    assert!(net.finishes_within(1_200));
+}
+
+#[test]
 fn the_timeout_stops_doubling_at_its_maximum() {
     let mut stage = Stage::new(None);
     for _ in 0..300 {

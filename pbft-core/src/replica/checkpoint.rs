@@ -197,8 +197,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         // Only progress, as `Queue::complete` defines it, restarts the view timer, so a primary
         // that starves a client is still suspected.
         if request.is_some_and(|request| self.queue.complete(&request)) && self.is_established {
-            self.timer.decay(&self.config, self.now());
-            self.restart_timer();
+            self.on_progress(sequence);
         }
 
         // `held` is a local copy, so the result has to borrow from the slot.

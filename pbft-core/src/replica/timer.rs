@@ -19,7 +19,7 @@
 //! describes.
 
 use crate::members::Set;
-use crate::{Config, Duration, Instant};
+use crate::{Config, Duration, Instant, Sequence};
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum Phase {
@@ -37,6 +37,9 @@ pub(super) struct ViewTimer {
     since: Instant,
     /// How many times the configured timeout has been doubled.
     doublings: u8,
+    /// The last slot that was under way at the latest slow progress. Only its low bits are kept, so
+    /// that the timer does not grow. When they wrap, a reset comes at most 64 slots late.
+    slow_through: u32,
     /// Members whose latest status says that their timer has expired in this view.
     pub(super) expired_peers: Set,
 }
@@ -51,6 +54,7 @@ impl ViewTimer {
         phase: Phase::Stopped,
         since: Instant::ZERO,
         doublings: 0,
+        slow_through: 0,
         expired_peers: Set::EMPTY,
     };
 
@@ -62,6 +66,10 @@ impl ViewTimer {
     /// When the timer expires, or `None` if it is not running.
     pub(super) fn deadline(&self, config: &Config) -> Option<Instant> {
         (self.phase == Phase::Running).then(|| self.since.saturating_add(self.timeout(config)))
+    }
+
+    pub(super) const fn is_backed_off(&self) -> bool {
+        self.doublings > 0
     }
 
     pub(super) fn is_expired(&self) -> bool {
@@ -97,13 +105,28 @@ impl ViewTimer {
         self.expired_peers = Set::EMPTY;
     }
 
-    /// After progress, resets the timeout to the configured one if that would have been enough, and
-    /// otherwise halves it.
-    pub(super) fn decay(&mut self, config: &Config, now: Instant) {
-        self.doublings = if self.has_run(config.view_timeout, now) {
-            self.doublings.saturating_sub(1)
-        } else {
-            0
-        };
+    /// After progress in slot `sequence`, resets the timeout to the configured one if that would
+    /// have been enough, and otherwise halves it. `last_voted` is the last slot under way.
+    ///
+    /// Slots that were under way together are decided together, however slow the network is. So
+    /// those that follow a slow one at once do not show that the configured timeout is enough.
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "only the low bits are compared"
+    )]
+    pub(super) fn decay(
+        &mut self,
+        config: &Config,
+        now: Instant,
+        sequence: Sequence,
+        last_voted: Sequence,
+    ) {
+        if self.has_run(config.view_timeout, now) {
+            self.doublings = self.doublings.saturating_sub(1);
+            self.slow_through = last_voted as u32;
+        } else if self.slow_through.wrapping_sub(sequence as u32) >= u64::BITS {
+            // A window has at most 64 slots, so this slot is after `slow_through`.
+            self.doublings = 0;
+        }
     }
 }

@@ -119,6 +119,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.maybe_start_change_timer();
     }
 
+    /// Shortens a timeout that has grown and restarts the view timer, after progress in this slot.
+    pub(super) fn on_progress(&mut self, sequence: Sequence) {
+        if self.timer.is_backed_off() {
+            let is_voted =
+                |it: &Sequence| self.slot(*it).is_some_and(|it| it.stance != Stance::Open);
+            let last_voted = self.window().rfind(is_voted).unwrap_or(0).max(sequence);
+            let now = self.now();
+            self.timer.decay(&self.config, now, sequence, last_voted);
+        }
+        self.restart_timer();
+    }
+
     /// Announces that this replica suspects the primary, and leaves the view if f others agree.
     pub(super) fn on_timer_expired(&mut self) {
         self.timer.expire();
