@@ -1,6 +1,6 @@
 //! Lost handshakes, in groups that stay awake and in groups that quiesce.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use clocks::Duration;
@@ -65,6 +65,34 @@ fn restarted_follower_repeats_its_handshake_until_the_leader_answers() {
     assert_eq!((version(&mut group, 1, 3), sent.get()), (Some(0), 3));
     group.run(50 * HEARTBEAT_MILLIS);
     assert_eq!((version(&mut group, 1, 3), sent.get()), (Some(1), 4));
+}
+
+/// The follower takes the answer to the late request for the answer to its own, which was lost.
+#[test]
+fn leader_learns_of_an_upgrade_although_it_answers_a_late_request_of_the_old_program() {
+    let mut group = group(None);
+    upgrade(&mut group, 1, None);
+    let late = Rc::new(RefCell::new(Vec::new()));
+    let copy = Rc::clone(&late);
+    group.run(10 * HEARTBEAT_MILLIS);
+    group.elect(1);
+    group.is_lost = Box::new(move |from, to, frame| {
+        if (from, to, frame[0]) == (3, 1, HANDSHAKE) && copy.borrow().is_empty() {
+            copy.replace(frame.to_vec());
+        }
+        false
+    });
+    let now = group.now;
+    group.peer(3).restart(past(3, None).config(), now);
+    group.run(20 * HEARTBEAT_MILLIS);
+
+    upgrade(&mut group, 3, None);
+    let sent = lose_handshakes(&mut group, (3, 1), 1);
+    group.run(HEARTBEAT_MILLIS);
+    assert_eq!((version(&mut group, 1, 3), sent.get()), (Some(0), 1));
+    group.wire.push_back((3, 1, late.take()));
+    group.run(5 * HEARTBEAT_MILLIS);
+    assert_eq!(version(&mut group, 1, 3), Some(1));
 }
 
 /// The leader sends its waiver unasked, before or after the follower has begun to follow it.

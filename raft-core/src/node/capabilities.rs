@@ -16,7 +16,9 @@
 //!   [quiesce](super::quiescence).
 //! - A handshake that lowers a member's version of the commands may follow a rollback, or be a late
 //!   one from before an upgrade. Nothing in it tells which. So a leader accepts it, but asks that
-//!   member again with its next heartbeats, and stays awake for them.
+//!   member again with its next heartbeats, and stays awake for them while the member is reachable.
+//!   It does the same after a request with a version below its own, because the answer to a late
+//!   request also ends the repeats of the member's new process.
 //!
 //! Followers of earlier releases do not repeat theirs, so a leader also asks all members again
 //! about every 256 heartbeats.
@@ -61,8 +63,8 @@ const UNANSWERED_MAX: u8 = 32;
 /// After as many rounds, a follower still answers this many requests to quiesce with a handshake.
 /// Unlike a round, such a request shows that the leader hears the follower.
 const BEFORE_QUIESCENCE_MAX: u8 = 4;
-/// How often a leader asks a member whose version has fallen. An answer does not end that, because
-/// it may be a late one too.
+/// How often a leader asks a member whose version may be outdated. An answer does not end that,
+/// because it may be a late one too.
 const RECHECKS: u8 = 8;
 
 impl FollowerState {
@@ -261,11 +263,13 @@ impl Node {
             self.frame_entry_bytes_max(),
             handshake.wants_reply && self.sending.has_handshakes,
         );
+        let version = handshake.capacity.commands_version;
+        let is_older_request = should_reply && version < self.config.commands_version;
         if self.is_leader()
             && self.sending.has_handshakes
             && self.fault.is_none()
             && let Some(slot) = self.slot_mut(member)
-            && handshake.capacity.commands_version < slot.capacity.commands_version
+            && (is_older_request || version < slot.capacity.commands_version)
         {
             slot.rechecks_left = RECHECKS;
             self.wake_up(WakeReason::UntimedCall);
