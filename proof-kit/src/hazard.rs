@@ -156,7 +156,8 @@ impl fmt::Display for Verdict {
                 f.write_str(" (not checked: `Judge::answered` lists no clients)")
             }
             None if self.struck == 0 && self.hazard == Hazard::SlowMember => {
-                f.write_str(" (not checked: `Judge::answered` shows too few answers to compare)")
+                f.write_str(" (not checked: `Judge::answered` shows too few answers to compare,")?;
+                f.write_str(" or the chosen member came to lead)")
             }
             None if self.struck == 0 => f.write_str(" (not checked: it had nothing to strike)"),
             None => write!(f, " (struck {} runs, {} halted)", self.struck, self.halted),
