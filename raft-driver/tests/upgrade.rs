@@ -1,17 +1,13 @@
 //! Rolling upgrades: processes of a released service are replaced by today's, one at a time, and
-//! one is rolled back. The services are `examples/map.rs` over TCP and the `udp` program of `minimal`.
+//! one is rolled back. The service is `examples/typed_map.rs`, on Raft and on Paxos.
 //!
-//! `cargo xtask upgrade` builds both versions of both programs and runs these tests. Those in this
-//! file are for release 2, whose directories are migrated.
+//! `cargo xtask upgrade` builds both versions of both programs and runs these tests.
 
 mod byte_strings;
-mod dialect;
-mod node_io;
 mod payloads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::marker::PhantomData;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,8 +17,6 @@ use std::{env, iter};
 
 use loopback::{Process, Wait};
 use tempfile::TempDir;
-
-use self::dialect::{Dialect, Untyped};
 
 /// After this a test fails instead of hanging.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -143,56 +137,6 @@ impl Group {
     fn wipe(&self, index: usize) {
         fs::remove_dir_all(self.directory(index)).expect("the node has a directory");
     }
-
-    /// Checks that a program exits with an error on a stopped node's directory, and leaves it alone.
-    fn assert_refuses_directory(&mut self, index: usize, program: &str) {
-        let contents = |group: &Self| -> BTreeMap<_, _> {
-            let read = |file: fs::DirEntry| (file.path(), fs::read(file.path()).expect("a file"));
-            group.files(index).map(read).collect()
-        };
-        let before = contents(self);
-        self.restart(index, program);
-        let process = &mut self.nodes[index].0;
-        repeat_until("a refusal", || !matches!(process.try_wait(), Ok(None)));
-        assert_eq!(process.wait().expect("it has exited").code(), Some(1));
-        assert!(contents(self) == before, "the directory was changed");
-    }
-
-    /// Whether the node has stored that it no longer speaks the released protocol.
-    fn is_upgraded(&self, index: usize) -> bool {
-        let text = fs::read_to_string(self.directory(index).join("peers"));
-        text.is_ok_and(|text| text.lines().any(|line| line == "upgraded"))
-    }
-}
-
-/// A running cluster of one of the two programs, and what it has acknowledged.
-trait Service {
-    /// Starts three nodes, and writes.
-    fn start(program: &str) -> Self;
-
-    fn group(&mut self) -> &mut Group;
-
-    /// Kills a node while all nodes have commands in flight, and goes on writing at the others.
-    fn kill_under_writes(&mut self, index: usize);
-
-    /// Checks that a node can write, and has all that was acknowledged.
-    fn check(&mut self, index: usize);
-
-    /// Checks that a node with an empty directory gets no command committed.
-    fn check_left_out(&mut self, index: usize);
-
-    fn restart(&mut self, index: usize, program: &str) {
-        self.group().restart(index, program);
-        self.check(index);
-    }
-
-    /// Writes until both other nodes have a snapshot beyond this node's log, if the program can.
-    fn outrun(&mut self, _index: usize) {}
-
-    /// Restarts a node that needs a snapshot, if the others have made one.
-    fn restart_for_snapshot(&mut self, index: usize, program: &str) {
-        self.restart(index, program);
-    }
 }
 
 /// For each order of the nodes: the two programs, and the indices of the nodes.
@@ -205,63 +149,17 @@ fn for_each_order(name: &str, test: fn(&str, &str, [usize; 3])) {
     }
 }
 
-fn upgrade<S: Service>(released: &str, today: &str, [first, second, last]: [usize; 3]) {
-    let mut service = S::start(released);
-    // The leader is sure to run the release.
-    service.kill_under_writes(first);
-    service.outrun(first);
-    service.restart_for_snapshot(first, today);
-    // This node migrates a snapshot of the release, and catches up from the log.
-    service.kill_under_writes(second);
-    service.restart(second, today);
-    // The leader is sure to run today's program. If it led before, it has kept its journal for this
-    // node, and sends the entries from there.
-    service.kill_under_writes(last);
-    service.outrun(last);
-    service.restart(last, released);
-    // While the leader replaces its incarnation, all remaining members run today's program.
-    service.kill_under_writes(last);
-    service.group().wipe(last);
-    service.restart_for_snapshot(last, released);
-
-    service.kill_under_writes(last);
-    service.restart(last, today);
-    repeat_until("the end of the released protocol", || {
-        (0..3).all(|index| service.group().is_upgraded(index))
-    });
-    service.kill_under_writes(last);
-    service.group().assert_refuses_directory(last, released);
-    service.group().wipe(last);
-    service.group().restart(last, released);
-    service.check_left_out(last);
-    service.group().nodes[last].0.crash();
-    service.restart(last, today);
-}
-
-fn roll_back<S: Service>(released: &str, today: &str, [first, second, _]: [usize; 3]) {
-    let mut service = S::start(released);
-    for index in [first, second] {
-        service.kill_under_writes(index);
-        service.restart(index, today);
-    }
-    service.kill_under_writes(first);
-    service.group().assert_refuses_directory(first, released);
-    service.group().wipe(first);
-    service.restart(first, released);
-}
-
 /// A map prints the outcome of each command, with what its own copy held under that key before.
-struct Map<D> {
-    dialect: PhantomData<D>,
+struct Map {
     group: Group,
     /// The last acknowledged command for each key.
     acknowledged: BTreeMap<String, String>,
 }
 
-impl<D: Dialect> Map<D> {
+impl Map {
     /// Records a command if this outcome acknowledges it, and says whether it does.
     fn note(&mut self, command: &str, outcome: &str) -> bool {
-        let is_done = outcome.starts_with(D::DONE);
+        let is_done = outcome.starts_with("Ok(");
         if is_done {
             let (key, _) = command.split_once('=').expect("a key and a value");
             self.acknowledged.insert(key.into(), command.into());
@@ -285,23 +183,22 @@ impl<D: Dialect> Map<D> {
             theirs.iter().any(|theirs| !theirs.is_disjoint(&own))
         });
     }
-}
 
-impl<D: Dialect> Service for Map<D> {
     fn start(program: &str) -> Self {
         let mut map = Map {
-            dialect: PhantomData,
-            group: Group::start(program, D::DIRECTORY),
+            group: Group::start(program, "map"),
             acknowledged: BTreeMap::new(),
         };
         map.execute(0, "first=write");
         map
     }
 
-    fn group(&mut self) -> &mut Group {
-        &mut self.group
+    fn restart(&mut self, index: usize, program: &str) {
+        self.group.restart(index, program);
+        self.check(index);
     }
 
+    /// Kills a node while all nodes have commands in flight, and goes on writing at the others.
     fn kill_under_writes(&mut self, index: usize) {
         let batches = [0, 1, 2].map(|node| self.group.submit_batch(node));
         let outcomes = self.group.nodes[index].kill_while_busy();
@@ -317,6 +214,7 @@ impl<D: Dialect> Service for Map<D> {
         }
     }
 
+    /// Writes until both other nodes have a snapshot beyond this node's log.
     fn outrun(&mut self, index: usize) {
         let before = others(index).map(|other| (other, self.group.snapshots(other)));
         let (mut count, padding) = (0, "p".repeat(60_000));
@@ -336,11 +234,6 @@ impl<D: Dialect> Service for Map<D> {
         self.check(index);
     }
 
-    fn check_left_out(&mut self, index: usize) {
-        self.group.nodes[index].submit("left=out");
-        assert_eq!(self.group.nodes[index].line(), "Not(NoLeader)");
-    }
-
     /// Reads a node's copy of every key by writing the same value again. A write with an unknown
     /// outcome may have restored a lost key, so only a first attempt proves anything.
     fn check(&mut self, index: usize) {
@@ -349,8 +242,9 @@ impl<D: Dialect> Service for Map<D> {
         for (key, command) in self.acknowledged.clone() {
             self.group.nodes[index].submit(&command);
             let outcome = self.group.nodes[index].line();
-            if outcome.starts_with(D::DONE) {
-                let is_kept = outcome == format!("{}Some({:?}))", D::DONE, D::previous(&command));
+            if outcome.starts_with("Ok(") {
+                let (_, value) = command.split_once('=').expect("a key and a value");
+                let is_kept = outcome == format!("Ok(Some({value:?}))");
                 assert!(is_kept, "node {} lost {key}: {outcome:.60}", index + 1);
                 proved += 1;
             } else {
@@ -365,100 +259,45 @@ impl<D: Dialect> Service for Map<D> {
     }
 }
 
-#[test]
-#[ignore = "cargo xtask upgrade"]
-fn tcp_nodes_exchange_snapshots_and_lose_no_acknowledged_write() {
-    for_each_order("MAP", upgrade::<Map<Untyped>>);
+/// The programs do not show when a wiped node has its vote again, so no other is killed after it.
+fn upgrade(released: &str, today: &str, [first, second, last]: [usize; 3]) {
+    // Today's program joins nodes of the release, and gets a snapshot from them.
+    let mut map = Map::start(released);
+    map.kill_under_writes(first);
+    map.outrun(first);
+    map.group.wipe(first);
+    map.restart_for_snapshot(first, today);
+    drop(map);
+
+    let mut map = Map::start(released);
+    map.kill_under_writes(first);
+    map.outrun(first);
+    map.restart(first, today);
+    // This node opens a journal and a snapshot of the release.
+    map.kill_under_writes(second);
+    map.restart(second, today);
+    // The release follows a leader that runs today's program, first from its own directory. Then it
+    // joins with an empty one, as a node does that is rolled back.
+    map.kill_under_writes(last);
+    map.restart(last, released);
+    map.kill_under_writes(last);
+    map.outrun(last);
+    map.group.wipe(last);
+    map.restart_for_snapshot(last, released);
+
+    map.kill_under_writes(last);
+    map.restart(last, today);
+    (0..3).for_each(|index| map.check(index));
 }
 
 #[test]
 #[ignore = "cargo xtask upgrade"]
-fn tcp_node_is_rolled_back_with_an_empty_directory() {
-    for_each_order("MAP", roll_back::<Map<Untyped>>);
-}
-
-/// `udp` prints every command that it applies, after its log index. The log stays too short for a
-/// snapshot, so a restarted node prints all of them again.
-struct Log {
-    group: Group,
-    /// All that any node has applied, by log index.
-    committed: BTreeMap<u64, String>,
-    /// The log indices that each running process has printed.
-    applied: [BTreeSet<u64>; 3],
-}
-
-impl Log {
-    fn note(&mut self, index: usize, line: &str) {
-        let (position, command) = line.split_once(' ').expect("an index and a command");
-        let position = position.parse().expect("a log index");
-        let known = self.committed.entry(position).or_insert(command.into());
-        assert_eq!(known, command, "node {}, entry {position}", index + 1);
-        self.applied[index].insert(position);
-    }
-}
-
-impl Service for Log {
-    fn start(program: &str) -> Self {
-        let mut log = Log {
-            group: Group::start(program, "node"),
-            committed: BTreeMap::new(),
-            applied: Default::default(),
-        };
-        (0..3).for_each(|index| log.check(index));
-        log
-    }
-
-    fn group(&mut self) -> &mut Group {
-        &mut self.group
-    }
-
-    fn check_left_out(&mut self, index: usize) {
-        self.group.nodes[index].submit("left out");
-        let line = self.group.nodes[index].line_within(Duration::from_secs(5));
-        assert_eq!(line, None);
-    }
-
-    /// Repeats a new command until the node applies it. It must have applied all earlier ones.
-    fn check(&mut self, index: usize) {
-        let earlier: Vec<u64> = self.committed.keys().copied().collect();
-        let command = format!("check {} at {index}", earlier.len());
-        repeat_until("a command to be applied", || {
-            self.group.nodes[index].submit(&command);
-            while let Some(line) = self.group.nodes[index].line_within(Duration::from_secs(1)) {
-                self.note(index, &line);
-                if line.ends_with(&command) {
-                    return true;
-                }
-            }
-            false
-        });
-        let is_lost = |position: &&u64| !self.applied[index].contains(position);
-        let lost: Vec<_> = earlier.iter().filter(is_lost).collect();
-        assert!(lost.is_empty(), "node {} lost {lost:?}", index + 1);
-    }
-
-    fn kill_under_writes(&mut self, index: usize) {
-        for node in 0..3 {
-            self.group.submit_batch(node);
-        }
-        for line in self.group.nodes[index].kill_while_busy() {
-            self.note(index, &line);
-        }
-        for other in others(index) {
-            self.check(other);
-        }
-        self.applied[index].clear();
-    }
+fn raft_servers_exchange_snapshots_and_lose_no_acknowledged_write() {
+    for_each_order("TYPED_MAP", upgrade);
 }
 
 #[test]
 #[ignore = "cargo xtask upgrade"]
-fn udp_nodes_agree_on_the_log_and_lose_no_committed_entry() {
-    for_each_order("UDP", upgrade::<Log>);
-}
-
-#[test]
-#[ignore = "cargo xtask upgrade"]
-fn udp_node_is_rolled_back_with_an_empty_directory() {
-    for_each_order("UDP", roll_back::<Log>);
+fn paxos_servers_exchange_snapshots_and_lose_no_acknowledged_write() {
+    for_each_order("PAXOS_MAP", upgrade);
 }

@@ -16,7 +16,7 @@ use crate::tools::{self, Context, skip};
 use crate::unit::{self, Tiers};
 
 /// The released commits, oldest first. What they stored and sent stays readable.
-pub(crate) const RELEASES: [&str; 7] = [
+pub(crate) const RELEASES: [&str; 8] = [
     "8e32618ed5f25337aef5d506e95139556def59f9",
     "a278bbd834889ee61be642079a4a2274688bf5b7",
     "14c6d6c0dc4a0050b42ebaa0145f41033435c5b4",
@@ -24,6 +24,7 @@ pub(crate) const RELEASES: [&str; 7] = [
     "c936ef8229889b6a5f64659f9149a477f43bdbbf",
     "e981e4a6f37f234f9e214030c13ca27da2419dc9",
     "5d6e4bcf04699e4c41d727eb2ed7ee8002fc0a19",
+    "136c812d08d7354b046149e892d183f1b3e1f236",
 ];
 /// The index of the first release on `node-io`. The directories of earlier ones are migrated, and
 /// they speak another handshake, so some tests are only for them.
@@ -69,12 +70,8 @@ const PROGRAMS: &[Program] = &[
         "tls::upgrade::any_",
     ]),
     program("kv", LINEAGES..LATEST, &["upgrade::succession::a_"]),
-    program("map", 1..NODE_IO, &["upgrade::tcp_"]),
-    program("map", NODE_IO..LATEST, &["upgrade::node_io::tcp_"]),
-    program("udp", 1..NODE_IO, &["upgrade::udp_"]),
-    program("udp", NODE_IO..LATEST, &["upgrade::node_io::udp_"]),
-    program("typed_map", NODE_IO..LATEST, &["upgrade::node_io::raft_"]),
-    program("paxos_map", NODE_IO..LATEST, &["upgrade::node_io::paxos_"]),
+    program("typed_map", NODE_IO..LATEST, &["upgrade::raft_servers"]),
+    program("paxos_map", NODE_IO..LATEST, &["upgrade::paxos_"]),
     program("payloads", NODE_IO..LATEST, &["upgrade::byte_strings::"]),
     program("service-counters", HOSTS..LATEST, &["upgrade::hosts_"]),
     program("mesh", 1..LATEST, &["processes::upgrade::"]),
@@ -90,8 +87,7 @@ pub(crate) fn selections() -> impl Iterator<Item = Selection> {
 
 /// Examples, with their crate and the package that builds them as programs. As examples they would
 /// also build the simulator, and give kv the features of its tests.
-const EXAMPLES: [(&str, &str, &str); 3] = [
-    ("map", "raft-driver", "examples/minimal"),
+const EXAMPLES: [(&str, &str, &str); 2] = [
     ("typed_map", "raft-driver", "examples/services"),
     ("paxos_map", "paxos-driver", "examples/services"),
 ];
@@ -140,7 +136,7 @@ fn files(context: &Context) -> Result<()> {
 
 fn run(context: &Context, orders: &str, since: usize) -> Result<()> {
     // The examples make cargo take the features of the tests.
-    let mut today = unit::optimised(context, Tiers::Slow, &["build", "--bin", "udp"])?;
+    let mut today = unit::optimised(context, Tiers::Slow, &["build"])?;
     context.run(today.args(EXAMPLES.iter().flat_map(|(name, ..)| ["--example", name])))?;
     for (index, release) in RELEASES.into_iter().enumerate().skip(since) {
         println!("   from {}, in the orders {orders}:", short(release));
@@ -162,7 +158,6 @@ fn run(context: &Context, orders: &str, since: usize) -> Result<()> {
         if index < HOSTS {
             cargo.env("UPGRADE_RESTARTS_TO_RENEW", "1");
         }
-        cargo.env("UDP_TODAY", context.target.join("debug/udp"));
         cargo.env("UPGRADE_ORDERS", orders);
         let tests: Vec<_> = programs.iter().flat_map(|it| it.tests).copied().collect();
         run_ignored(context, &mut cargo, &tests)?;

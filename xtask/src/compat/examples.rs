@@ -11,7 +11,7 @@ use crate::workspace::Package;
 
 /// How many examples each of [`RELEASES`] has. A release does not change, so another number means
 /// that a crate was skipped.
-const EXAMPLES: [usize; RELEASES.len()] = [152, 206, 274, 277, 279, 283, 305];
+const EXAMPLES: [usize; RELEASES.len()] = [152, 206, 274, 277, 279, 283, 305, 305];
 
 /// Crates without a case were not released as libraries, and are skipped.
 const RUSTDOC: &str = r#"#!/bin/sh
