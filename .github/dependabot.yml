@@ -14,9 +14,6 @@ updates:
     groups:
       compatible:
         update-types: [minor, patch]
-    ignore:
-      # It must match the JSON format of the rustdoc of `rust-version`.
-      - dependency-name: public-api
   - package-ecosystem: github-actions
     directory: /
     schedule:

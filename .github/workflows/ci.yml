@@ -29,7 +29,7 @@ jobs:
           - name: text
             command: cargo xtask fmt style deny workflows monitoring scripts book
           - name: lints
-            command: cargo xtask clippy doc compat bench
+            command: cargo xtask clippy doc usable compat bench
           - name: faults
             command: cargo xtask chaos kv-simulation upgrade
           - name: files

@@ -24,7 +24,7 @@ jobs:
           - name: search
             command: >-
               cargo xtask soak --hours 4 --station search --station paxos-search --station models
-              --station topologies --station determinism --station coverage --station examples
+              --station topologies --station determinism --station coverage
           - name: mishaps
             command: cargo xtask mishaps all
     uses: ./.github/workflows/linux.yml

@@ -194,8 +194,3 @@ fn run_cell(cell: &CellArgs) -> io::Result<()> {
     cluster.verify(cell.batches);
     Ok(())
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Cli>("bench");
-}

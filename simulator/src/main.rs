@@ -92,8 +92,3 @@ fn main() -> ExitCode {
         Word::Search(arguments) => command::search::main(&arguments),
     }
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("simulator");
-}

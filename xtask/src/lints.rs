@@ -1,4 +1,4 @@
-//! The steps `clippy` and `doc`. They and `compat` check the crates with the same settings, and
+//! The steps `clippy` and `doc`. They and `usable` check the crates with the same settings, and
 //! share that work.
 
 use std::process::Command;

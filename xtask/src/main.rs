@@ -3,6 +3,7 @@
 //! A step passes, fails, or is skipped with a reason and the way to get what it lacks. With `CI=true`
 //! a skip is a failure. The last line on standard output counts the steps.
 
+mod bench;
 mod big_endian;
 mod boards;
 mod book;
@@ -67,7 +68,7 @@ struct Command {
 
 const COMMANDS: &[Command] = &[
     Command {
-        word: "campaign",
+        word: "soak",
         what: "soak test of all crates: --hours H [--shard I/N] [--station NAME] [--out DIRECTORY]",
         run: soak::main,
     },
@@ -97,7 +98,7 @@ const COMMANDS: &[Command] = &[
         run: boards::lamps::main,
     },
     Command {
-        word: "ledger",
+        word: "size-report",
         what: "flash, RAM and instructions on a microcontroller, compared with docs/appendix/size-report.md: [--write]",
         run: size_report::main,
     },
@@ -107,7 +108,7 @@ const COMMANDS: &[Command] = &[
         run: mishaps::main,
     },
     Command {
-        word: "museum",
+        word: "mutation",
         what: "hand-written mutants, and the checks that catch them: [--mutant N] [--checker NAME] [--ablate] [--write]",
         run: mutation::main,
     },
@@ -127,8 +128,8 @@ const COMMANDS: &[Command] = &[
         run: playground::main,
     },
     Command {
-        word: "promises",
-        what: "the public API and command lines, compared with the released ones: [--write | --examples]",
+        word: "compat",
+        what: "the step, or with --write: adds what is new to the lists of the C header and the command lines",
         run: compat::main,
     },
     Command {
@@ -147,25 +148,6 @@ const COMMANDS: &[Command] = &[
         run: boards::on_target::main,
     },
 ];
-
-/// The usual name of a step or command, which is shown, and its released name, which still works.
-const ALIASES: [(&str, &str); 6] = [
-    ("soak", "campaign"),
-    ("size-report", "ledger"),
-    ("mutation", "museum"),
-    ("compat", "promises"),
-    ("chaos", "storm"),
-    ("package", "outside"),
-];
-
-fn shown_name(word: &str) -> &str {
-    let alias = ALIASES.iter().find(|(_, released)| *released == word);
-    alias.map_or(word, |(usual, _)| usual)
-}
-
-fn is_same(one: &str, other: &str) -> bool {
-    shown_name(one) == shown_name(other)
-}
 
 fn main() -> ExitCode {
     let (mut verbose, mut is_one_of_several) = (false, false);
@@ -220,8 +202,7 @@ fn main() -> ExitCode {
 }
 
 fn long_steps() -> String {
-    let names: Vec<_> = steps::LONG.iter().map(|word| shown_name(word)).collect();
-    names.join(", ")
+    steps::LONG.join(", ")
 }
 
 /// The command that the first word names, and its arguments.
@@ -231,9 +212,7 @@ fn chosen_command(words: &[String]) -> Option<(&'static Command, &[String])> {
     if word == "fuzz" && chosen(words).is_some() {
         return None;
     }
-    let command = COMMANDS
-        .iter()
-        .find(|command| is_same(command.word, word))?;
+    let command = COMMANDS.iter().find(|command| command.word == word)?;
     Some((command, arguments))
 }
 
@@ -243,7 +222,7 @@ fn chosen(words: &[String]) -> Option<Vec<&'static Step>> {
         "test" => true,
         "checks" => step.word != "unit" && !steps::LONG.contains(&step.word),
         "long" => steps::LONG.contains(&step.word),
-        _ => is_same(step.word, word),
+        _ => step.word == word,
     };
     let is_known = |word: &String| STEPS.iter().any(|step| names(word, step));
     if words.is_empty() || !words.iter().all(is_known) {
@@ -262,16 +241,16 @@ fn help() {
     );
     eprintln!("  {:<11} the long steps: {}", "long", long_steps());
     for step in STEPS {
-        eprintln!("  {:<11} {}", shown_name(step.word), step.what);
+        eprintln!("  {:<11} {}", step.word, step.what);
     }
     eprintln!("\ncargo xtask COMMAND ARGUMENTS\n");
     for command in COMMANDS {
-        eprintln!("  {:<11} {}", shown_name(command.word), command.what);
+        eprintln!("  {:<11} {}", command.word, command.what);
     }
 }
 
 fn run(context: &Context, step: &'static Step) -> Report {
-    println!("== {}: {}", shown_name(step.word), step.what);
+    println!("== {}: {}", step.word, step.what);
     let (start, before) = (Instant::now(), tools::work_so_far());
     let (outcome, remark) = judge((step.run)(context), context.ci);
     if let Some(remark) = remark {
@@ -309,7 +288,7 @@ fn close(reports: &[Report], took: Duration) -> ExitCode {
     for report in reports {
         println!(
             "{:<11} {:>7.1}  {:>7.1}  {}",
-            shown_name(report.word),
+            report.word,
             minutes(report.took),
             minutes(report.worked),
             report.outcome.word()
@@ -362,20 +341,6 @@ mod tests {
         assert_eq!(outcome(Ok(()), true), Outcome::Passed);
     }
 
-    /// Users' scripts rely on these names. Their flags are tested where they are parsed.
-    const RELEASED: &str = "test fmt style clippy unit doc bare-metal big-endian boards ntp simulate museum loom fuzz \
-         outside campaign ledger mutants on-target upgrade storm clients course promises playground \
-         checks long integration slow-tests counts on-paxos features files s3-clients mishaps deploy scripts deny \
-         workflows monitoring book bench release templates c-api proof corpus lamps mutate";
-
-    #[test]
-    fn released_and_shown_names_are_accepted() {
-        for word in RELEASED.split(' ').chain(ALIASES.map(|(usual, _)| usual)) {
-            let is_command = COMMANDS.iter().any(|command| is_same(command.word, word));
-            assert!(is_command || chosen(&[word.to_owned()]).is_some(), "{word}");
-        }
-    }
-
     #[test]
     fn fuzz_is_a_step_unless_it_has_arguments() {
         let is_command = |line: &str| {
@@ -418,7 +383,7 @@ mod tests {
             let words = STEPS.iter().map(|step| step.word);
             let words = words.filter(|word| steps::LONG.contains(word) == is_long);
             let mut listed: Vec<&str> = names.collect();
-            let mut expected: Vec<&str> = words.map(shown_name).collect();
+            let mut expected: Vec<&str> = words.collect();
             listed.sort_unstable();
             expected.sort_unstable();
             assert_eq!(listed, expected);

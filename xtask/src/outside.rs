@@ -71,7 +71,6 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     for library in &user.libraries {
         context.run(&mut user.cargo(&["check", "-p", &program(&library.name)], &project))?;
     }
-    user.links_work()?;
     println!("   each README's first example compiles with only its own dependency line");
 
     user.run(Source::Git, &all)?;
@@ -286,25 +285,6 @@ impl<'a> User<'a> {
                 "src/bin/group.rs",
                 &fs::read_to_string(files.join(GROUP.1))?,
             )?;
-        }
-        Ok(())
-    }
-
-    /// A library that has moved can still be used through the link at its released path, also
-    /// beside its new path, by which other libraries depend on it.
-    fn links_work(&self) -> Result<()> {
-        for Package { name, .. } in &self.libraries {
-            if self.checkout().join("examples").join(name).is_symlink() {
-                let project = self.empty_program(&format!("linked-{name}"), "linked")?;
-                let mut manifest = fs::read_to_string(project.join("Cargo.toml"))?;
-                manifest += &format!(
-                    "[dependencies]\n\
-                     {name} = {{ path = \"../checkout/examples/{name}\", version = \"{FIRST_VERSION}\" }}\n\
-                     moved = {{ path = \"../checkout/{name}\", package = {name:?} }}\n"
-                );
-                fs::write(project.join("Cargo.toml"), manifest)?;
-                self.context.run(&mut self.cargo(&["check"], &project))?;
-            }
         }
         Ok(())
     }

@@ -30,8 +30,9 @@ const APART: [(&str, &[&str]); 2] = [
         &[
             "clippy",
             "doc",
-            "promises",
-            "museum",
+            "usable",
+            "compat",
+            "mutation",
             "simulate",
             "simulate-long",
             "proof",
@@ -44,7 +45,7 @@ const APART: [(&str, &[&str]); 2] = [
         &[
             "corpora",
             "fuzz",
-            "outside",
+            "package",
             "big-endian",
             "loom",
             "templates",

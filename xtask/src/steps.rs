@@ -8,10 +8,10 @@ use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, Tiers, program};
 use crate::{
-    big_endian, boards, book, c_api, clients, compat, counts, course, coverage, deny, deploy, fuzz,
-    ignored, lints, machines, mishaps, monitoring, mutation, other_systems, outside, playground,
-    proof, release, s3_clients, scripts, simulate, size_report, style, templates, upgrade,
-    workflows, workspace,
+    bench, big_endian, boards, book, c_api, clients, compat, counts, course, coverage, deny,
+    deploy, fuzz, ignored, lints, machines, mishaps, monitoring, mutation, other_systems, outside,
+    playground, proof, release, s3_clients, scripts, simulate, size_report, style, templates,
+    upgrade, usable, workflows, workspace,
 };
 
 /// One check of the repository.
@@ -79,9 +79,9 @@ pub(crate) const STEPS: &[Step] = &[
         run: upgrade::step,
     },
     Step {
-        word: "storm",
+        word: "chaos",
         what: "kv stays linearizable under two faults at a time",
-        run: storm,
+        run: chaos,
     },
     Step {
         word: "kv-simulation",
@@ -174,14 +174,19 @@ pub(crate) const STEPS: &[Step] = &[
         run: book::step,
     },
     Step {
-        word: "promises",
-        what: "every released item and flag is still there, with the same signature",
+        word: "usable",
+        what: "every library re-exports what its API mentions, and the types of no_std ones have defmt",
+        run: usable::step,
+    },
+    Step {
+        word: "compat",
+        what: "the C header and the servers' command lines still have all that was released",
         run: compat::step,
     },
     Step {
         word: "bench",
-        what: "the benchmarks build and keep their command line, and the charts match their tables",
-        run: compat::commands::bench,
+        what: "the benchmarks build, and the charts match their tables",
+        run: bench::step,
     },
     Step {
         word: "release",
@@ -254,7 +259,7 @@ pub(crate) const STEPS: &[Step] = &[
         run: proof::step,
     },
     Step {
-        word: "museum",
+        word: "mutation",
         what: "mutation testing: the simulator still catches the hand-written mutants that it catches quickly",
         run: mutation::step,
     },
@@ -279,7 +284,7 @@ pub(crate) const STEPS: &[Step] = &[
         run: fuzz::step,
     },
     Step {
-        word: "outside",
+        word: "package",
         what: "every library packages, and its README's first example runs outside the repository",
         run: outside::step,
     },
@@ -307,10 +312,10 @@ pub(crate) const LONG: &[&str] = &[
     "c-samples",
     "playground",
     "simulate-long",
-    "museum",
+    "mutation",
     "coverage",
     "fuzz",
-    "outside",
+    "package",
 ];
 
 /// The step that needs SDKs which neither xtask nor a workflow installs. It would fail on a git
@@ -367,7 +372,7 @@ fn fmt(context: &Context) -> Result<()> {
 }
 
 /// `kv storm` runs for hours if told to. The step `course` runs it with shards.
-fn storm(context: &Context) -> Result<()> {
+fn chaos(context: &Context) -> Result<()> {
     let kv = program(context, "kv")?;
     for line in [
         "storm --seconds 20 --protocol raft",

@@ -4,7 +4,6 @@
 //! tells the reader the reason.
 
 mod advice;
-mod deprecated;
 mod extremes;
 mod foreign_source;
 mod length;
@@ -80,7 +79,6 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(no_panic::check(&files, &no_std));
     findings.extend(extremes::check(&files, &CORE_CRATES));
     findings.extend(advice::check(&files));
-    findings.extend(deprecated::check(&files));
     findings.extend(logs::check(&files));
     findings.extend(secrets::check(&files));
     findings.extend(seeds::check(&files));

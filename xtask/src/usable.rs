@@ -1,6 +1,6 @@
-//! Checks that a library is usable by a program that depends on it alone.
+//! The CI step `usable`: checks that a library is usable by a program that depends on it alone.
 //!
-//! The input is the library's rustdoc JSON (format 57, all features). There are four rules:
+//! The input is the library's rustdoc JSON, with all features. There are four rules:
 //!
 //! 1. The library's root re-exports every crate whose items are in its public signatures.
 //! 2. Every type of its own that is in a public signature has a public path.
@@ -10,13 +10,21 @@
 //!    compiles and applies to no type. Only a use with real arguments shows that.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 
+use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use crate::source;
+use crate::tools::{self, Context};
+use crate::unit::Tiers;
+use crate::workspace::{self, Package};
+use crate::{ignored, lints, source};
+
+/// The supported format version of rustdoc JSON. Each compiler writes only one version.
+const FORMAT: u64 = 57;
 
 /// The source of the crate that names each generic type.
-pub(crate) const CONFORMANCE: &str = "test-support/conformance/src/lib.rs";
+const CONFORMANCE: &str = "test-support/conformance/src/lib.rs";
 
 /// Every program can name the items of these crates.
 const STANDARD: [&str; 3] = ["core", "alloc", "std"];
@@ -40,13 +48,54 @@ const HOSTED: [&str; 5] = [
     "raft_driver::protocol::Engine",
 ];
 
+pub(crate) fn step(context: &Context) -> Result<()> {
+    let libraries = workspace::libraries(context)?;
+    describe(context, &libraries)?;
+    let conformance = context.read(CONFORMANCE)?;
+    let mut found = Vec::new();
+    for library in &libraries {
+        let (name, is_no_std) = (&library.name, library.is_no_std);
+        let description = description(context, name)?;
+        found.extend(findings(name, &description, is_no_std, &conformance));
+    }
+    ensure!(found.is_empty(), "{}", found.join("\n   "));
+
+    let mut controls = ignored::USABLE.command(context, Tiers::Slow)?;
+    let passed = tools::passed_tests(&mut controls)?;
+    ensure!(!passed.is_empty(), "no test of the rules ran");
+    println!("   {} libraries keep the rules", libraries.len());
+    Ok(())
+}
+
+/// Has rustdoc describe the libraries in JSON, with all their features.
+fn describe(context: &Context, libraries: &[Package]) -> Result<()> {
+    let names: Vec<_> = libraries.iter().map(|it| it.name.as_str()).collect();
+    // The script skips the other members. A stable compiler writes JSON only with the variable.
+    let script = format!(
+        "#!/bin/sh\ncase $CARGO_PKG_NAME in ''|{}) ;; *) exit 0;; esac\n\
+         RUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --output-format=json \"$@\"\n",
+        names.join("|")
+    );
+    lints::rustdoc(context, &script, &["--lib"])
+}
+
+/// Reads what [`describe`] has written for a library.
+fn description(context: &Context, name: &str) -> Result<Value> {
+    let file = format!("doc/{}.json", name.replace('-', "_"));
+    let json = fs::read(context.target.join(lints::FOLDER).join(file))?;
+    let description: Value = serde_json::from_slice(&json)?;
+    let format = &description["format_version"];
+    if *format != FORMAT {
+        return tools::skip(format!(
+            "this compiler describes crates in format {format}, and xtask reads {FORMAT}; take \
+             the compiler of `rust-version` in the root Cargo.toml"
+        ));
+    }
+    Ok(description)
+}
+
 /// What the library `name` does against the rules. `conformance` is the text of [`CONFORMANCE`].
-pub(crate) fn findings(
-    name: &str,
-    description: &Value,
-    is_no_std: bool,
-    conformance: &str,
-) -> Vec<String> {
+fn findings(name: &str, description: &Value, is_no_std: bool, conformance: &str) -> Vec<String> {
     let library = Library::new(name, description);
     let mut findings = library.unnameable();
     if is_no_std {
@@ -267,11 +316,10 @@ fn is_listed(code: &str, path: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
     use std::process::Command;
 
     use super::*;
-    use crate::tools::{self, Scratch};
+    use crate::tools::Scratch;
 
     /// Small stand-ins for the crates that a library depends on.
     const DEPENDENCIES: [(&str, &str); 4] = [
@@ -323,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "cargo xtask compat: needs the rustdoc JSON of one compiler version"]
+    #[ignore = "cargo xtask usable: needs the rustdoc JSON of one compiler version"]
     fn crate_in_any_kind_of_signature_must_be_reexported() {
         let compiler = Compiler::new("usable-signatures");
         for text in [
@@ -345,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "cargo xtask compat: needs the rustdoc JSON of one compiler version"]
+    #[ignore = "cargo xtask usable: needs the rustdoc JSON of one compiler version"]
     fn private_uses_and_optional_impls_need_no_reexport_but_bounds_do() {
         let compiler = Compiler::new("usable-optional");
         let silent = "pub struct S(other::Thing); impl S { fn f(_: other::Thing) {} }
@@ -360,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "cargo xtask compat: needs the rustdoc JSON of one compiler version"]
+    #[ignore = "cargo xtask usable: needs the rustdoc JSON of one compiler version"]
     fn own_type_needs_a_public_path_but_a_seal_does_not() {
         let found = Compiler::new("usable-paths").findings(
             "mod m { pub struct Hidden; pub trait Seal {} }
@@ -371,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "cargo xtask compat: needs the rustdoc JSON of one compiler version"]
+    #[ignore = "cargo xtask usable: needs the rustdoc JSON of one compiler version"]
     fn types_without_std_have_format_and_generic_ones_are_listed() {
         let compiler = Compiler::new("usable-format");
         let bare = compiler.describe("pub enum Bare {}");

@@ -18,7 +18,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 mod tests {
     use super::*;
     use crate::steps::{NOT_HOSTED, STEPS};
-    use crate::{chosen, chosen_command, shown_name};
+    use crate::{chosen, chosen_command};
 
     /// This image has rustup, and runs its commands as root.
     const RUST: &str = "image: rust:";
@@ -37,7 +37,6 @@ mod tests {
         // No job runs its step.
         ("c_api/samples", &[]),
         ("clients", &[DEBIAN_12]),
-        ("compat", &[env!("CARGO_PKG_RUST_VERSION")]),
         ("counts", &["runs-on: ubuntu-latest"]),
         ("deploy", NAMESPACES),
         ("install", &["setup-node@", "setup-micromamba@"]),
@@ -49,6 +48,7 @@ mod tests {
         ("templates/copy", &[RUST]),
         ("tools", &[RUST, DEBIAN_12]),
         ("upgrade", &["fetch-depth: 0"]),
+        ("usable", &[env!("CARGO_PKG_RUST_VERSION")]),
     ];
 
     fn read(path: &str) -> String {
@@ -73,7 +73,7 @@ mod tests {
                 missing.retain(|word| steps.iter().all(|step| step.word != *word));
             }
         }
-        Ok(missing.into_iter().map(shown_name).collect())
+        Ok(missing)
     }
 
     #[test]

@@ -75,6 +75,15 @@ impl Package {
         })
     }
 
+    /// Whether its library or programs depend on this package.
+    pub(crate) fn depends_on(&self, name: &str) -> bool {
+        let mut dependencies = self.metadata["dependencies"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        dependencies.any(|it| it["name"] == name && it["kind"].is_null())
+    }
+
     /// Whether users are meant to depend on it. Libraries are top-level folders, and the crates in
     /// `examples/` that are not programs.
     fn is_library(&self) -> bool {

@@ -173,8 +173,3 @@ fn main() -> ExitCode {
         ExitCode::FAILURE
     })
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("bank");
-}

@@ -85,8 +85,3 @@ fn client(inbox: &SyncSender<Input>, answers: &Receiver<String>) -> Result<()> {
     }
     Ok(())
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("leaderless");
-}

@@ -186,8 +186,3 @@ fn connect(
     });
     Ok(socket)
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("ntp");
-}

@@ -59,8 +59,3 @@ fn check_signals() -> anyhow::Result<()> {
     anyhow::ensure!(!IS_INTERRUPTED.load(Ordering::Relaxed), "interrupted");
     Ok(())
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Word>("treasury");
-}

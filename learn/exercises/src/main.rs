@@ -70,8 +70,3 @@ fn main() -> ExitCode {
         }
     }
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("exercises");
-}

@@ -215,8 +215,3 @@ fn main() -> anyhow::Result<()> {
     report::say!("\npicture: {}", picture.display());
     Ok(())
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("lab");
-}

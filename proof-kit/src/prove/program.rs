@@ -159,9 +159,3 @@ fn save_trace(report: &str) {
         Err(error) => eprintln!("\nThe trace was not saved to {}: {error}", path.display()),
     }
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    // Compares the subcommands and flags with the recorded ones, which must stay compatible.
-    command_lines::check::<Command>("proof-kit");
-}

@@ -1,4 +1,4 @@
-//! `kv storm` detects a wrong reply. The longer CI step `storm` checks that there are none.
+//! `kv storm` detects a wrong reply. The longer CI step `chaos` checks that there are none.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -107,7 +107,7 @@ fn find_bug_in_move(bug: &str) -> String {
 }
 
 #[test]
-#[ignore = "cargo xtask storm: nine busy nodes would starve other tests"]
+#[ignore = "cargo xtask chaos: nine busy nodes would starve other tests"]
 fn a_write_to_a_frozen_slot_is_found() {
     let said = find_bug_in_move("write-while-frozen");
     assert_says(&said, "These requests are not linearizable");

@@ -1,4 +1,4 @@
-//! Runs one checker. `cargo xtask museum` calls this in the build that contains the mutants.
+//! Runs one checker. `cargo xtask mutation` calls this in the build that contains the mutants.
 
 use std::process::ExitCode;
 use std::time::Duration;

@@ -11,7 +11,7 @@ use simulator::figures::Figures;
 /// Options of `report`.
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
-    /// Directories of slices, as `cargo xtask campaign` leaves them.
+    /// Directories of slices, as `cargo xtask soak` leaves them.
     #[arg(required = true)]
     directories: Vec<PathBuf>,
 }

@@ -1,6 +1,6 @@
 //! Checks that a program still accepts its released subcommands, flags and values.
 //!
-//! Each program calls [`check`] from a test named `command_line_is_as_promised`. The lists are in
+//! Each server calls [`check`] from a test named `command_line_is_as_promised`. The lists are in
 //! `xtask/promises/commands`, and `cargo xtask compat --write` adds what is new to them.
 
 use std::collections::BTreeSet;

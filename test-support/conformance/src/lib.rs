@@ -6,7 +6,6 @@
 
 #![allow(deprecated, reason = "released types keep their traits")]
 
-pub mod released;
 mod stand_ins;
 
 use clocks::atomic::Native;

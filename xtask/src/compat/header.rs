@@ -1,19 +1,43 @@
-//! Extracts the API of a C header, one line per function, constant, macro and field.
+//! Compares raft-c's header with its list, which has a line per function, constant, macro and field.
 //!
-//! It reads only the style of raft-c's header. That crate's own tests compare the header with the
+//! It reads only the style of that header. The crate's own tests compare the header with the
 //! library, so these lines also fix the exported symbols and the layouts.
 
 use std::collections::BTreeSet;
+use std::fs;
 
-pub(super) const LIBRARY: &str = "raft-c";
-pub(super) const PATH: &str = "raft-c/include/quorate.h";
+use anyhow::{Result, ensure};
+
+use crate::tools::Context;
+
+const HEADER: &str = "raft-c/include/quorate.h";
+const LIST: &str = "xtask/promises/raft-c.txt";
 /// Callers pass the sizes of these structs, so they may gain fields at the end.
 const GROWING: [&str; 2] = ["quorate_config", "quorate_info"];
 /// Callers only pass these macros on, so their formulas may change.
 const COMPUTED: [&str; 2] = ["QUORATE_NODE_BYTES", "QUORATE_SIZES"];
 
+pub(super) fn check(context: &Context) -> Result<()> {
+    let (list, offered) = (context.read(LIST)?, lines(&context.read(HEADER)?));
+    ensure!(!list.is_empty(), "{LIST} is empty");
+    let broken = Vec::from_iter(list.lines().filter(|line| !offered.contains(*line)));
+    ensure!(
+        broken.is_empty(),
+        "{HEADER} lacks these lines of {LIST}: {broken:#?}"
+    );
+    println!("   the C header is as promised");
+    Ok(())
+}
+
+/// Adds what is new to the list.
+pub(super) fn write(context: &Context) -> Result<()> {
+    check(context)?;
+    let lines = Vec::from_iter(lines(&context.read(HEADER)?));
+    Ok(fs::write(context.root.join(LIST), lines.join("\n") + "\n")?)
+}
+
 /// The lines of a header. Macros whose names end with `_` are private.
-pub(super) fn lines(header: &str) -> BTreeSet<String> {
+fn lines(header: &str) -> BTreeSet<String> {
     let parts = header.split("*/").filter_map(|it| it.split("/*").next());
     let text = String::from_iter(parts).replace("\\\n", "");
     let (directives, code): (Vec<_>, Vec<_>) = text.lines().partition(|it| it.starts_with('#'));
@@ -40,7 +64,7 @@ pub(super) fn lines(header: &str) -> BTreeSet<String> {
             lines.push(statement.to_owned());
         }
     }
-    lines.iter().map(|line| format!("C {line}")).collect()
+    lines.into_iter().collect()
 }
 
 fn definition(directive: &str) -> Option<String> {
@@ -71,7 +95,7 @@ fn only_changes_that_break_c_programs_are_noticed() {
         ("Ends the trial", "Ends; the { trial", None),
     ] {
         assert!(header.contains(old), "`{old}` is not there to be changed");
-        let missed = super::missing(&lines(header), &lines(&header.replace(old, new)));
+        let missed = &lines(header) - &lines(&header.replace(old, new));
         let is_right = match broken {
             Some(part) => missed.iter().any(|line| line.contains(part)),
             None => missed.is_empty(),

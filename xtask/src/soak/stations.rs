@@ -67,9 +67,6 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
         }))
     }));
     stations.push(Station::new("upgrade", upgrades));
-    stations.push(Station::new("examples", |context, number| {
-        Ok((number == 0).then(|| xtask(context, &["compat", "--examples"])))
-    }));
     stations.push(Station::new("long", |context, number| {
         let can_run = |step: &&&str| !context.ci || **step != steps::NOT_HOSTED;
         let step = steps::LONG.iter().filter(can_run).nth(number.try_into()?);

@@ -108,8 +108,3 @@ fn main() -> ExitCode {
     let kinds = |host: Builder| host.kind("shard", |_| Ok(Shard::default()));
     services::run_host(&options, kinds, routes)
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("service-counters");
-}

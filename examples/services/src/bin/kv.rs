@@ -157,8 +157,3 @@ fn main() -> ExitCode {
     let Arguments { options } = Arguments::parse();
     services::run(&options, || Ok(Store::default()), routes)
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("service-kv");
-}

@@ -49,8 +49,3 @@ async fn main() -> Result<()> {
         }
     }
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("gateway");
-}

@@ -29,8 +29,3 @@ fn main() -> Result<()> {
     }
     Ok(())
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("medium");
-}

@@ -65,9 +65,7 @@ impl<'a> Known<'a> {
 
     fn xtask(&self, words: &[&str]) -> Result<()> {
         if let Some(&word) = words.iter().find(|word| !word.starts_with('-')) {
-            let is_command = crate::COMMANDS
-                .iter()
-                .any(|it| crate::is_same(it.word, word));
+            let is_command = crate::COMMANDS.iter().any(|it| it.word == word);
             ensure!(
                 is_command || crate::chosen(&[word.into()]).is_some(),
                 "xtask has no {word}"
@@ -134,11 +132,8 @@ impl<'a> Known<'a> {
             return Ok(());
         };
         let is_built = self.built.iter().any(|it| it.name == package.name);
-        let has_parser = self
-            .files
-            .contains_key(&format!("xtask/promises/commands/{name}.txt"));
         let is_in_name = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-';
-        let (text, dashes) = if is_built && has_parser {
+        let (text, dashes) = if is_built && package.depends_on("clap") {
             let is_subcommand =
                 |word: &&&str| !word.starts_with('-') && word.chars().all(is_in_name);
             let mut help = Command::new(self.context.target.join("debug").join(name));

@@ -202,8 +202,3 @@ fn main() -> ExitCode {
     };
     services::run(&arguments.options, || Ok(Locks::default()), routes)
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("service-locks");
-}

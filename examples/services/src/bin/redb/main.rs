@@ -108,8 +108,3 @@ fn main() -> ExitCode {
     let Arguments { options } = Arguments::parse();
     services::run(&options, || Ok(Store::open(&options.dir)?), routes)
 }
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Arguments>("service-redb");
-}
