@@ -32,6 +32,8 @@ jobs:
             command: cargo xtask clippy doc usable compat bench
           - name: faults
             command: cargo xtask chaos kv-simulation upgrade
+          - name: full-stop
+            command: cargo xtask full-stop
           - name: files
             command: cargo xtask files s3-clients mishaps deploy
           - name: machines

@@ -3,15 +3,13 @@
 //!
 //! `cargo xtask upgrade` builds both versions of both programs and runs these tests.
 
-mod byte_strings;
-mod payloads;
+mod full_stop;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 use std::{env, iter};
 
@@ -24,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const BATCH: usize = 10;
 
 fn variable(name: &str) -> String {
-    env::var(name).unwrap_or_else(|_| panic!("`cargo xtask upgrade` sets {name}"))
+    env::var(name).unwrap_or_else(|_| panic!("xtask sets {name}"))
 }
 
 #[track_caller]
@@ -36,8 +34,7 @@ fn repeat_until(what: &str, mut is_done: impl FnMut() -> bool) {
 fn reserve_ports() -> File {
     let lock = harness::ports::reserve(harness::ports::DRIVER_EXAMPLES).expect("the lock");
     for port in 7001..=7003 {
-        let address = (Ipv4Addr::LOCALHOST, port);
-        let is_free = TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();
+        let is_free = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
         assert!(is_free, "another program uses port {port}");
     }
     lock
@@ -62,17 +59,8 @@ impl Node {
         self.0.tell(command).expect("the node runs");
     }
 
-    /// The next line of output, if one arrives in time.
-    fn line_within(&self, timeout: Duration) -> Option<String> {
-        match self.0.line(timeout) {
-            Ok(line) => Some(line),
-            Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => panic!("a node has exited"),
-        }
-    }
-
     fn line(&self) -> String {
-        self.line_within(TIMEOUT).expect("the node answers")
+        self.0.line(TIMEOUT).expect("the node answers")
     }
 
     /// Kills the process once it has printed another line. Returns all output not read before.
@@ -149,10 +137,10 @@ fn for_each_order(name: &str, test: fn(&str, &str, [usize; 3])) {
     }
 }
 
-/// A map prints the outcome of each command, with what its own copy held under that key before.
+/// A running cluster of a program that prints the outcome of each command.
 struct Map {
     group: Group,
-    /// The last acknowledged command for each key.
+    /// The last acknowledged value of each key.
     acknowledged: BTreeMap<String, String>,
 }
 
@@ -161,8 +149,8 @@ impl Map {
     fn note(&mut self, command: &str, outcome: &str) -> bool {
         let is_done = outcome.starts_with("Ok(");
         if is_done {
-            let (key, _) = command.split_once('=').expect("a key and a value");
-            self.acknowledged.insert(key.into(), command.into());
+            let (key, value) = command.split_once('=').expect("a key and a value");
+            self.acknowledged.insert(key.into(), value.into());
         }
         is_done
     }
@@ -234,28 +222,20 @@ impl Map {
         self.check(index);
     }
 
-    /// Reads a node's copy of every key by writing the same value again. A write with an unknown
-    /// outcome may have restored a lost key, so only a first attempt proves anything.
+    /// Checks that a node can write, and that its copy has all that was acknowledged.
     fn check(&mut self, index: usize) {
         self.execute(index, "ready=yes");
-        let mut proved = 0;
-        for (key, command) in self.acknowledged.clone() {
-            self.group.nodes[index].submit(&command);
-            let outcome = self.group.nodes[index].line();
-            if outcome.starts_with("Ok(") {
-                let (_, value) = command.split_once('=').expect("a key and a value");
-                let is_kept = outcome == format!("Ok(Some({value:?}))");
-                assert!(is_kept, "node {} lost {key}: {outcome:.60}", index + 1);
-                proved += 1;
-            } else {
-                self.execute(index, "ready=yes");
-            }
+        let node = &mut self.group.nodes[index];
+        for (key, value) in &self.acknowledged {
+            repeat_until("a read", || {
+                node.submit(key);
+                let outcome = node.line();
+                let is_read = outcome.starts_with("Ok(");
+                let is_lost = is_read && outcome != format!("Ok(Some({value:?}))");
+                assert!(!is_lost, "node {} lost {key}: {outcome:.60}", index + 1);
+                is_read
+            });
         }
-        let count = self.acknowledged.len();
-        assert!(
-            proved * 2 > count,
-            "only {proved} of {count} keys were read"
-        );
     }
 }
 

@@ -139,7 +139,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "upgrade",
-        what: "rolling upgrades of kv, the drivers and mesh from each release: [ORDER...], such as 231",
+        what: "rolling upgrades of the servers and the drivers from the previous release: [ORDER...], such as 231",
         run: upgrade::main,
     },
     Command {

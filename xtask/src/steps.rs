@@ -75,8 +75,13 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "upgrade",
-        what: "rolling upgrades of kv, the drivers and mesh from earlier releases lose no write",
+        what: "rolling upgrades of the servers and the drivers from the previous release lose no write",
         run: upgrade::step,
+    },
+    Step {
+        word: "full-stop",
+        what: "the same programs have all data after a full stop from any release, and too old peers are refused",
+        run: upgrade::full_stop,
     },
     Step {
         word: "chaos",
@@ -295,6 +300,7 @@ pub(crate) const LONG: &[&str] = &[
     "portability",
     "slow-tests",
     "features",
+    "full-stop",
     "s3-clients",
     "network-long",
     "power-cuts-long",

@@ -1,11 +1,10 @@
-//! Rolling upgrades from each release to today's programs, under writes.
+//! Upgrades to today's programs: rolling ones from the previous release, and a full stop from each.
 //!
-//! Each release is built once from the repository's history. The tests that run it beside today's
-//! programs are the ignored ones in the `upgrade` modules of kv, raft-driver, services, mesh and
-//! files.
+//! Each release is built once from the repository's history. The tests that run it are the ignored
+//! ones in the `upgrade` modules of kv, raft-driver, services, mesh and files.
 
 use std::fs;
-use std::ops::Range;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,7 +14,7 @@ use crate::ignored::{self, Selection};
 use crate::tools::{self, Context, skip};
 use crate::unit::{self, Tiers};
 
-/// The released commits, oldest first. What they stored and sent stays readable.
+/// The released commits, oldest first. What they stored stays readable.
 pub(crate) const RELEASES: [&str; 8] = [
     "8e32618ed5f25337aef5d506e95139556def59f9",
     "a278bbd834889ee61be642079a4a2274688bf5b7",
@@ -26,30 +25,33 @@ pub(crate) const RELEASES: [&str; 8] = [
     "5d6e4bcf04699e4c41d727eb2ed7ee8002fc0a19",
     "136c812d08d7354b046149e892d183f1b3e1f236",
 ];
-/// The index of the first release on `node-io`. The directories of earlier ones are migrated, and
-/// they speak another handshake, so some tests are only for them.
-const NODE_IO: usize = 2;
-/// The index of the first release with `Host`, with tags in `files`, and that reads its
-/// certificates again while it runs.
-const HOSTS: usize = 3;
-/// The index of the first release whose members stop beside a successor.
-const LINEAGES: usize = 4;
-/// CI builds and runs the last three releases. The soak test takes all.
-const CI_SINCE: usize = RELEASES.len() - 3;
+/// The number of the previous release. Releases are numbered from 1.
+const PREVIOUS: usize = RELEASES.len();
 
-/// Tests in which the nodes of a program are replaced.
+/// Tests that run the released build of a program.
 struct Program {
     /// The tests find its released build in the variable `<NAME>_RELEASED`, with `_` for `-`.
     name: &'static str,
-    /// The indices in [`RELEASES`] that it is upgraded from.
-    releases: Range<usize>,
+    /// The numbers of the releases for which the tests run.
+    releases: RangeInclusive<usize>,
     /// Prefixes of the names of its tests. Each has to match at least one.
     tests: &'static [&'static str],
 }
 
+impl Program {
+    /// The name of the test program that has its tests.
+    fn test_program(&self) -> &'static str {
+        if self.name == FILES {
+            unit::FILES
+        } else {
+            ALL_TESTS
+        }
+    }
+}
+
 const fn program(
     name: &'static str,
-    releases: Range<usize>,
+    releases: RangeInclusive<usize>,
     tests: &'static [&'static str],
 ) -> Program {
     Program {
@@ -59,52 +61,87 @@ const fn program(
     }
 }
 
-const LATEST: usize = RELEASES.len();
+const fn rolling(name: &'static str, tests: &'static [&'static str]) -> Program {
+    program(name, PREVIOUS..=PREVIOUS, tests)
+}
+
+/// The one program that is no default member of the workspace, and whose tests are not in `all`.
+const FILES: &str = "files";
+const ALL_TESTS: &str = "all";
+
+/// The tests of the step `upgrade`.
 #[rustfmt::skip]
-const PROGRAMS: &[Program] = &[
-    program("kv", 0..NODE_IO, &["upgrade::raft::", "upgrade::paxos::"]),
-    program("kv", NODE_IO..LATEST, &[
-        "upgrade::raft::nodes_are_replaced", "upgrade::paxos::nodes_are_replaced",
-        "upgrade::raft::an_older_copy", "upgrade::raft::a_wiped_founder",
-        "cluster::room::slots_move_to_and_from", "upgrade::succession::any_",
-        "tls::upgrade::any_",
+const ROLLING: &[Program] = &[
+    rolling("kv", &[
+        "upgrade::raft::", "upgrade::paxos::", "upgrade::succession::", "tls::upgrade::",
+        "cluster::room::slots_move_to_and_from",
     ]),
-    program("kv", LINEAGES..LATEST, &["upgrade::succession::a_"]),
-    program("typed_map", NODE_IO..LATEST, &["upgrade::raft_servers"]),
-    program("paxos_map", NODE_IO..LATEST, &["upgrade::paxos_"]),
-    program("payloads", NODE_IO..LATEST, &["upgrade::byte_strings::"]),
-    program("service-counters", HOSTS..LATEST, &["upgrade::hosts_"]),
-    program("mesh", 1..LATEST, &["processes::upgrade::"]),
+    rolling("typed_map", &["upgrade::raft_servers_"]),
+    rolling("paxos_map", &["upgrade::paxos_servers_"]),
+    rolling("service-counters", &["upgrade::hosts_"]),
+    rolling("mesh", &["processes::upgrade::mixed_"]),
+    rolling(FILES, &["upgrade::rolling_"]),
 ];
 
-const FILES: Selection = ignored::files(&["upgrade::"]);
+/// The tests of the step `full-stop`.
+#[rustfmt::skip]
+const FULL_STOP: &[Program] = &[
+    program("kv", 1..=PREVIOUS, &[
+        "upgrade::full_stop::raft::nothing_", "upgrade::full_stop::paxos::nothing_",
+    ]),
+    program("typed_map", 3..=PREVIOUS, &["upgrade::full_stop::raft_servers_"]),
+    program("paxos_map", 3..=PREVIOUS, &["upgrade::full_stop::paxos_servers_"]),
+    program("service-counters", 4..=PREVIOUS, &["upgrade::full_stop_of_hosts_"]),
+    program("mesh", 2..=PREVIOUS, &["processes::upgrade::full_stop_"]),
+    program(FILES, 3..=PREVIOUS, &["upgrade::full_stop_of_files_"]),
+
+    // Today's programs refuse these peers, and these releases refuse a converted directory.
+    program("kv", 1..=5, &[
+        "upgrade::full_stop::raft::old_peers_", "upgrade::full_stop::paxos::old_peers_",
+    ]),
+    program("kv", 1..=2, &["upgrade::full_stop::converted_"]),
+    program("mesh", 2..=2, &["processes::upgrade::converted_"]),
+
+    // A restored cluster can meet the original, whichever release that runs.
+    program("kv", 3..=7, &["upgrade::succession::any_"]),
+    program("kv", 5..=7, &["upgrade::succession::a_"]),
+
+    // Only a program of these releases reaches the code that allows for what they lack.
+    program("kv", 3..=3, &["cluster::room::slots_move_to_and_from"]),
+    program("kv", 6..=6, &["tls::upgrade::any_"]),
+    program(FILES, 3..=3, &["upgrade::tags_"]),
+];
 
 /// The tests that run for at least one release.
 pub(crate) fn selections() -> impl Iterator<Item = Selection> {
-    let selection = |program: &Program| Selection::new("", "--test=all", program.tests);
-    PROGRAMS.iter().map(selection).chain([FILES])
+    let selection = |program: &Program| match program.name {
+        FILES => ignored::files(program.tests),
+        _ => Selection::new("", "--test=all", program.tests),
+    };
+    ROLLING.iter().chain(FULL_STOP).map(selection)
 }
 
-/// Examples, with their crate and the package that builds them as programs. As examples they would
-/// also build the simulator, and give kv the features of its tests.
-const EXAMPLES: [(&str, &str, &str); 2] = [
+/// Examples, with their crate and the package that builds them as programs in a release. As
+/// examples they would also build the simulator, and give kv the features of its tests.
+const EXAMPLES: [(&str, &str, &str); 3] = [
+    ("map", "raft-driver", "examples/minimal"),
     ("typed_map", "raft-driver", "examples/services"),
     ("paxos_map", "paxos-driver", "examples/services"),
 ];
 
-/// A program of today's tests, which is built with each release of the server.
-const PAYLOADS: &str = "raft-driver/tests/upgrade/payloads.rs";
+/// The tests find today's builds of these examples in the variables `<NAME>_TODAY`.
+const EXAMPLES_TODAY: [&str; 2] = ["typed_map", "paxos_map"];
 
 /// In which order three nodes are replaced.
 const QUICK: &str = "231";
 pub(crate) const ALL: &str = "123 132 213 231 312 321";
 
-/// One order for each program, from the releases since [`CI_SINCE`].
+/// The rolling upgrades, in one order.
 pub(crate) fn step(context: &Context) -> Result<()> {
-    run(context, QUICK, CI_SINCE)
+    run(context, ROLLING, QUICK)
 }
 
-/// From every release, in every order or in those that are named.
+/// The rolling upgrades, in every order or in those that are named.
 pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     let is_order = |word: &String| ALL.split(' ').any(|order| order == word);
     ensure!(
@@ -112,57 +149,46 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
         "orders are those of three nodes: {ALL}"
     );
     match arguments {
-        [] => run(context, ALL, 0)?,
-        orders => run(context, &orders.join(" "), 0)?,
+        [] => run(context, ROLLING, ALL),
+        orders => run(context, ROLLING, &orders.join(" ")),
     }
-    files(context)
 }
 
-/// The tests of `files` have orders of their own.
-fn files(context: &Context) -> Result<()> {
-    let files = program("files", NODE_IO..LATEST, FILES.filters);
-    for index in files.releases.clone() {
-        let release = RELEASES[index];
-        println!("   files from {}:", short(release));
-        let released = build(context, release, &[&files])?.join(files.name);
-        let mut cargo = unit::slow_tests(context, unit::FILES)?;
-        if index < HOSTS {
-            cargo.env("UPGRADE_ADDS_TAGS", "1");
-        }
-        run_ignored(context, cargo.env("FILES_RELEASED", released), files.tests)?;
-    }
-    Ok(())
+/// The upgrades with a full stop, from every release.
+pub(crate) fn full_stop(context: &Context) -> Result<()> {
+    run(context, FULL_STOP, QUICK)
 }
 
-fn run(context: &Context, orders: &str, since: usize) -> Result<()> {
-    // The examples make cargo take the features of the tests.
+fn run(context: &Context, programs: &[Program], orders: &str) -> Result<()> {
     let mut today = unit::optimised(context, Tiers::Slow, &["build"])?;
-    context.run(today.args(EXAMPLES.iter().flat_map(|(name, ..)| ["--example", name])))?;
-    for (index, release) in RELEASES.into_iter().enumerate().skip(since) {
-        println!("   from {}, in the orders {orders}:", short(release));
-        let programs = PROGRAMS.iter().filter(|it| it.releases.contains(&index));
-        let programs: Vec<_> = programs.collect();
-        let released = build(context, release, &programs)?;
-        let mut cargo = unit::slow_tests(context, "all")?;
-        for Program { name, .. } in &programs {
-            let variable = format!("{}_RELEASED", name.to_uppercase().replace('-', "_"));
-            cargo.env(variable, released.join(name));
+    context.run(today.args(EXAMPLES_TODAY.iter().flat_map(|name| ["--example", name])))?;
+    for (number, release) in (1..).zip(RELEASES) {
+        let programs = programs.iter().filter(|it| it.releases.contains(&number));
+        for test_program in [ALL_TESTS, unit::FILES] {
+            let has_tests = |it: &&Program| it.test_program() == test_program;
+            let programs: Vec<_> = programs.clone().filter(has_tests).collect();
+            if programs.is_empty() {
+                continue;
+            }
+            println!("   from release {number}, in the test program `{test_program}`:");
+            let released = build(context, release, &programs)?;
+            let mut cargo = unit::slow_tests(context, test_program)?;
+            for Program { name, .. } in &programs {
+                cargo.env(variable(name, "RELEASED"), released.join(name));
+            }
+            for name in EXAMPLES_TODAY {
+                let today = context.target.join("debug/examples").join(name);
+                cargo.env(variable(name, "TODAY"), today);
+            }
+            let tests: Vec<_> = programs.iter().flat_map(|it| it.tests).copied().collect();
+            run_ignored(context, cargo.env("UPGRADE_ORDERS", orders), &tests)?;
         }
-        for (name, ..) in EXAMPLES {
-            let today = context.target.join("debug/examples").join(name);
-            cargo.env(format!("{}_TODAY", name.to_uppercase()), today);
-        }
-        if index < NODE_IO {
-            cargo.env("UPGRADE_MIGRATES", "1");
-        }
-        if index < HOSTS {
-            cargo.env("UPGRADE_RESTARTS_TO_RENEW", "1");
-        }
-        cargo.env("UPGRADE_ORDERS", orders);
-        let tests: Vec<_> = programs.iter().flat_map(|it| it.tests).copied().collect();
-        run_ignored(context, &mut cargo, &tests)?;
     }
     Ok(())
+}
+
+fn variable(program: &str, suffix: &str) -> String {
+    format!("{}_{suffix}", program.to_uppercase().replace('-', "_"))
 }
 
 /// Runs the ignored tests whose names begin with these prefixes.
@@ -200,23 +226,10 @@ fn short(release: &str) -> &str {
 fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<PathBuf> {
     let home = context.target.join("released").join(short(release));
     let (source, built) = (home.join("source"), home.join("debug"));
-    // The source is kept beside the program, so that a change of it is noticed.
-    let (payloads, built_from) = (
-        fs::read(context.root.join(PAYLOADS))?,
-        built.join("payloads.rs"),
-    );
-    let has_payloads = programs.iter().any(|it| it.name == "payloads");
-    let is_stale = has_payloads && fs::read(&built_from).ok().as_ref() != Some(&payloads);
-    if !is_stale && programs.iter().all(|it| built.join(it.name).exists()) {
+    if programs.iter().all(|it| built.join(it.name).exists()) {
         return Ok(built);
     }
     extract(context, release, &source)?;
-    if has_payloads {
-        fs::write(
-            source.join("examples/services/src/bin/payloads.rs"),
-            &payloads,
-        )?;
-    }
     for (name, library, host) in EXAMPLES {
         let example = source.join(format!("{library}/examples/{name}.rs"));
         if example.exists() {
@@ -225,9 +238,8 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
     }
     let mut cargo = context.cargo(&["build"]);
     cargo.args(programs.iter().flat_map(|it| ["--bin", it.name]));
-    // It is not a default member of the workspace.
-    if programs.iter().any(|it| it.name == "files") {
-        cargo.args(["-p", "files"]);
+    if programs.iter().any(|it| it.name == FILES) {
+        cargo.args(["-p", FILES]);
     }
     // Optimising the released crates takes longer than the tests run.
     for package in packages(&fs::read_to_string(source.join("Cargo.toml"))?)? {
@@ -238,9 +250,6 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
     cargo.current_dir(&source).env("CARGO_TARGET_DIR", &home);
     // Today's build has compiled most third-party dependencies already.
     context.run(cargo.env("CARGO_BUILD_BUILD_DIR", &context.target))?;
-    if has_payloads {
-        fs::write(built_from, payloads)?;
-    }
     Ok(built)
 }
 

@@ -1,5 +1,7 @@
-//! A rolling upgrade of `Host`: three processes of service-counters, with sixteen groups, are
-//! replaced one at a time under writes. `cargo xtask upgrade` builds the release and runs this.
+//! Upgrades of `Host`: three processes of service-counters, with sixteen groups, are replaced one
+//! at a time under writes, or after a full stop.
+//!
+//! The steps `upgrade` and `full-stop` of xtask build the release and run these tests.
 
 use std::env;
 use std::fs;
@@ -15,7 +17,7 @@ const SHARDS: usize = 16;
 const COUNTERS: usize = 64;
 
 fn variable(name: &str) -> &'static str {
-    let value = env::var(name).unwrap_or_else(|_| panic!("`cargo xtask upgrade` sets {name}"));
+    let value = env::var(name).unwrap_or_else(|_| panic!("xtask sets {name}"));
     value.leak()
 }
 
@@ -117,4 +119,23 @@ fn hosts_exchange_snapshots_and_lose_no_acknowledged_write() {
         hosts.replace_disk(last, released);
         hosts.replace(last, TODAY);
     }
+}
+
+#[test]
+#[ignore = "cargo xtask full-stop"]
+fn full_stop_of_hosts_loses_no_acknowledged_write() {
+    let released = variable("SERVICE_COUNTERS_RELEASED");
+    let mut hosts = Hosts::start(released);
+    // The groups make snapshots meanwhile, and the last host misses some of the last writes.
+    hosts.replace(0, released);
+    hosts.write_during(2, Node::kill);
+    hosts.nodes[..2].iter_mut().for_each(Node::kill);
+
+    let list = list(&hosts.nodes);
+    for node in &mut hosts.nodes {
+        node.program = TODAY;
+        node.start("--bootstrap", &list);
+    }
+    hosts.check();
+    hosts.replace(0, TODAY);
 }

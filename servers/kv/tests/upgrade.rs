@@ -1,23 +1,20 @@
-//! Groups in which some nodes run an earlier release: they agree, in whatever order nodes are replaced, and nothing enters
-//! the log that one of them cannot read. A release from before `node-io` refuses a migrated directory, so a
-//! node goes back by joining again.
+//! Groups in which some nodes run the previous release. They agree, in whatever order nodes are
+//! replaced, and nothing enters the log that one of them cannot read.
 //!
-//! `cargo xtask upgrade` builds each release and runs the ignored tests once for each.
+//! `cargo xtask upgrade` builds that release and runs the ignored tests.
 
-mod migration;
+mod full_stop;
+mod greeter;
 mod peers;
 mod succession;
 mod writer;
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
-use std::thread::{sleep, spawn};
+use std::thread::sleep;
 use std::time::Duration;
 
-use self::migration::{check_refusal, is_migrated};
+use self::greeter::{Greeter, READS_ALL, READS_FIRST, READS_SECOND};
 use self::peers::{
     a_wiped_founder_is_stopped_by_released_members,
     an_older_copy_is_noticed_by_a_node_of_the_other_release,
@@ -54,7 +51,7 @@ impl Program {
     pub(crate) fn path(self) -> PathBuf {
         match self {
             Self::Released => std::env::var_os(RELEASED)
-                .expect("`cargo xtask upgrade` says where the earlier release is")
+                .expect("xtask says where the earlier release is")
                 .into(),
             Self::Today => PROGRAM.into(),
         }
@@ -68,94 +65,11 @@ impl Program {
     }
 }
 
-/// What the first release answers to a peer that it accepts.
-const READS_FIRST: &[u8] = &[0, 0];
-/// What one answers that has transactions, and neither hashes nor streams.
-const READS_SECOND: &[u8] = &[0, 1, 2];
-/// What one answers that reads all there is in these tests.
-const READS_ALL: &[u8] = &[0, 1, 200];
-
-/// A member that only greets, says what it reads, and notes how many bytes it is sent then.
-#[derive(Clone, Default)]
-struct Greeter {
-    answer: Arc<Mutex<&'static [u8]>>,
-    sent: Arc<Mutex<Vec<Sent>>>,
-}
-
-/// What it said on a connection that is over, and how many bytes it was sent then.
-type Sent = (&'static [u8], usize);
-
-impl Greeter {
-    fn listen(at: SocketAddr) -> Self {
-        let greeter = Self::default();
-        greeter.say(READS_FIRST);
-        let listener = TcpListener::bind(at).unwrap();
-        let here = greeter.clone();
-        spawn(move || {
-            for stream in listener.incoming() {
-                if here.answer.lock().unwrap().is_empty() {
-                    return;
-                }
-                // A peer that disconnects midway was stopped by the end of the test.
-                let _ = here.greet(stream.unwrap());
-            }
-        });
-        greeter
-    }
-
-    /// Frees its address.
-    fn stop(self, at: SocketAddr) {
-        self.say(&[]);
-        wait_for("the stand-in to stop", || TcpStream::connect(at).err());
-    }
-
-    fn say(&self, answer: &'static [u8]) {
-        *self.answer.lock().unwrap() = answer;
-    }
-
-    fn greet(&self, mut stream: TcpStream) -> std::io::Result<()> {
-        // Magic, version, and the length of the rest.
-        let mut head = [0; 11];
-        stream.read_exact(&mut head)?;
-        if !head.starts_with(b"kv-peer\n") {
-            return Ok(());
-        }
-        let len = u16::from_le_bytes([head[9], head[10]]);
-        stream.read_exact(&mut vec![0; len.into()])?;
-        let answer = *self.answer.lock().unwrap();
-        stream.write_all(answer)?;
-        stream.set_read_timeout(Some(Duration::from_millis(100)))?;
-        let (mut count, mut bytes) = (0, [0; 4096]);
-        // It hangs up after a while, and is called again.
-        for _ in 0..5 {
-            match stream.read(&mut bytes) {
-                Ok(0) => break,
-                Ok(len) => count += len,
-                Err(_) => {}
-            }
-        }
-        self.sent.lock().unwrap().push((answer, count));
-        Ok(())
-    }
-
-    /// What came over the next connections on which it says this.
-    fn next(&self, answer: &'static [u8]) -> usize {
-        let known = self.sent.lock().unwrap().len();
-        // The first one may have begun before.
-        wait_for("connections", || {
-            let sent = self.sent.lock().unwrap();
-            let later = sent[known..].iter().filter(|(said, _)| *said == answer);
-            let later: Vec<usize> = later.map(|(_, count)| *count).skip(1).collect();
-            (later.len() == 3).then(|| later.iter().sum())
-        })
-    }
-}
-
 fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &str) {
     let [mut node, member] = [1, 2].map(Node::temporary);
     node.found(protocol);
     node.start_and_lead();
-    let greeter = Greeter::listen(member.peer);
+    let greeter = Greeter::listen(&node, &member, 7, READS_FIRST);
     let (peer, client) = (member.peer.to_string(), member.client.to_string());
     let added = node.call(&["RAFT.NODE", "ADD", "2", "7", &peer, &client]);
     assert_eq!(added, "+OK");
@@ -268,9 +182,6 @@ fn upgrade_with_snapshot(nodes: &mut [Node], index: usize) {
 /// Takes an upgraded node back: it is removed, and joins again with the earlier release.
 fn roll_back(nodes: &mut [Node], index: usize) {
     nodes[index].end();
-    if is_migrated() {
-        check_refusal(&nodes[index]);
-    }
     let id = nodes[index].id.to_string();
     let status = |nodes: &[Node]| Some(nodes[leader(nodes)?].call(&["RAFT.STATUS"]));
     wait_for("its removal", || {
@@ -330,17 +241,12 @@ fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
 
 fn replace_in_order(protocol: &str, order: &[usize]) {
     let mut nodes = released_trio(protocol);
-    let version = version_read_by(&nodes[0]).min(Writer::VERSION_MAX);
-    // From release 5 on, a node tells its release, and a new group raises its version by itself.
-    let group_version = if field(&nodes[0], "release").is_some() {
-        wait_until("the version of a new group", || {
-            field(&nodes[0], "version").as_deref() == Some("7")
-        });
-        7
-    } else {
-        version
-    };
-    let writer = Writer::start(&nodes, version);
+    // A new group raises its version by itself.
+    let version = version_read_by(&nodes[0]).to_string();
+    wait_until("the version of a new group", || {
+        field(&nodes[0], "version").as_ref() == Some(&version)
+    });
+    let writer = Writer::start(&nodes);
     writer.go_on();
     // The way back is open until the last node has run this release.
     let early = &order[..order.len() - 1];
@@ -367,7 +273,7 @@ fn replace_in_order(protocol: &str, order: &[usize]) {
     }
     let count = writer.end(&nodes);
     for node in &nodes {
-        assert_eq!(field(node, "version"), Some(group_version.to_string()));
+        assert_eq!(field(node, "version").as_ref(), Some(&version));
     }
     for log in nodes.iter().map(Node::log) {
         assert!(!log.contains("damaged"), "{log}");
@@ -405,25 +311,15 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
     wait_for("the new entry", || (try_it(&nodes)? == "+OK").then_some(()));
     (0..3).for_each(|index| wait_until_level(&nodes, index));
 
-    // A new node that cannot read it is added but sent nothing, so that it does not stop. The
-    // members no longer speak its handshake.
-    for node in &nodes {
-        wait_for("the end of the released handshake", || {
-            let history = fs::read_to_string(node.directory.join("peers")).ok()?;
-            history.contains("\nupgraded\n").then_some(())
-        });
-    }
+    // A new node that cannot read it is added but sent nothing, so that it does not stop.
     let mut newcomer = Node::temporary(4);
     newcomer.program = Program::Released.path();
     newcomer.join(&nodes[wait_for_leader(&nodes)]);
     newcomer.start();
-    let text = format!(
-        "{}: the other end does not answer the handshake; unless it is stopping, check",
-        newcomer.peer
-    );
     wait_until("the reason", || {
         let logs = nodes.iter().map(Node::log);
-        logs.into_iter().any(|log| log.contains(&text))
+        logs.into_iter()
+            .any(|log| log.contains("node 4 is sent nothing"))
     });
     assert_eq!(newcomer.call(&["PING"]), "+PONG");
     assert_eq!(field(&newcomer, "applied").as_deref(), Some("0"));
@@ -449,16 +345,18 @@ fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protoc
         Program::Today.replace(&mut nodes[index]);
         wait_until_level(&nodes, index);
     }
-    // The directory of node 3 stays unmigrated, so a stand-in says that it reads everything.
+    // Node 3 must not get the new entry, so a stand-in says that it reads everything.
+    let status = nodes[2].call(&["RAFT.STATUS"]);
+    let (_, rest) = status.split_once("3 Voter incarnation ").unwrap();
+    let incarnation = rest.split(' ').next().unwrap().parse().unwrap();
     nodes[2].end();
-    let greeter = Greeter::listen(nodes[2].peer);
-    greeter.say(READS_ALL);
+    let greeter = Greeter::listen(&nodes[0], &nodes[2], incarnation, READS_ALL);
     wait_for("the new entry", || {
         let answer = nodes[leader(&nodes[..2])?].call(&["RAFT.TRIAL"]);
         (answer == "+OK").then_some(())
     });
     nodes.iter_mut().for_each(Node::kill);
-    greeter.stop(nodes[2].peer);
+    drop(greeter);
 
     // Of the other two one is there, which has the entry in its log and does not know that it is decided.
     nodes[2].start();

@@ -147,7 +147,7 @@ fn tests(context: &Context, package: &Package, number: u64) -> Result<Slice> {
     Ok(Slice { line, commands })
 }
 
-/// The rolling upgrades from every release, in one order of the nodes for each slice.
+/// The rolling upgrades from the previous release, in one order of the nodes for each slice.
 fn upgrades(context: &Context, number: u64) -> Result<Option<Slice>> {
     let order = upgrade::ALL.split(' ').cycle().nth(number.try_into()?);
     Ok(order.map(|order| xtask(context, &["upgrade", order])))

@@ -130,11 +130,6 @@ pub(super) fn change_the_authority_too_early(program: &Path) {
     assert_says(String::from_utf8_lossy(&ask(&["status"]).stdout), alarm);
 
     old.install(root, "node-2.kv", &[old, new]);
-    // Release 3 reads its certificates only at a start.
-    if std::env::var_os("UPGRADE_RESTARTS_TO_RENEW").is_some() {
-        second.kill();
-        second.start();
-    }
     wait_for("the permission", || {
         may_stop().status.success().then_some(())
     });

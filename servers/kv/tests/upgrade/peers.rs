@@ -1,15 +1,14 @@
-//! What the handshake does between nodes of this release and of an earlier one.
+//! What the handshake does between nodes of this release and of the previous one.
 
 use std::fs;
 
-use super::{Program, is_migrated, released_trio, wait_until_level};
+use super::{Program, released_trio, wait_until_level};
 use crate::identity::wipe_founder;
 use crate::support::{Node, assert_says, set_at_leader, wait_for};
 
 /// The latest start number of a node, and all that it remembers. Both releases write the same lines.
 fn history(node: &Node) -> (Option<String>, String) {
-    let read = |name| fs::read_to_string(node.directory.join(name));
-    let text = read("peers").or_else(|_| read("lives")).unwrap_or_default();
+    let text = fs::read_to_string(node.directory.join("peers")).unwrap();
     let mut starts = text.lines().filter_map(|line| line.strip_prefix("own "));
     (starts.next_back().map(str::to_owned), text.clone())
 }
@@ -17,16 +16,9 @@ fn history(node: &Node) -> (Option<String>, String) {
 pub(super) fn an_older_copy_is_noticed_by_a_node_of_the_other_release(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = released_trio(protocol);
-    if history(&nodes[0]).0.is_none() {
-        return println!("the first release has no rollback detection");
-    }
     Program::Today.replace(&mut nodes[0]);
     nodes[2].end();
-    let released_cause = match is_migrated() {
-        true => "comes from the past",
-        false => "is an older copy",
-    };
-    for (index, cause) in [(0, "is an older copy"), (1, released_cause)] {
+    for index in 0..2 {
         let [older, latest] =
             ["older", "latest"].map(|it| root.path().join(format!("{it}{index}")));
         wait_until_level(&nodes, index);
@@ -44,7 +36,7 @@ pub(super) fn an_older_copy_is_noticed_by_a_node_of_the_other_release(protocol: 
         fs::rename(&nodes[index].directory, &latest).unwrap();
         fs::rename(&older, &nodes[index].directory).unwrap();
         nodes[index].start();
-        assert_says(nodes[index].last_words(), cause);
+        assert_says(nodes[index].last_words(), "is an older copy");
 
         fs::remove_dir_all(&nodes[index].directory).unwrap();
         fs::rename(&latest, &nodes[index].directory).unwrap();

@@ -84,11 +84,9 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// The latest version of the operations that it knows.
-    pub(super) const VERSION_MAX: u8 = 3;
-
-    /// Starts writing with operations up to this version.
-    pub(super) fn start(nodes: &[Node], version: u8) -> Self {
+    /// Starts writing with all operations that the first node reads.
+    pub(super) fn start(nodes: &[Node]) -> Self {
+        let version = super::version_read_by(&nodes[0]);
         let addresses: Vec<SocketAddr> = nodes.iter().map(|node| node.client).collect();
         let (is_over, acknowledged) = <(Arc<AtomicBool>, Arc<AtomicUsize>)>::default();
         let thread = {

@@ -1,7 +1,7 @@
-//! Rolling upgrades: nodes of a released mesh are replaced by today's, one at a time. A release
-//! from before `node-io` has to refuse a directory that today's program has migrated.
+//! Upgrades of a released mesh: one node at a time from the previous release, and with a full stop
+//! from any.
 //!
-//! `cargo xtask upgrade` builds the released program and runs this test.
+//! The steps `upgrade` and `full-stop` of xtask build the released program and run these tests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,12 +12,7 @@ use super::{Cluster, Connection, PROGRAM, comes_true, talk};
 const NODES: usize = 3;
 
 fn variable(name: &str) -> String {
-    env::var(name).unwrap_or_else(|_| panic!("`cargo xtask upgrade` sets {name}"))
-}
-
-/// Whether the release is from before `node-io`.
-fn is_migrated() -> bool {
-    env::var_os("UPGRADE_MIGRATES").is_some()
+    env::var(name).unwrap_or_else(|_| panic!("xtask sets {name}"))
 }
 
 /// Writes a string, a counter and a set at one node, and deletes a key. Returns the script that
@@ -116,32 +111,9 @@ async fn add_and_forward(cluster: &mut Cluster, reads: &mut String) {
     }
 }
 
-async fn refuse_rollback(cluster: &mut Cluster, index: usize, [released, today]: [&Path; 2]) {
-    let directory = cluster.directory(index);
-    let files = || -> BTreeMap<_, _> {
-        let paths = fs::read_dir(&directory)
-            .unwrap()
-            .map(|it| it.unwrap().path());
-        paths
-            .map(|path| (path.clone(), fs::read(path).unwrap()))
-            .collect()
-    };
-    cluster.kill(index).await.unwrap();
-    let before = files();
-    cluster.program = released.into();
-    let refused = cluster.restart(index).await.unwrap_err().to_string();
-    assert!(refused.contains("no journal of this version"), "{refused}");
-    assert!(
-        files() == before,
-        "the released program has changed the directory"
-    );
-    cluster.program = today.into();
-    cluster.restart(index).await.unwrap();
-}
-
 #[tokio::test]
 #[ignore = "cargo xtask upgrade"]
-async fn both_releases_join_a_mixed_cluster_and_forward_to_each_other() {
+async fn mixed_releases_join_and_forward_to_each_other() {
     let released = variable("MESH_RELEASED");
     let (released, today) = (Path::new(&released), Path::new(PROGRAM));
     let (mut cluster, mut reads) = (Cluster::start(released, 2).await.unwrap(), String::new());
@@ -150,21 +122,6 @@ async fn both_releases_join_a_mixed_cluster_and_forward_to_each_other() {
     cluster.add().await.unwrap();
     cluster.program = released.into();
     add_and_forward(&mut cluster, &mut reads).await;
-    if is_migrated() {
-        talk(&cluster, 2, "SCAN 0 -> -ERR node 1 is to be upgraded first").await;
-    }
-}
-
-#[tokio::test]
-#[ignore = "cargo xtask upgrade"]
-async fn a_released_node_said_level_while_it_still_forwarded() {
-    let released = variable("MESH_RELEASED");
-    let cluster = Cluster::start(Path::new(&released), NODES).await.unwrap();
-    // The newest node catches up last. The order of the siblings shows which node executed a write.
-    cluster.cut(&[1]);
-    let merged = write_conflicts(&cluster, [2, 1], "both").await;
-    cluster.cut(&[]);
-    comes_true(&cluster, 0, &merged).await;
 }
 
 #[tokio::test]
@@ -183,9 +140,6 @@ async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
             cluster.program = today.into();
             replace(&mut cluster, index, &name, &mut reads).await;
             converge(&cluster, NODES, &name, &mut reads).await;
-            if is_migrated() {
-                refuse_rollback(&mut cluster, index, [released, today]).await;
-            }
         }
         add_and_forward(&mut cluster, &mut reads).await;
         // Only now can tombstones go.
@@ -196,4 +150,61 @@ async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
         converge(&cluster, NODES + 1, "collected", &mut reads).await;
         println!("mesh, order {order}: {} keys", reads.lines().count());
     }
+}
+
+#[tokio::test]
+#[ignore = "cargo xtask full-stop"]
+async fn full_stop_loses_no_acknowledged_write() {
+    let released = variable("MESH_RELEASED");
+    let mut cluster = Cluster::start(Path::new(&released), NODES).await.unwrap();
+    let mut reads = String::new();
+    converge(&cluster, NODES, "before", &mut reads).await;
+    // Each side of the partition gets writes that only its own directories have.
+    cluster.cut(&[0]);
+    let alone = write(&cluster, 0, "alone").await;
+    let missed = write(&cluster, 1, "missed").await;
+    let merged = write_conflicts(&cluster, [0, 1], "both").await;
+    for index in 0..NODES {
+        cluster.kill(index).await.unwrap();
+    }
+
+    cluster.program = PROGRAM.into();
+    for (index, own) in [(0, &alone), (1, &missed), (2, &String::new())] {
+        cluster.restart(index).await.unwrap();
+        comes_true(&cluster, index, &format!("{reads}{own}")).await;
+    }
+    cluster.cut(&[]);
+    reads += &format!("{alone}{missed}{merged}");
+    cluster.wait_until_caught_up().await.unwrap();
+    converge(&cluster, NODES, "after", &mut reads).await;
+}
+
+#[tokio::test]
+#[ignore = "cargo xtask full-stop"]
+async fn converted_directory_is_refused_by_the_release_and_stays_unchanged() {
+    let released = variable("MESH_RELEASED");
+    let mut cluster = Cluster::start(Path::new(&released), 1).await.unwrap();
+    let reads = write(&cluster, 0, "before").await;
+    cluster.kill(0).await.unwrap();
+    cluster.program = PROGRAM.into();
+    cluster.restart(0).await.unwrap();
+    cluster.kill(0).await.unwrap();
+
+    let directory = cluster.directory(0);
+    let files = || -> BTreeMap<_, _> {
+        let paths = fs::read_dir(&directory).unwrap();
+        let paths = paths.map(|entry| entry.unwrap().path());
+        paths
+            .map(|path| (path.clone(), fs::read(path).unwrap()))
+            .collect()
+    };
+    let before = files();
+    cluster.program = released.into();
+    let refused = cluster.restart(0).await.unwrap_err().to_string();
+    assert!(refused.contains("no journal of this version"), "{refused}");
+    assert!(files() == before, "the directory has changed");
+
+    cluster.program = PROGRAM.into();
+    cluster.restart(0).await.unwrap();
+    talk(&cluster, 0, &reads).await;
 }

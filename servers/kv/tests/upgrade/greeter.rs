@@ -1,0 +1,109 @@
+//! A stand-in for a member, which claims to read any version of operations that a test chooses.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread::{JoinHandle, spawn};
+use std::time::Duration;
+
+use kv::transport::handshake::Welcome;
+use node_io::peer::tokio::{Link, Listener};
+use node_io::peer::{Greeting, History, Peers, Settings};
+use node_io::{ClusterId, Folder};
+use quorum::NodeId;
+use tokio::net::TcpListener;
+use tokio::time::timeout;
+
+use crate::support::{Node, block_on, wait_for};
+
+/// The first version of operations.
+pub(super) const READS_FIRST: u8 = 1;
+/// The version that has transactions, and neither hashes nor streams.
+pub(super) const READS_SECOND: u8 = 2;
+/// The version that has all there is in these tests.
+pub(super) const READS_ALL: u8 = 200;
+
+/// After this long it hangs up, and is dialled again.
+const CONNECTION_TIME: Duration = Duration::from_millis(500);
+
+/// A member that only greets, says what it reads, and notes how many bytes it is sent then.
+pub(super) struct Greeter {
+    shared: Arc<Shared>,
+    thread: Option<JoinHandle<()>>,
+}
+
+#[derive(Default)]
+struct Shared {
+    reads: Mutex<u8>,
+    /// For each connection that is over, what it said and how many bytes it was sent.
+    sent: Mutex<Vec<(u8, usize)>>,
+    is_over: AtomicBool,
+}
+
+impl Greeter {
+    /// Listens in the place of `member`, which does not run. `running` is a node of its group.
+    pub(super) fn listen(running: &Node, member: &Node, incarnation: u64, reads: u8) -> Self {
+        let group = u64::from_str_radix(&running.field("raft_group").unwrap(), 16).unwrap();
+        let (group, id) = (ClusterId::new(group), NodeId::new(member.id));
+        let identity = Greeting::new("kv", Some(group), id, incarnation).identity;
+        // Without the member's start numbers, it would be taken for an older copy.
+        let mut directory = Folder::open(&member.directory).unwrap();
+        let history = History::load(&mut directory).unwrap().unwrap_or_default();
+        let address = member.peer;
+        let peers = Peers::new(identity, Settings::new(address.to_string()), history, 1).unwrap();
+
+        let shared = Arc::new(Shared::default());
+        *shared.reads.lock().unwrap() = reads;
+        let here = Arc::clone(&shared);
+        let serve = async move {
+            let socket = TcpListener::bind(address).await.unwrap();
+            let mut listener = Listener::new(&peers, socket).unwrap();
+            while !here.is_over.load(Ordering::SeqCst) {
+                if let Ok(link) = timeout(CONNECTION_TIME, listener.next()).await {
+                    here.greet(link.unwrap()).await;
+                }
+            }
+        };
+        let thread = Some(spawn(|| block_on(serve)));
+        Self { shared, thread }
+    }
+
+    pub(super) fn say(&self, reads: u8) {
+        *self.shared.reads.lock().unwrap() = reads;
+    }
+
+    /// How many bytes come over the next connections on which it says this.
+    pub(super) fn next(&self, reads: u8) -> usize {
+        let known = self.shared.sent.lock().unwrap().len();
+        // The first one may have begun before.
+        wait_for("connections", || {
+            let sent = self.shared.sent.lock().unwrap();
+            let later = sent[known..].iter().filter(|(said, _)| *said == reads);
+            let later: Vec<usize> = later.map(|(_, count)| *count).skip(1).collect();
+            (later.len() >= 3).then(|| later.iter().sum())
+        })
+    }
+}
+
+impl Drop for Greeter {
+    /// Frees its address.
+    fn drop(&mut self) {
+        self.shared.is_over.store(true, Ordering::SeqCst);
+        self.thread.take().map(JoinHandle::join);
+    }
+}
+
+impl Shared {
+    async fn greet(&self, mut link: Link) {
+        let reads = *self.reads.lock().unwrap();
+        let [_, frames, messages] = Welcome::OWN.encode();
+        link.accept(&[reads, frames, messages]);
+        let mut count = 0;
+        let receive = async {
+            while let Ok(frames) = link.receive().await {
+                count += frames.len();
+            }
+        };
+        let _ = timeout(CONNECTION_TIME, receive).await;
+        self.sent.lock().unwrap().push((reads, count));
+    }
+}
