@@ -209,23 +209,6 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         }
     }
 
-    /// As [`take_over`](Self::take_over), but it borrows the other stamp, which **must not be used
-    /// again**.
-    ///
-    /// If both stamps stay in use, their ids overlap, and concurrent events compare as if one had
-    /// caused the other.
-    ///
-    /// # Errors
-    ///
-    /// [`JoinError`]: nothing changed, and the other stamp is still valid.
-    #[deprecated(
-        since = "0.1.1",
-        note = "the joined stamp can still be used, which spoils the order of events: `take_over` consumes it"
-    )]
-    pub fn join(&mut self, other: &Self) -> Result<(), JoinError> {
-        self.join_stamp(other)
-    }
-
     /// Adds the id and the events of `other` to this stamp.
     fn join_stamp(&mut self, other: &Self) -> Result<(), JoinError> {
         // Both joins can fail, so the id is replaced only after the events have been joined.

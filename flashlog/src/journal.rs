@@ -74,22 +74,6 @@ impl<F: NorFlash> Journal<F> {
         Layout::range_bytes_min(free, F::WRITE_SIZE, F::ERASE_SIZE)
     }
 
-    /// Like [`open_range`](Self::open_range) with [all of the flash](whole_flash).
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Unfit`] also if the flash holds other data, and [`Error::Damaged`] also if the
-    /// journal was created with another size.
-    #[deprecated(note = "a HAL's driver covers the program too: use `open_range`")]
-    pub fn open(
-        flash: F,
-        buffer: &mut [u8],
-        each: impl FnMut(&[u8]),
-    ) -> Result<Self, Error<F::Error>> {
-        let range = whole_flash(&flash);
-        Ok(Self::open_range(flash, range, buffer, each)?)
-    }
-
     /// Stores the concatenation of `parts` as one record, which is durable and has been read back
     /// when this returns. The buffer is not used and may be empty.
     ///

@@ -1,8 +1,7 @@
 //! The journal under a Raft node, with a power cut in every operation and every way of tearing it.
-#![expect(deprecated, reason = "the released `open` keeps working")]
 
 use embedded_storage::nor_flash::NorFlash;
-use flashlog::{Error, Journal, Misfit};
+use flashlog::{Error, Journal, Misfit, whole_flash};
 use simulator::contract::{Breach, Driver, Duty, Flash, Medium, Options, Report, examine};
 
 use crate::backend::Backend;
@@ -103,11 +102,21 @@ fn queue_starts_without_a_damaged_record() {
     assert_eq!(breach.duty, Duty::RefuseDamage, "{breach}");
 }
 
+/// Opens a journal that takes all of the flash.
+fn open<F: NorFlash>(
+    flash: F,
+    buffer: &mut [u8],
+    each: impl FnMut(&[u8]),
+) -> Result<Journal<F>, Error<F::Error>> {
+    let range = whole_flash(&flash);
+    Ok(Journal::open_range(flash, range, buffer, each)?)
+}
+
 #[test]
 fn a_write_that_does_not_fit_changes_nothing() {
     let flash = Flash::<4, 1024>::new(3);
     let mut buffer = [0; 1024];
-    let opened = Journal::open(flash.clone(), &mut buffer, |_| panic!("it is blank"));
+    let opened = open(flash.clone(), &mut buffer, |_| panic!("it is blank"));
     let mut journal = opened.expect("a blank flash");
     let mut stored = 0;
     while journal.append(&[&[stored; 100]], &mut buffer).is_ok() {
@@ -119,7 +128,7 @@ fn a_write_that_does_not_fit_changes_nothing() {
     let refused = journal.begin_anew(&[&[&[0; 1000]]]);
     assert_eq!(refused, Err(Error::Full));
     let mut found = 0;
-    Journal::open(flash, &mut buffer, |record| {
+    open(flash, &mut buffer, |record| {
         assert_eq!(record, [found; 100]);
         found += 1;
     })
@@ -129,7 +138,7 @@ fn a_write_that_does_not_fit_changes_nothing() {
 
 /// Why this flash is refused, at its first start.
 fn misfit(mut flash: impl NorFlash) -> Misfit {
-    let opened = Journal::open(&mut flash, &mut [], |_| {});
+    let opened = open(&mut flash, &mut [], |_| {});
     assert!(matches!(opened, Err(Error::Unfit)));
     Misfit::of(&flash)
 }
@@ -153,14 +162,14 @@ fn a_flash_whose_erased_cells_read_as_zeros_is_refused_at_its_first_start() {
 fn records_of_any_length_come_back_from_a_flash_that_reads_whole_words() {
     let flash = Flash::<8, 4096, 4>::new(3);
     let mut buffer = [0; 64];
-    let opened = Journal::open(flash.clone(), &mut buffer, |_| panic!("it is blank"));
+    let opened = open(flash.clone(), &mut buffer, |_| panic!("it is blank"));
     let mut journal = opened.expect("a blank flash");
     for len in 0..20 {
         let stored = journal.append(&[&[len; 20][..len.into()]], &mut buffer);
         stored.expect("there is room");
     }
     let mut next = 0;
-    let opened = Journal::open(flash.clone(), &mut buffer, |record| {
+    let opened = open(flash.clone(), &mut buffer, |record| {
         assert_eq!(record, &[next; 20][..next.into()]);
         next += 1;
     });
@@ -171,12 +180,12 @@ fn records_of_any_length_come_back_from_a_flash_that_reads_whole_words() {
 #[test]
 fn a_short_buffer_says_how_long_it_must_be() {
     let flash = Flash::<8, 4096>::new(3);
-    let opened = Journal::open(flash.clone(), &mut [], |_| {});
+    let opened = open(flash.clone(), &mut [], |_| {});
     let mut journal = opened.expect("nothing to read");
     journal.append(&[&[7; 90]], &mut []).expect("room");
-    let opened = Journal::open(flash.clone(), &mut [0; 89], |_| {});
+    let opened = open(flash.clone(), &mut [0; 89], |_| {});
     assert!(matches!(opened, Err(Error::BufferTooShort(90))));
     let mut found = 0;
-    Journal::open(flash, &mut [0; 90], |_| found += 1).expect("long enough");
+    open(flash, &mut [0; 90], |_| found += 1).expect("long enough");
     assert_eq!(found, 1);
 }

@@ -64,13 +64,12 @@ fn the_first_open_refuses_foreign_data() {
 }
 
 #[test]
-#[expect(deprecated, reason = "the released call is guarded too")]
-fn the_released_open_refuses_a_chip_that_holds_a_program() {
+fn a_whole_chip_that_holds_a_program_is_refused() {
     let program = (0..5_000).map(|index| (index * 7 % 251) as u8);
     let image: Vec<u8> = program.chain([0xff; 16 * 512 - 5_000]).collect();
     let chip = Flash::with_image(Kind::Plain, &image);
-    let refused = refusal(&chip, || Ok(Journal::open(chip.clone(), &mut [], |_| {})?));
-    assert_eq!(refused, Err(Error::Unfit.into()));
+    let refused = refusal(&chip, || open(&chip, &(0..16)));
+    assert_eq!(refused, Err(OpenError::Foreign));
     assert_eq!(Misfit::of(&chip), Misfit::Erased);
 }
 

@@ -1,12 +1,11 @@
 //! Images of every format open without loss, and accept further records.
 //!
 //! `tests/specimens/README.md` says how they were made. They never change.
-#![expect(deprecated, reason = "the released `open` keeps working")]
 
 use std::path::Path;
 
 use embedded_storage::nor_flash::{NorFlash, NorFlashErrorKind, ReadNorFlash};
-use flashlog::{Error, Journal, OpenError};
+use flashlog::{Error, Journal, OpenError, whole_flash};
 use harness::flash_chips::Defect;
 use harness::flash_histories::{Call, History, Interface, MODELS, Model, Records};
 use simulator::contract::Flash;
@@ -38,8 +37,9 @@ fn records() -> Vec<Vec<u8>> {
 type Opened<'a> = Result<(Journal<&'a mut Chip>, Vec<Vec<u8>>), Error<NorFlashErrorKind>>;
 
 fn open(chip: &mut Chip) -> Opened<'_> {
-    let mut found = Vec::new();
-    let journal = Journal::open(chip, &mut [0; PAGE], |record| found.push(record.to_vec()))?;
+    let (range, mut found) = (whole_flash(chip), Vec::new());
+    let each = |record: &[u8]| found.push(record.to_vec());
+    let journal = Journal::open_range(chip, range, &mut [0; PAGE], each)?;
     Ok((journal, found))
 }
 

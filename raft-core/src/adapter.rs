@@ -9,7 +9,7 @@ use quorum::NodeId;
 use crate::entry::{EntryKind, Header};
 use crate::{
     Config, Draft, ENTRY_HEADER_BYTES, Entry, Fetch, GroupId, Identity, Incarnation, LogIndex,
-    Outgoing, Piece, ReadTicket, Ready, Receipt, Snapshot, Term, Ticket,
+    Outgoing, Piece, ReadTicket, Ready, Receipt, Snapshot, Term, Ticket, Wanted,
 };
 
 /// The settings of a [`Config`] that do not depend on the protocol.
@@ -91,8 +91,8 @@ pub const fn fetch(to: Identity, after: LogIndex, last: LogIndex, bytes_max: u32
 }
 
 /// Wraps an encoded message, to which the driver may still have to add snapshot data.
-pub const fn draft(frame: Outgoing<'_>) -> Draft<'_> {
-    Draft(frame)
+pub const fn draft(frame: Outgoing<'_>, wanted: Option<Wanted>) -> Draft<'_> {
+    Draft { frame, wanted }
 }
 
 /// Whether the transport can send to `node` now.

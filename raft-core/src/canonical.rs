@@ -433,6 +433,7 @@ pub(crate) fn next_by_renamed_id<T>(
 
 impl Entry<'_> {
     /// Writes the canonical form of this entry without its index, see [`Names`].
+    #[doc(hidden)]
     pub fn canonical(&self, names: &dyn Names, word: &mut dyn FnMut(u64)) {
         Form { names, word }.entry(self);
     }
@@ -441,6 +442,7 @@ impl Entry<'_> {
 impl Message<'_> {
     /// Writes the canonical form of this message, in flight from `from` to `to`. See [`Names`] and
     /// [`Raft::canonical`](crate::Raft::canonical).
+    #[doc(hidden)]
     pub fn canonical(
         &self,
         from: NodeId,

@@ -10,9 +10,8 @@
 //! peers that need it are ignored, as if the node were down. A configuration with witnesses cannot
 //! be ignored, so a node without that part refuses the entry and all later ones.
 //!
-//! Three parts are default Cargo features. The others were unconditional in the first release, so
-//! they are left out by compiler flags such as `--cfg raft_core_no_events`. Only the final program
-//! can set those, not a dependency.
+//! Three parts are default Cargo features. The others are left out by compiler flags such as
+//! `--cfg raft_core_no_events`. Only the final program can set those, not a dependency.
 //!
 //! Features only add, so the two switches that leave out several parts at once are variables of the
 //! compiler's environment. They override the features, and no dependency can set them either.

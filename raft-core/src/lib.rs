@@ -112,6 +112,7 @@
 
 #[doc(hidden)]
 pub mod adapter;
+#[doc(hidden)]
 pub mod canonical;
 mod capacity;
 mod compiled;

@@ -1,6 +1,4 @@
 //! Nearly all tests of this crate, in one program.
-// Deprecated calls must keep working.
-#![allow(deprecated)]
 
 #[macro_use]
 extern crate test_tiers;

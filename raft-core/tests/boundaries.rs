@@ -2,7 +2,7 @@
 
 use clocks::Instant;
 use quorum::NodeId;
-use raft_core::error::{ReconfigureError, RestoreError};
+use raft_core::error::{ChangeError, ReconfigureError, RestoreError};
 use raft_core::{
     Append, Body, Change, DropReason, Entries, Event, GroupId, Incarnation, LogIndex, Message,
     RECORD_HEADER_BYTES_MAX, Raft, Recovered, Role, Round, Standing, Term, wire,
@@ -173,7 +173,7 @@ fn learner_is_removed_in_one_step() {
     let mut solo = Past::new(1).members(three_and(&[4])).establish();
     let before = solo.last().0;
     solo.raft
-        .reconfigure(&[Change::Remove(NodeId::new(4))])
+        .force_change(&[Change::Remove(NodeId::new(4))])
         .unwrap();
     assert_eq!(solo.raft.members().count(), 3);
     solo.catch_up_all();
@@ -193,8 +193,8 @@ fn configuration_that_just_fits_a_frame() {
         .iter()
         .map(|seat| Change::AddLearner(seat.identity))
         .collect();
-    let reconfigure = |frame| leader_alone(frame).reconfigure(&changes);
-    let Err(ReconfigureError::FrameTooSmall { needed }) = reconfigure(300) else {
+    let change = |frame| leader_alone(frame).force_change(&changes);
+    let Err(ChangeError::Refused(ReconfigureError::FrameTooSmall { needed })) = change(300) else {
         panic!("thirty long names in 300 bytes");
     };
     let me = raft_core::Seat {
@@ -204,9 +204,16 @@ fn configuration_that_just_fits_a_frame() {
     let seats = [vec![me], learners].concat();
     let entry = encode_entries(&[(1, Item::Seats(seats))]).len();
     assert_eq!(needed, entry + wire::APPEND_HEADER_BYTES);
-    assert!(reconfigure(needed).is_ok());
     let error = ReconfigureError::FrameTooSmall { needed };
-    assert_eq!(reconfigure(needed - 1), Err(error));
+    assert_eq!(change(needed - 1), Err(error.into()));
+
+    // Once the entry fits, a snapshot chunk with this configuration must fit too.
+    let Err(ChangeError::SnapshotFrameTooSmall { needed }) = change(needed) else {
+        panic!("a chunk has a longer header than an append");
+    };
+    let error = ChangeError::SnapshotFrameTooSmall { needed };
+    assert_eq!(change(needed - 1), Err(error));
+    assert!(change(needed).is_ok());
 }
 
 /// A group of one, with capacity for 64 members.
@@ -268,7 +275,7 @@ fn change_of_members_needs_the_room_of_its_configuration() {
     while solo.clone().raft.propose(&[7; 200]).is_ok() {
         // Room for 200 bytes, hardly for many more.
         if solo.clone().raft.propose(&[7; 400]).is_err() {
-            assert!(solo.clone().raft.reconfigure(&change).is_ok());
+            assert!(solo.clone().raft.force_change(&change).is_ok());
             checked += 1;
         }
         solo.raft.propose(&[7; 10]).unwrap();
@@ -346,8 +353,8 @@ fn voter_is_not_promoted() {
     let last = solo.last();
     let node = NodeId::new(2);
     assert_eq!(
-        solo.raft.reconfigure(&[Change::Promote(node)]),
-        Err(ReconfigureError::AlreadyVoter(node))
+        solo.raft.force_change(&[Change::Promote(node)]),
+        Err(ReconfigureError::AlreadyVoter(node).into())
     );
     assert_eq!(solo.last(), last);
 }
@@ -359,7 +366,7 @@ fn members_are_sorted_by_id() {
     for id in [4, 1] {
         let learner = support::past::identity(id);
         solo.raft
-            .reconfigure(&[Change::AddLearner(learner)])
+            .force_change(&[Change::AddLearner(learner)])
             .unwrap();
         solo.catch_up_all();
     }
@@ -419,12 +426,12 @@ fn membership_change_waits_for_room_in_the_window() {
     let mut solo = Past::new(1).window(2048).establish();
     while solo.raft.propose(b"x").is_ok() {}
     let change = [Change::Remove(NodeId::new(3))];
-    let refused = solo.raft.reconfigure(&change);
-    assert_eq!(refused, Err(ReconfigureError::Full));
+    let refused = solo.raft.force_change(&change);
+    assert_eq!(refused, Err(ReconfigureError::Full.into()));
     solo.drain();
     solo.catch_up_all();
     solo.raft.compact(solo.raft.delivered(), 0, 0).unwrap();
-    assert!(solo.raft.reconfigure(&change).is_ok());
+    assert!(solo.raft.force_change(&change).is_ok());
 }
 
 #[test]

@@ -155,7 +155,7 @@ fn refused_quiescence_keeps_all_recipients() {
 fn configuration_is_sent_by_unicast() {
     let mut solo = leader();
     let remove = [Change::Remove(NodeId::new(5))];
-    solo.raft.reconfigure(&remove).unwrap();
+    solo.raft.force_change(&remove).unwrap();
     assert_eq!(broadcasts(&mut solo, Ready::All), []);
     assert_eq!(solo.sends().len(), 4);
     // Later entries are broadcast again.

@@ -23,7 +23,7 @@ pub(crate) fn members(solo: &Solo) -> Vec<(u64, Standing)> {
 #[test]
 fn demoted_voter_counts_in_the_old_majority_until_the_change_ends() {
     let mut solo = Past::new(1).establish();
-    solo.raft.reconfigure(&[demote(3), demote(2)]).unwrap();
+    solo.raft.force_change(&[demote(3), demote(2)]).unwrap();
     solo.drain();
     let between = [
         (1, Standing::Voter),
@@ -42,12 +42,12 @@ fn demoted_voter_counts_in_the_old_majority_until_the_change_ends() {
     assert_eq!(members(&solo), after);
     assert_eq!(solo.commit(), 3);
     assert_eq!(
-        solo.raft.reconfigure(&[demote(2)]),
-        Err(ReconfigureError::AlreadyLearner(NodeId::new(2)))
+        solo.raft.force_change(&[demote(2)]),
+        Err(ReconfigureError::AlreadyLearner(NodeId::new(2)).into())
     );
     assert_eq!(
-        solo.raft.reconfigure(&[demote(1)]),
-        Err(ReconfigureError::NoVoters)
+        solo.raft.force_change(&[demote(1)]),
+        Err(ReconfigureError::NoVoters.into())
     );
 }
 
@@ -61,7 +61,7 @@ fn vote_moves_from_one_member_to_another() {
     ]);
     let mut solo = Past::new(1).members(group).establish();
     let promote = Change::Promote(NodeId::new(3));
-    solo.raft.reconfigure(&[demote(2), promote]).unwrap();
+    solo.raft.force_change(&[demote(2), promote]).unwrap();
     solo.drain();
     let between = [
         (1, Standing::Voter),
@@ -82,7 +82,7 @@ fn vote_moves_from_one_member_to_another() {
 fn demoted_node_follows_and_does_not_campaign() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
-    world.raft(1).reconfigure(&[demote(3)]).unwrap();
+    world.raft(1).force_change(&[demote(3)]).unwrap();
     world.settle();
     assert!(!world.raft(3).is_voter());
     world.propose(b"for all");
@@ -105,7 +105,7 @@ fn demoted_node_follows_and_does_not_campaign() {
 #[test]
 fn leader_that_demotes_itself_steps_down() {
     let mut solo = Past::new(1).voters(&[1, 2]).establish();
-    solo.raft.reconfigure(&[demote(1)]).unwrap();
+    solo.raft.force_change(&[demote(1)]).unwrap();
     solo.drain();
     solo.say(2, 1, ack(2, 1));
     solo.tick(20);
@@ -132,7 +132,7 @@ fn leader_that_demotes_itself_steps_down() {
 fn group_goes_on_without_the_vote_of_its_leader() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
-    world.raft(1).reconfigure(&[demote(1)]).unwrap();
+    world.raft(1).force_change(&[demote(1)]).unwrap();
     world.run(Duration::from_millis(1000));
     let leader = world.leader().expect("one of the two that vote");
     assert_ne!(leader, 1);

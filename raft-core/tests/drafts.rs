@@ -42,11 +42,7 @@ fn sent(
             assert!(wanted.is_some(), "only chunk data can be missing");
             continue;
         };
-        assert_eq!(
-            (frame.to, frame.wanted),
-            (to, None),
-            "nothing is missing any more"
-        );
+        assert_eq!(frame.to, to);
         if frame.bytes[0] >> 4 != wire::VERSION {
             // Skip capability handshakes.
             continue;
@@ -102,25 +98,6 @@ fn unfilled_chunk_is_requested_again() {
     });
     let all = sent(&mut solo.raft, later, 0, SNAPSHOT);
     assert!(all.contains(&(2, Some(SNAPSHOT.to_vec()))), "{all:?}");
-}
-
-/// `poll_frame` cannot stop a driver from sending an unfilled chunk, but it leaks no old bytes.
-#[test]
-#[allow(deprecated)]
-fn unfilled_frame_of_the_older_call_holds_zeros() {
-    let mut solo = leader();
-    let (mut buffer, mut pieces) = ([b'#'; FRAME], 0);
-    while let Some(frame) = solo
-        .raft
-        .poll_frame(solo.now, Ready::All, &mut buffer)
-        .unwrap()
-    {
-        if let Body::Chunk(chunk) = wire::decode(frame.bytes).unwrap().body {
-            assert_eq!(chunk.data, ChunkData::Received(&[0; SNAPSHOT.len()]));
-            pieces += 1;
-        }
-    }
-    assert_eq!(pieces, 1);
 }
 
 /// Drains the leader through a buffer of this length. Returns the number of frames.

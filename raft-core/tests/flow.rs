@@ -336,5 +336,5 @@ fn change_of_members_passes_the_bound() {
     let mut solo = Past::new(1).set(two_entries).establish();
     while refused(&mut solo, 100).is_none() {}
     let change = [Change::AddLearner(identity(4))];
-    assert!(solo.raft.reconfigure(&change).is_ok());
+    assert!(solo.raft.force_change(&change).is_ok());
 }

@@ -51,7 +51,7 @@ fn new_member_knows_the_configuration_from_the_first_entry_on() {
     let identity = world.identity(4);
     let added = world
         .raft(leader)
-        .reconfigure(&[Change::AddLearner(identity)]);
+        .force_change(&[Change::AddLearner(identity)]);
     let add_member = added.expect("added").index;
     world.run(Duration::from_millis(200));
     assert!(world.raft(4).delivered() >= add_member);
@@ -121,7 +121,7 @@ fn a_follower_whose_window_is_full_says_so() {
         world.join(2, config(2), 3072);
         world.settle();
         let identity = world.identity(2);
-        let added = world.raft(1).reconfigure(&[Change::AddVoter(identity)]);
+        let added = world.raft(1).force_change(&[Change::AddVoter(identity)]);
         added.expect("added");
         world.settle();
         while world.raft(2).last() == world.raft(1).last() {
@@ -176,7 +176,7 @@ fn leader_that_is_added_again_stays() {
         solo.drain();
     };
     let remove = Change::Remove(NodeId::new(1));
-    solo.raft.reconfigure(&[remove]).expect("begins");
+    solo.raft.force_change(&[remove]).expect("begins");
     solo.drain();
     both(&mut solo, 2, 1);
     both(&mut solo, 3, 1);
@@ -186,7 +186,7 @@ fn leader_that_is_added_again_stays() {
     );
     let identity = solo.raft.identity();
     let again = Change::AddVoter(identity);
-    solo.raft.reconfigure(&[again]).expect("let in again");
+    solo.raft.force_change(&[again]).expect("let in again");
     solo.drain();
     both(&mut solo, 4, 1);
     solo.tick(20);

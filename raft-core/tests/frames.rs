@@ -97,24 +97,25 @@ fn damaged_frame_does_what_its_message_would() {
 }
 
 #[test]
-#[allow(deprecated)]
 fn short_buffer_is_refused_and_nothing_changes() {
     let mut world = World::group(3);
     let leader = world.leader().expect("a leader");
     world.propose(b"to be sent");
     let (now, raft) = (world.now, world.raft(leader));
     let before = raft.clone();
-    let mut short = [0; FRAME - 1];
-    let refused = raft.poll_frame(now, Ready::All, &mut short);
-    assert_eq!(refused, Err(EncodeError::BufferTooSmall { needed: FRAME }));
-    assert!(*raft == before, "no change on error");
     let mut buffer = [0; FRAME];
-    let sent = raft.poll_frame(now, Ready::All, &mut buffer);
+    let refused = raft.poll_draft(now, Ready::All, &mut buffer[..8]);
+    let Err(EncodeError::BufferTooSmall { needed }) = refused else {
+        panic!("no frame fits in 8 bytes");
+    };
+    let refused = raft.poll_draft(now, Ready::All, &mut buffer[..needed - 1]);
+    assert_eq!(refused, Err(EncodeError::BufferTooSmall { needed }));
+    assert!(*raft == before, "no change on error");
+    let sent = raft.poll_draft(now, Ready::All, &mut buffer[..needed]);
     assert!(matches!(sent, Ok(Some(_))), "and the entry still leaves");
 }
 
 #[test]
-#[allow(deprecated)]
 fn chunk_frame_leaves_space_for_its_data() {
     let mut world = World::group(3);
     let leader = world.leader().expect("a leader");
@@ -145,14 +146,12 @@ fn chunk_frame_leaves_space_for_its_data() {
     let raft = world.raft(leader);
     let snapshot: Vec<u8> = (0..raft.snapshot().size).map(|place| place as u8).collect();
     let (mut buffer, mut pieces) = ([0; FRAME], 0);
-    while let Some(mut frame) = raft.poll_frame(now, Ready::All, &mut buffer).expect("fits") {
-        let Some(wanted) = frame.wanted else {
-            assert!(frame.data().is_empty() && frame.fill(&[]));
+    while let Some(draft) = raft.poll_draft(now, Ready::All, &mut buffer).expect("fits") {
+        let Some(wanted) = draft.wanted() else {
+            assert!(draft.fill(0, &[]).is_some());
             continue;
         };
-        assert_eq!(frame.data().len(), wanted.len as usize);
-        assert!(!frame.fill(&[]), "that is not the snapshot");
-        assert!(frame.fill(&snapshot));
+        let frame = draft.fill(0, &snapshot).expect("the latest snapshot");
         let message = wire::decode(frame.bytes).expect("a whole frame");
         let Body::Chunk(chunk) = message.body else {
             panic!("only a chunk wants anything");

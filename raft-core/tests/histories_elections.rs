@@ -242,7 +242,7 @@ fn removed_server_does_not_disturb_the_group() {
     let mut world = World::of(&[1, 2, 3, 4].map(|id| Past::new(id).voters(&[1, 2, 3, 4])));
     world.elect(4);
     let change = [raft_core::Change::Remove(NodeId::new(1))];
-    world.raft(4).reconfigure(&change).unwrap();
+    world.raft(4).force_change(&change).unwrap();
     // It never hears of its removal, and loses contact with the leader alone.
     world.cut.extend([(4, 1), (1, 4)]);
     let term = world.raft(4).term();

@@ -52,7 +52,7 @@ fn removed_and_wiped_nodes_form_no_majority_with_a_stale_member() {
     world.elect(1);
     world.isolate(3);
     let remove = [4, 5].map(|id| Change::Remove(NodeId::new(id)));
-    world.raft(1).reconfigure(&remove).unwrap();
+    world.raft(1).force_change(&remove).unwrap();
     world.run(Duration::from_millis(100));
     assert!(world.raft(1).is_leader() && !world.raft(1).is_joint());
     assert_eq!(world.raft(1).members().count(), 3);
@@ -89,7 +89,7 @@ fn removed_server_with_an_up_to_date_log_gets_no_pre_vote() {
     solo.say(4, 2, first);
     leader
         .raft
-        .reconfigure(&[Change::Remove(NodeId::new(1))])
+        .force_change(&[Change::Remove(NodeId::new(1))])
         .unwrap();
     for attempt in 1..10 {
         let last = (2, 2);
@@ -110,7 +110,7 @@ fn leader_that_removes_itself_steps_down() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     let remove = [Change::Remove(NodeId::new(1))];
-    world.raft(1).reconfigure(&remove).unwrap();
+    world.raft(1).force_change(&remove).unwrap();
     world.run(Duration::from_millis(1000));
     assert_eq!(world.role(1), Role::Follower);
     let leader = world.leader().expect("one of the two that stay");
@@ -129,7 +129,7 @@ fn leader_that_removed_itself_does_not_lead_after_a_restart() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     let remove = [Change::Remove(NodeId::new(1))];
-    world.raft(1).reconfigure(&remove).unwrap();
+    world.raft(1).force_change(&remove).unwrap();
     world.settle();
     assert!(!world.raft(1).is_voter(), "the change is through here");
     world.crash(1);
@@ -149,7 +149,7 @@ fn restarted_removed_node_neither_wins_nor_elects() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     let remove = [Change::Remove(NodeId::new(3))];
-    world.raft(1).reconfigure(&remove).unwrap();
+    world.raft(1).force_change(&remove).unwrap();
     world.run(Duration::from_millis(100));
     let term = world.raft(1).term();
     world.crash(3);

@@ -52,12 +52,12 @@ fn change_is_refused_before_the_leaders_first_commit() {
     let mut solo = Past::new(1).log(&[1]).lead();
     let before = solo.raft.clone();
     assert_eq!(
-        solo.raft.reconfigure(&[ADD_4]),
-        Err(ReconfigureError::NotEstablished)
+        solo.raft.force_change(&[ADD_4]),
+        Err(ReconfigureError::NotEstablished.into())
     );
     assert_eq!(solo.raft, before);
     solo.say(2, 2, ack(2, 1));
-    assert!(solo.raft.reconfigure(&[ADD_4]).is_ok());
+    assert!(solo.raft.force_change(&[ADD_4]).is_ok());
 }
 
 /// D-49, in a whole group: the old leader's change no longer finds a quorum.
@@ -70,10 +70,10 @@ fn change_of_a_deposed_leader_finds_no_quorum() {
     world.cut.extend(four.map(|id| (1, id)));
     world.cut.extend(four.map(|id| (id, 1)));
     let add = [Change::AddVoter(identity(5))];
-    world.raft(1).reconfigure(&add).unwrap();
+    world.raft(1).force_change(&add).unwrap();
     world.run(Duration::from_millis(600));
     let leader = world.leader().expect("another leads");
-    world.raft(leader).reconfigure(&[remove(1)]).unwrap();
+    world.raft(leader).force_change(&[remove(1)]).unwrap();
     world.run(Duration::from_millis(100));
     assert!(!world.raft(leader).is_joint());
     world
@@ -88,26 +88,26 @@ fn change_of_a_deposed_leader_finds_no_quorum() {
 #[test]
 fn change_is_refused_until_the_previous_one_is_committed() {
     let mut solo = Past::new(1).establish();
-    solo.raft.reconfigure(&[ADD_4]).unwrap();
+    solo.raft.force_change(&[ADD_4]).unwrap();
     solo.drain();
     assert!(solo.raft.is_joint());
     assert_eq!(
-        solo.raft.reconfigure(&[remove(3)]),
-        Err(ReconfigureError::Pending)
+        solo.raft.force_change(&[remove(3)]),
+        Err(ReconfigureError::Pending.into())
     );
     for peer in [2, 3, 4] {
         solo.say(peer, 1, ack(2, 1));
     }
     assert!(!solo.raft.is_joint(), "the leader goes on by itself");
     assert_eq!(
-        solo.raft.reconfigure(&[remove(3)]),
-        Err(ReconfigureError::Pending),
+        solo.raft.force_change(&[remove(3)]),
+        Err(ReconfigureError::Pending.into()),
         "until that is committed too"
     );
     for peer in [2, 3, 4] {
         solo.say(peer, 1, ack(3, 1));
     }
-    assert!(solo.raft.reconfigure(&[remove(3)]).is_ok());
+    assert!(solo.raft.force_change(&[remove(3)]).is_ok());
 }
 
 /// D-51: the leader died after committing the joint configuration. The nodes that know the new
@@ -135,7 +135,7 @@ fn survivor_takes_over_when_the_leader_of_two_removes_itself() {
     let past = |id| Past::new(id).voters(&[1, 2]);
     let mut world = World::of(&[past(1), past(2)]);
     world.elect(1);
-    world.raft(1).reconfigure(&[remove(1)]).unwrap();
+    world.raft(1).force_change(&[remove(1)]).unwrap();
     world.run(Duration::from_millis(1000));
     assert_eq!(world.leader(), Some(2));
     assert!(!world.raft(1).is_leader());
@@ -148,7 +148,7 @@ fn survivor_takes_over_when_the_leader_of_two_removes_itself() {
 #[test]
 fn leader_leaves_when_the_survivors_know() {
     let mut solo = Past::new(1).voters(&[1, 2]).establish();
-    solo.raft.reconfigure(&[remove(1)]).unwrap();
+    solo.raft.force_change(&[remove(1)]).unwrap();
     solo.drain();
     solo.say(2, 1, ack(2, 1));
     solo.tick(20);
@@ -331,7 +331,7 @@ fn only_voter_of_the_new_set_still_needs_the_old_majority() {
 #[test]
 fn joint_configuration_is_left_once() {
     let mut solo = Past::new(1).establish();
-    solo.raft.reconfigure(&[ADD_4]).unwrap();
+    solo.raft.force_change(&[ADD_4]).unwrap();
     solo.drain();
     for _ in 0..3 {
         for peer in [2, 3, 4] {
@@ -354,7 +354,7 @@ fn joint_configuration_is_left_once() {
 #[test]
 fn joint_configuration_survives_a_restart() {
     let mut solo = Past::new(1).establish();
-    solo.raft.reconfigure(&[ADD_4, remove(3)]).unwrap();
+    solo.raft.force_change(&[ADD_4, remove(3)]).unwrap();
     solo.drain();
     solo.crash();
     assert!(solo.raft.is_joint());
@@ -434,10 +434,10 @@ fn member_with_an_empty_disk_is_no_voter_until_it_is_added_again() {
     let leader = world.leader().expect("two of the old incarnations");
     assert_ne!(leader, 3);
     // Until it is removed and added again.
-    world.raft(leader).reconfigure(&[remove(3)]).unwrap();
+    world.raft(leader).force_change(&[remove(3)]).unwrap();
     world.run(Duration::from_millis(300));
     let new = world.identity(3);
-    world.reconfigure(leader, Change::AddVoter(new));
+    world.force_change(leader, Change::AddVoter(new));
     world.run(Duration::from_millis(300));
     assert!(world.raft(3).is_voter());
     let applied = world.host(leader).applied.clone();

@@ -180,7 +180,7 @@ fn second_receiver_does_not_prolong_the_hold() {
     solo.tick(20);
     solo.drain();
     solo.raft
-        .reconfigure(&[Change::AddLearner(support::past::identity(4))])
+        .force_change(&[Change::AddLearner(support::past::identity(4))])
         .unwrap();
     solo.drain();
     follow(&mut solo);
@@ -222,7 +222,7 @@ fn hold_ends_before_proposals_are_refused() {
 fn hold_ends_when_the_member_is_removed() {
     let mut solo = sending(holding);
     let remove = [Change::Remove(NodeId::new(2))];
-    solo.raft.reconfigure(&remove).unwrap();
+    solo.raft.force_change(&remove).unwrap();
     solo.drain();
     follow(&mut solo);
     follow(&mut solo);

@@ -16,7 +16,7 @@ fn sample_nodes() -> Vec<Solo> {
     let mut leaving = Past::new(1).establish();
     leaving
         .raft
-        .reconfigure(&[Change::Remove(NodeId::new(1))])
+        .force_change(&[Change::Remove(NodeId::new(1))])
         .unwrap();
     leaving.drain();
     let mut asking = Past::new(1).log(&[1, 2]).start();
@@ -85,7 +85,9 @@ fn no_change_on_error() {
         try_it("propose", &mut |raft| raft.propose(b"x").is_err());
         try_it("propose much", &mut |raft| raft.propose(&huge).is_err());
         for change in &changes {
-            try_it("reconfigure", &mut |raft| raft.reconfigure(change).is_err());
+            try_it("force_change", &mut |raft| {
+                raft.force_change(change).is_err()
+            });
         }
         for index in [0, 1, 2, 99] {
             try_it("compact", &mut |raft| {
@@ -386,7 +388,7 @@ fn perform(solo: &mut Solo, outstanding: &mut Option<raft_core::Ticket>, step: S
                 vec![Change::Remove(NodeId::new(4))],
                 vec![Change::Demote(NodeId::new(2))],
             ];
-            let _ = solo.raft.reconfigure(&changes[usize::from(which)]);
+            let _ = solo.raft.force_change(&changes[usize::from(which)]);
         }
         Step::Compact => {
             let _ = solo.raft.compact(solo.raft.delivered(), 3, 0);

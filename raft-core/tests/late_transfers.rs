@@ -54,7 +54,7 @@ fn late_timeout_now() -> (World, Frame) {
 
 fn remove(world: &mut World, id: u64) {
     let change = [Change::Remove(NodeId::new(id))];
-    world.raft(1).reconfigure(&change).unwrap();
+    world.raft(1).force_change(&change).unwrap();
     world.settle();
     assert!(!world.raft(1).is_joint());
 }
@@ -114,7 +114,7 @@ fn removed_member_is_told_without_asking() {
     world.join(5, crate::support::config(5), crate::support::WINDOW);
     world.settle();
     let learner = world.identity(5);
-    world.reconfigure(1, Change::AddLearner(learner));
+    world.force_change(1, Change::AddLearner(learner));
     world.settle();
     let before = world.now;
     for id in [4, 5] {
@@ -131,7 +131,7 @@ fn removed_member_is_told_without_asking() {
     assert_eq!([4, 5].map(|id| world.raft(id).poll_timeout()), [None; 2]);
     // Once added again, it is an ordinary member.
     let identity = world.identity(4);
-    world.reconfigure(1, Change::AddVoter(identity));
+    world.force_change(1, Change::AddVoter(identity));
     world.settle();
     assert!(world.raft(4).is_voter() && world.raft(4).poll_timeout().is_some());
 }
@@ -156,7 +156,7 @@ fn removed_member_is_told_once_by_the_leader_that_commits() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4]).log(&[1]).establish();
     let term = solo.term();
     solo.raft
-        .reconfigure(&[Change::Remove(NodeId::new(4))])
+        .force_change(&[Change::Remove(NodeId::new(4))])
         .unwrap();
     let mut words = Vec::new();
     for _ in 0..3 {
@@ -193,7 +193,7 @@ fn new_incarnation_gets_no_removal_notice_of_the_old_one() {
         let joiner = Identity::new(NodeId::new(joiner), Incarnation::new(33));
         // Nothing is sent between the two changes.
         for change in [Change::Remove(node), Change::AddLearner(joiner)] {
-            solo.raft.reconfigure(&[change]).unwrap();
+            solo.raft.force_change(&[change]).unwrap();
             while solo.commit() < solo.last().0 {
                 solo.drain();
                 solo.hear(2, term, &ack(solo.last().0, 1));
@@ -246,7 +246,7 @@ fn transfer_can_be_cancelled() {
     // A leader that removed itself steps down if the transfer does not happen.
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.raft
-        .reconfigure(&[Change::Remove(NodeId::new(1))])
+        .force_change(&[Change::Remove(NodeId::new(1))])
         .unwrap();
     transfer(&mut solo, 3).unwrap();
     spend(&mut solo, 100);

@@ -195,7 +195,7 @@ fn lease_does_not_count_on_voters_that_never_answered() {
         Change::Remove(NodeId::new(3)),
     ];
     assert!(lease(&solo).is_some());
-    solo.raft.reconfigure(&change).unwrap();
+    solo.raft.force_change(&change).unwrap();
     assert_eq!(lease(&solo), None);
     contact(&mut solo, &[2, 3], 1);
     assert_eq!(lease(&solo), None);

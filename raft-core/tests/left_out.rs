@@ -16,8 +16,8 @@ fn what_is_left_out_is_refused_by_name() {
     let mut solo = Past::new(1).log(&[1]).establish();
     assert_eq!(solo.raft.read(solo.now), Err(ReadError::LeftOut));
     let witness = [Change::AddWitness(identity(4))];
-    let added = solo.raft.reconfigure(&witness);
-    assert_eq!(added, Err(ReconfigureError::WitnessesLeftOut));
+    let added = solo.raft.force_change(&witness);
+    assert_eq!(added, Err(ReconfigureError::WitnessesLeftOut.into()));
     let quiet = Config::builder(NodeId::new(1)).quiet_after(Duration::from_millis(60_000));
     assert_eq!(quiet.build(), Err(ConfigError::QuietLeftOut));
 }

@@ -336,7 +336,7 @@ fn late_batch_is_not_wanted() {
         // The member was removed.
         |solo| {
             let remove = [Change::Remove(NodeId::new(2))];
-            solo.raft.reconfigure(&remove).unwrap();
+            solo.raft.force_change(&remove).unwrap();
             solo.drain();
             let last = solo.last().0;
             solo.say(3, 2, ack(last, 1));
@@ -427,7 +427,7 @@ fn new_member_catches_up_from_storage() {
     world.join(2, support::config(2), support::WINDOW);
     world.settle();
     let identity = world.identity(2);
-    world.reconfigure(1, Change::AddLearner(identity));
+    world.force_change(1, Change::AddLearner(identity));
     let (mut lent, mut draw) = (0, Jitter::new(1));
     for _ in 0..1000 {
         world.now = world.now.saturating_add(Duration::from_millis(1));

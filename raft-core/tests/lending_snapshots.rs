@@ -152,10 +152,10 @@ fn lent_chunk_is_the_frame_that_the_leader_would_send_itself() {
     let lent = leader.raft.lend_chunk(MEMBER, name, members, 0, DATA, one);
     let fetch = leader.raft.poll_fetch().unwrap();
     leader.raft.decline(&fetch);
-    let own = leader.raft.poll_frame(leader.now, Ready::All, other);
-    let mut own = own.unwrap().unwrap();
-    assert!(own.wanted.is_some() && own.fill(DATA));
-    assert_eq!(lent, Some(&*own.bytes));
+    let own = leader.raft.poll_draft(leader.now, Ready::All, other);
+    let own = own.unwrap().unwrap();
+    assert!(own.wanted().is_some());
+    assert_eq!(lent, Some(&*own.fill(0, DATA).unwrap().bytes));
 }
 
 #[test]

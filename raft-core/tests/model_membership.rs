@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 use quorum::NodeId;
-use raft_core::error::ReconfigureError;
+use raft_core::error::{ChangeError, ReconfigureError};
 use raft_core::{Change, LogIndex, Role, Seat, Standing};
 
 use crate::demotion::members;
@@ -157,10 +157,10 @@ fn membership_changes_match_the_model() {
         let note = |what: &'static str| *saw.borrow_mut().entry(what).or_default() += 1;
         for (changes, crashes) in requests {
             let before = solo.raft.clone();
-            let outcome = solo.raft.reconfigure(&changes);
+            let outcome = solo.raft.force_change(&changes);
             let new = match (outcome, changed(&group, &changes)) {
                 (Ok(_), Ok(new)) => new,
-                (Err(error), Err(reasons)) => {
+                (Err(ChangeError::Refused(error)), Err(reasons)) => {
                     assert!(reasons.contains(&error), "{error:?} {reasons:?}");
                     assert_eq!(solo.raft, before);
                     note("refused");
@@ -174,8 +174,8 @@ fn membership_changes_match_the_model() {
             assert_eq!(solo.raft.is_joint(), is_joint);
             note(if is_joint { "joint" } else { "simple" });
             if is_joint {
-                let second = solo.raft.reconfigure(&[Change::Remove(NodeId::new(2))]);
-                assert_eq!(second, Err(ReconfigureError::Pending));
+                let second = solo.raft.force_change(&[Change::Remove(NodeId::new(2))]);
+                assert_eq!(second, Err(ReconfigureError::Pending.into()));
             }
             solo.drain();
             // A lone voter has already finished the change. A removed node does not campaign again.

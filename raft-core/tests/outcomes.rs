@@ -47,7 +47,7 @@ fn proposals_lost_under_a_snapshot_are_reported() {
 fn removed_leader_reports_its_last_proposals() {
     let mut solo = Past::new(1).establish();
     let (term, remove) = (solo.term(), [Change::Remove(NodeId::new(1))]);
-    solo.raft.reconfigure(&remove).expect("it leads");
+    solo.raft.force_change(&remove).expect("it leads");
     solo.drain();
     for peer in [2, 3] {
         solo.say(peer, term, ack(solo.last().0, 1));

@@ -109,7 +109,7 @@ fn change_of_members_and_transfer_wake() {
     let mut world = asleep();
     world
         .raft(1)
-        .reconfigure(&[Change::Remove(NodeId::new(3))])
+        .force_change(&[Change::Remove(NodeId::new(3))])
         .expect("it leads");
     world.settle();
     run(&mut world, 50);
@@ -306,7 +306,7 @@ fn joiner_that_was_never_heard_keeps_the_group_awake() {
     world.isolate(4);
     let joiner = world.identity(4);
     let change = Change::AddLearner(joiner);
-    world.raft(1).reconfigure(&[change]).expect("it leads");
+    world.raft(1).force_change(&[change]).expect("it leads");
     run(&mut world, 3_000);
     assert_eq!(quiet(&mut world), []);
     world.heal();

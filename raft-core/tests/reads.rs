@@ -191,7 +191,7 @@ fn joint_read_needs_both_majorities() {
         Change::Remove(NodeId::new(2)),
         Change::Remove(NodeId::new(3)),
     ];
-    solo.raft.reconfigure(&change).unwrap();
+    solo.raft.force_change(&change).unwrap();
     assert!(solo.raft.is_joint());
     let ticket = read(&mut solo);
     let (round, term) = (round(&solo.drain().sent), solo.term());
@@ -209,7 +209,7 @@ fn followers_and_learners_read_what_was_acknowledged() {
     world.join(4, config(4), support::WINDOW);
     let learner = world.identity(4);
     let change = [Change::AddLearner(learner)];
-    world.raft(1).reconfigure(&change).unwrap();
+    world.raft(1).force_change(&change).unwrap();
     world.settle();
     for id in [2, 3, 4] {
         let written = world.propose(&[id as u8]);

@@ -166,14 +166,14 @@ impl Readers {
             Step::Remove(node) => {
                 if let Some(leader) = world.leader() {
                     let change = [Change::Remove(NodeId::new(node))];
-                    let _ = world.raft(leader).reconfigure(&change);
+                    let _ = world.raft(leader).force_change(&change);
                 }
             }
             Step::Add(node) if is_up(world, node) => {
                 let identity = world.identity(node);
                 if let Some(leader) = world.leader() {
                     let change = [Change::AddVoter(identity)];
-                    let _ = world.raft(leader).reconfigure(&change);
+                    let _ = world.raft(leader).force_change(&change);
                 }
             }
             Step::Stall(node, works) => world.host(node).disk_works = works,
@@ -191,7 +191,7 @@ fn group() -> World {
     let learner = world.identity(4);
     let leader = world.leader().expect("a leader");
     let change = [Change::AddLearner(learner)];
-    world.raft(leader).reconfigure(&change).expect("added");
+    world.raft(leader).force_change(&change).expect("added");
     world.settle();
     world
 }

@@ -47,7 +47,7 @@ fn add_member(world: &mut World, id: u64) {
     world.join(id, config(id), WINDOW);
     let identity = world.identity(id);
     let add = [Change::AddVoter(identity)];
-    world.raft(1).reconfigure(&add).unwrap();
+    world.raft(1).force_change(&add).unwrap();
     world.run(Duration::from_millis(200));
 }
 

@@ -18,7 +18,7 @@ fn removed_node_stops_requesting_pre_votes() {
     let mut world = World::of(&[1, 2, 3, 4].map(|id| Past::new(id).voters(&[1, 2, 3, 4])));
     world.elect(1);
     world.isolate(4);
-    world.raft(1).reconfigure(&[remove(4)]).unwrap();
+    world.raft(1).force_change(&[remove(4)]).unwrap();
     world.settle();
     world.heal();
     world.run(Duration::from_millis(1000));
@@ -34,7 +34,7 @@ fn removed_node_stops_requesting_pre_votes() {
     // Once added again, it votes and campaigns as before.
     let identity = world.identity(4);
     let add = [Change::AddVoter(identity)];
-    world.raft(1).reconfigure(&add).unwrap();
+    world.raft(1).force_change(&add).unwrap();
     world.run(Duration::from_millis(100));
     assert!(world.raft(4).is_voter());
     world.isolate(4);

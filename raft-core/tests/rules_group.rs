@@ -165,7 +165,7 @@ fn restored_node_behaves_as_if_a_leader_had_just_been_heard() {
 fn configuration_takes_effect_when_it_is_appended() {
     let mut solo = Past::new(1).establish();
     solo.raft
-        .reconfigure(&[Change::AddLearner(identity(4))])
+        .force_change(&[Change::AddLearner(identity(4))])
         .unwrap();
     assert_eq!(solo.raft.members().count(), 4);
     assert_eq!(solo.drain().to(4).len(), 1, "it is spoken to at once");
@@ -192,18 +192,18 @@ fn change_of_voters_passes_through_a_joint_configuration() {
         Change::Remove(NodeId::new(3)),
     ] {
         let mut solo = Past::new(1).establish();
-        solo.raft.reconfigure(&[change]).unwrap();
+        solo.raft.force_change(&[change]).unwrap();
         assert!(solo.raft.is_joint(), "{change:?}");
     }
     let mut solo = Past::new(1).establish();
     solo.raft
-        .reconfigure(&[Change::AddLearner(identity(4))])
+        .force_change(&[Change::AddLearner(identity(4))])
         .unwrap();
     assert!(!solo.raft.is_joint(), "a learner does not vote");
     solo.drain();
     solo.catch_up_all();
     solo.raft
-        .reconfigure(&[Change::Promote(NodeId::new(4))])
+        .force_change(&[Change::Promote(NodeId::new(4))])
         .unwrap();
     assert!(solo.raft.is_joint());
     solo.drain();
@@ -245,10 +245,10 @@ fn old_and_new_members_together_are_bounded() {
         Change::AddVoter(identity(6)),
     ];
     assert_eq!(
-        solo.raft.reconfigure(&change),
-        Err(ReconfigureError::TooManyMembers { members_max: 5 })
+        solo.raft.force_change(&change),
+        Err(ReconfigureError::TooManyMembers { members_max: 5 }.into())
     );
-    assert!(solo.raft.reconfigure(&change[..3]).is_ok());
+    assert!(solo.raft.force_change(&change[..3]).is_ok());
 }
 
 #[test]
@@ -344,7 +344,7 @@ fn joint_configuration_is_not_left_before_it_is_committed() {
     let add = Change::AddVoter(identity(4));
     let mut solo = Past::new(1).establish();
     solo.raft.propose(b"before").unwrap();
-    solo.raft.reconfigure(&[add]).unwrap();
+    solo.raft.force_change(&[add]).unwrap();
     solo.drain();
     for peer in [2, 3] {
         solo.say(peer, 1, ack(2, 1));

@@ -333,8 +333,8 @@ fn faulted_node_sends_nothing_and_takes_nothing() {
     assert_eq!(raft.propose(b"x"), Err(ProposeError::Faulted(fault)));
     let change = [Change::AddVoter(identity(2))];
     assert_eq!(
-        raft.reconfigure(&change),
-        Err(ReconfigureError::Faulted(fault))
+        raft.force_change(&change),
+        Err(ReconfigureError::Faulted(fault).into())
     );
     assert_eq!(
         raft.compact(LogIndex::new(1), 0, 0),

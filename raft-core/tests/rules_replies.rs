@@ -216,7 +216,7 @@ fn history_without_frame(lost: usize) -> usize {
             (330, Some(leader)) => world.compact_if_possible(leader),
             (340, Some(leader)) => {
                 let change = [Change::AddVoter(identity(4))];
-                world.raft(leader).reconfigure(&change).unwrap();
+                world.raft(leader).force_change(&change).unwrap();
                 act += 1;
             }
             _ => {}

@@ -140,11 +140,12 @@ impl Group {
         }
         let from = member.raft.identity().node;
         let mut buffer = [0; FRAME_BYTES];
-        while let Some(frame) = self.members[place]
+        while let Some(draft) = self.members[place]
             .raft
-            .poll_frame(now, Ready::All, &mut buffer)
+            .poll_draft(now, Ready::All, &mut buffer)
             .expect("it fits")
         {
+            let frame = draft.fill(0, &[]).expect("nobody is so far behind");
             let (to, bytes) = (frame.to, frame.bytes);
             let mut members = self.members.iter_mut();
             let there = members.find(|member| member.raft.identity().node == to);
@@ -186,10 +187,9 @@ impl Group {
         });
     }
 
-    #[allow(deprecated, reason = "the first release knows no other")]
     fn change(&mut self, changes: &[Change]) {
         let leader = Self::leader(&self.members).expect("there is one");
-        let changed = self.members[leader].raft.reconfigure(changes);
+        let changed = self.members[leader].raft.force_change(changes);
         changed.expect("a valid change");
     }
 }

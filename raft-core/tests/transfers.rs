@@ -34,7 +34,7 @@ fn caught_up_target_gets_timeout_now_at_once() {
 fn target_gets_timeout_now_only_after_the_joint_configuration() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4, 5]).establish();
     solo.raft
-        .reconfigure(&[Change::Remove(NodeId::new(5))])
+        .force_change(&[Change::Remove(NodeId::new(5))])
         .unwrap();
     transfer(&mut solo, 3).unwrap();
     solo.drain();
@@ -77,7 +77,7 @@ fn refusals_say_why() {
     );
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.raft
-        .reconfigure(&[Change::AddLearner(identity(4))])
+        .force_change(&[Change::AddLearner(identity(4))])
         .unwrap();
     let before = solo.raft.clone();
     solo.pass(7);
@@ -103,8 +103,8 @@ fn proposals_wait_until_the_transfer_is_over() {
     assert_eq!(solo.raft.propose(b"x"), refused);
     let change = [Change::AddLearner(identity(4))];
     assert_eq!(
-        solo.raft.reconfigure(&change),
-        Err(ReconfigureError::Transferring { to })
+        solo.raft.force_change(&change),
+        Err(ReconfigureError::Transferring { to }.into())
     );
     let mut waited = 0;
     while solo.raft.transferring_to().is_some() {
@@ -124,7 +124,7 @@ fn proposals_wait_until_the_transfer_is_over() {
     assert!(solo.raft.is_leader());
     assert!(solo.events().contains(&Event::TransferFailed { to }));
     assert!(solo.raft.propose(b"x").is_ok());
-    assert!(solo.raft.reconfigure(&change).is_ok());
+    assert!(solo.raft.force_change(&change).is_ok());
 }
 
 /// The target skips the pre-vote, and its vote requests override stickiness.
@@ -237,7 +237,7 @@ fn successor_gets_the_snapshot_first() {
 fn leader_that_removed_itself_names_its_successor() {
     let mut world = World::group(3);
     let change = [Change::Remove(NodeId::new(1))];
-    world.raft(1).reconfigure(&change).unwrap();
+    world.raft(1).force_change(&change).unwrap();
     let now = world.now;
     world.raft(1).transfer(now, NodeId::new(3)).unwrap();
     world.settle();
@@ -252,7 +252,7 @@ fn removed_leader_stays_until_its_successor_has_caught_up() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4]).log(&[1]).establish();
     let term = solo.term();
     solo.raft
-        .reconfigure(&[Change::Remove(NodeId::new(1))])
+        .force_change(&[Change::Remove(NodeId::new(1))])
         .unwrap();
     transfer(&mut solo, 3).unwrap();
     for _ in 0..5 {

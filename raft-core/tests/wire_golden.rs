@@ -328,7 +328,7 @@ fn records_are_as_written() {
     raft.propose(b"hello").expect("it leads");
     made.push(("record-entries", write(&mut raft)));
     let newcomer = Identity::new(NodeId::new(2), Incarnation::new(9));
-    raft.reconfigure(&[Change::AddVoter(newcomer)])
+    raft.force_change(&[Change::AddVoter(newcomer)])
         .expect("it leads");
     made.push(("record-configuration", write(&mut raft)));
 

@@ -243,19 +243,19 @@ fn witnesses_alone_are_never_a_majority() {
         let mut solo = Past::new(1).members(seats(&members)).log(&[1]).establish();
         let ids = voters + 1..=voters + added;
         let changes: Vec<_> = ids.map(|id| Change::AddWitness(identity(id))).collect();
-        let done = solo.raft.reconfigure(&changes);
+        let done = solo.raft.force_change(&changes);
         let expected = if is_sound {
             None
         } else {
-            Some(ReconfigureError::WitnessQuorum)
+            Some(ReconfigureError::WitnessQuorum.into())
         };
         assert_eq!(done.err(), expected, "{voters} and {added}");
     }
     let mut solo = leader();
     let removed = solo
         .raft
-        .reconfigure(&[Change::Remove(node(1)), Change::Remove(node(2))]);
-    assert_eq!(removed, Err(ReconfigureError::WitnessQuorum));
+        .force_change(&[Change::Remove(node(1)), Change::Remove(node(2))]);
+    assert_eq!(removed, Err(ReconfigureError::WitnessQuorum.into()));
 }
 
 /// Such a configuration is also refused when it is received, for either set of voters.
@@ -281,7 +281,7 @@ fn configuration_in_which_witnesses_are_a_majority_is_malformed() {
 fn joint_configuration_counts_the_witness_that_joins() {
     let mut solo = Past::new(1).voters(&[1, 2]).log(&[1]).establish();
     let before = solo.last().0;
-    let added = solo.raft.reconfigure(&[Change::AddWitness(identity(3))]);
+    let added = solo.raft.force_change(&[Change::AddWitness(identity(3))]);
     assert_eq!(added.unwrap().index.value(), before + 1);
     solo.drain();
     assert!(solo.raft.is_joint());
@@ -299,7 +299,7 @@ fn joint_configuration_counts_the_witness_that_joins() {
 #[test]
 fn joint_configuration_lets_the_witness_go() {
     let mut world = group();
-    world.reconfigure(1, Change::Remove(node(3)));
+    world.force_change(1, Change::Remove(node(3)));
     assert!(world.raft(1).is_joint());
     world.run(Duration::from_millis(100));
     assert_eq!(world.raft(1).members().count(), 2);

@@ -85,29 +85,29 @@ fn hollow_entries_are_not_taken_for_real_ones_when_the_change_was_undone() {
 fn removed_witness_returns_as_a_witness_or_as_a_new_incarnation() {
     let mut world = group();
     let identity = world.identity(3);
-    world.reconfigure(1, Change::Remove(node(3)));
+    world.force_change(1, Change::Remove(node(3)));
     world.run(Duration::from_millis(100));
-    world.reconfigure(1, Change::AddLearner(identity));
+    world.force_change(1, Change::AddLearner(identity));
     world.propose(b"x");
     world.run(Duration::from_millis(300));
     assert_eq!(world.raft(1).matched(node(3)), Some(LogIndex::ZERO));
-    world.reconfigure(1, Change::Remove(node(3)));
+    world.force_change(1, Change::Remove(node(3)));
     world.run(Duration::from_millis(100));
-    world.reconfigure(1, Change::AddWitness(identity));
+    world.force_change(1, Change::AddWitness(identity));
     world.run(Duration::from_millis(300));
     assert!(world.raft(3).is_voter() && world.raft(3).is_witness());
     assert_eq!(world.raft(3).last(), world.raft(1).last());
     // A new incarnation starts as an empty learner, and is then promoted.
-    world.reconfigure(1, Change::Remove(node(3)));
+    world.force_change(1, Change::Remove(node(3)));
     world.run(Duration::from_millis(100));
     world.crash(3);
     world.hosts.pop();
     world.join(3, config(3), WINDOW);
     world.settle();
     let identity = world.identity(3);
-    world.reconfigure(1, Change::AddLearner(identity));
+    world.force_change(1, Change::AddLearner(identity));
     world.run(Duration::from_millis(100));
-    world.reconfigure(1, Change::Promote(node(3)));
+    world.force_change(1, Change::Promote(node(3)));
     world.run(Duration::from_millis(100));
     assert!(world.raft(3).is_voter() && !world.raft(3).is_witness());
     assert_eq!(applied(&mut world, 3), [b"x".to_vec()]);
@@ -128,7 +128,7 @@ fn witness_is_not_promoted() {
             ReconfigureError::AlreadyMember(node(2)),
         ),
     ] {
-        assert_eq!(solo.raft.reconfigure(&[change]), Err(error));
+        assert_eq!(solo.raft.force_change(&[change]), Err(error.into()));
         assert_eq!(solo.raft, before);
     }
 }
@@ -277,7 +277,7 @@ fn witness_with_a_small_window_follows_a_leader_with_a_large_one() {
     world.join(3, config(3), 2048);
     world.settle();
     let identity = world.identity(3);
-    world.reconfigure(1, Change::AddWitness(identity));
+    world.force_change(1, Change::AddWitness(identity));
     world.settle();
     world.isolate(2);
     for round in 0..40 {

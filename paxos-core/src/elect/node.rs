@@ -90,29 +90,6 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
         })
     }
 
-    /// Like [`restore`](Self::restore), but does not check `N`. A member whose index is not below
-    /// `N` gets no replies, and never learns who leads.
-    #[deprecated(
-        since = "0.1.1",
-        note = "use `restore`, which refuses an `N` that is too small"
-    )]
-    #[must_use]
-    pub fn new(
-        config: Config<P, A>,
-        highest_used: Option<Ballot>,
-        defer_rounds: u8,
-        seed: u64,
-        now: Instant,
-    ) -> Self {
-        let config = config.with_min_timeout();
-        let elector = Elector::new(&config, highest_used, defer_rounds, seed, now);
-        Self {
-            config,
-            elector,
-            clock: Latest::new(now),
-        }
-    }
-
     /// The ballot of the latest leader that this member knows. Its owner is the leader.
     #[inline]
     #[must_use]

@@ -94,17 +94,6 @@ where
             .is_some_and(|end| (self.clock.now()..end).contains(&now))
     }
 
-    /// When the [lease](Self::is_fresh) expires. The leader may step down before then, so call this
-    /// again for every read.
-    #[deprecated(
-        since = "0.1.1",
-        note = "use `is_fresh`: a time that is kept is wrong when the leader steps down before it"
-    )]
-    #[must_use]
-    pub fn fresh_until(&self) -> Option<Instant> {
-        self.lease_end()
-    }
-
     /// When the lease expires, if this member leads, has applied all chosen slots, and is not about
     /// to change the membership.
     fn lease_end(&self) -> Option<Instant> {

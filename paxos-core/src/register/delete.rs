@@ -80,18 +80,6 @@ impl<V> Memory<State<V>> {
         (!is_later).then_some(Self::new(floor.0, None))
     }
 
-    /// Like [`above_in`](Self::above_in), but unchecked. Use it only in the floor's epoch or a
-    /// later one.
-    #[deprecated(
-        since = "0.1.1",
-        note = "use `above_in`, which refuses the floor of a later epoch"
-    )]
-    #[inline]
-    #[must_use]
-    pub const fn above(floor: Floor) -> Self {
-        Self::new(floor.0, None)
-    }
-
     /// The floor to keep instead of this state, if the register is deleted on all members or has no
     /// vote here. Returns `None` while the state is still needed.
     ///

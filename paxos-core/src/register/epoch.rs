@@ -58,17 +58,4 @@ impl<V: Clone> Memory<State<V>> {
         };
         Ok(Self::new(Some(ballot), Some(Vote { ballot, value })))
     }
-
-    /// Like [`enter`](Self::enter), but unchecked. **Never** use it for a member that has already
-    /// entered the next epoch: it would forget its promises and votes there.
-    ///
-    /// Returns `None` if the state did not end an epoch, or ended the last possible one.
-    #[deprecated(
-        since = "0.1.1",
-        note = "use `enter`, which refuses a second hand-over of the same state"
-    )]
-    #[must_use]
-    pub fn after(last: &State<V>) -> Option<Self> {
-        Self::BLANK.enter(last).ok()
-    }
 }

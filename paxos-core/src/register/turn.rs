@@ -17,7 +17,8 @@ use crate::Ballot;
 pub struct State<V> {
     /// The ballot in which it was first proposed, which is unique to this state.
     pub(super) origin: Ballot,
-    /// The number of changes that led to this state.
+    /// The number of changes that led to this state. It saturates, and restarts at 1 after the
+    /// register is forgotten, so equal versions do not imply equal states.
     pub(super) version: u32,
     pub(super) kind: Kind,
     pub(super) value: V,
@@ -54,19 +55,6 @@ impl<V> State<V> {
     #[must_use]
     pub const fn origin(&self) -> Ballot {
         self.origin
-    }
-
-    /// The number of changes that led to this state. It saturates, and restarts at 1 after the
-    /// register is [forgotten](crate::synod::Memory::forget), so equal versions do not imply equal
-    /// states.
-    #[deprecated(
-        since = "0.1.1",
-        note = "compare `origin` to see whether the value has changed: versions come to an end"
-    )]
-    #[inline]
-    #[must_use]
-    pub const fn version(&self) -> u32 {
-        self.version
     }
 
     /// Whether this state is a deletion. Its [`value`](Self::value) is then the default.

@@ -101,11 +101,3 @@ fn round_lasts_up_to_a_quarter_longer_than_the_timeout() {
     }
     assert_eq!(longest.as_millis(), 124);
 }
-
-#[test]
-#[allow(deprecated)]
-fn unchecked_constructor_builds_the_same_member() {
-    let used = Some(ballot(3, 0));
-    let new = Node::new(config(0, 3, Epoch::FIRST), used, 2, 1, Instant::ZERO);
-    assert_eq!(new, node(used, 2));
-}

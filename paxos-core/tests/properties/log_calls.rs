@@ -181,14 +181,13 @@ fn contact_between_leader_and_follower_stands_in_for_a_reply() {
 }
 
 #[test]
-#[allow(deprecated)]
 fn lease_of_the_leader_is_shorter_by_twice_the_drift() {
-    assert_eq!(Cluster::led_by(3, 0).nodes[0].fresh_until(), None);
+    let unleased = Cluster::led_by(3, 0);
+    assert!(!unleased.nodes[0].is_fresh(unleased.now));
     let mut cluster = Cluster::new(3).with_leases(Duration::from_secs(1));
     cluster.lead(0);
     let at = Instant::from_micros;
     // The drift is 100 ppm, and one more microsecond covers rounding.
-    assert_eq!(cluster.nodes[0].fresh_until(), Some(at(999_799)));
     assert!(cluster.nodes[0].is_fresh(at(999_798)));
     assert!(!cluster.nodes[0].is_fresh(at(999_799)));
     assert!(!cluster.nodes[1].campaign(at(999_999)));
@@ -261,13 +260,12 @@ fn inconsistent_record_is_refused_whole() {
 }
 
 #[test]
-#[allow(deprecated)]
 fn start_needs_room_for_all_members_and_a_state_that_covers_the_stop() {
     let start = |members, applied| {
-        let (config, recovered) = (
-            config(0, members, Epoch::FIRST),
-            Recovered::after(Slot::new(3)),
-        );
+        let config = config(0, members, Epoch::FIRST);
+        let recovered = Recovered::blank()
+            .enter(Epoch::FIRST, Slot::new(3))
+            .unwrap();
         Node::restore(config, recovered, Slot::new(applied), 0, 1, Instant::ZERO)
             .map(|node| node.window())
     };

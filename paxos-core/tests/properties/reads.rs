@@ -100,10 +100,11 @@ fn a_survey_completes_despite_an_abandoned_proposal() {
     );
 }
 
-/// When the lease of a leader ends.
-fn end(node: &Node) -> Option<Instant> {
-    #[expect(deprecated, reason = "the tests need the expiry time")]
-    node.fresh_until()
+/// When the lease of a leader ends: the first time after `now` at which it is not fresh.
+fn end(node: &Node, now: Instant) -> Option<Instant> {
+    let mut times = (now.as_micros()..).map(Instant::from_micros);
+    let end = times.find(|time| !node.is_fresh(*time));
+    end.filter(|end| *end > now)
 }
 
 fn leased_cluster(count: usize) -> Cluster {
@@ -121,7 +122,7 @@ fn leased_cluster(count: usize) -> Cluster {
 #[test]
 fn no_other_member_leads_during_a_lease() {
     let mut cluster = leased_cluster(3);
-    let until = end(&cluster.nodes[0]).expect("it leads, and all is applied");
+    let until = end(&cluster.nodes[0], cluster.now).expect("it leads, and all is applied");
     assert!(cluster.nodes[0].is_fresh(cluster.now) && !cluster.nodes[0].is_fresh(until));
     let shortest = cluster.now.saturating_add(LEASE);
     assert!(until < shortest, "its clock may be slow");
@@ -152,7 +153,7 @@ fn a_lease_is_renewed_as_long_as_a_quorum_answers() {
 #[test]
 fn a_restarted_member_honours_the_lease_that_it_may_have_granted() {
     let mut cluster = leased_cluster(3);
-    let until = end(&cluster.nodes[0]).expect("it leads");
+    let until = end(&cluster.nodes[0], cluster.now).expect("it leads");
     for index in 1..3 {
         cluster.restart(index);
         let node = cluster.nodes[index].clone();
@@ -174,7 +175,7 @@ fn unbounded_clock_drift_allows_a_stale_lease_read() {
     // This is why the drift must be bounded: the lease expires for the others while the leader's
     // clock stands still.
     let mut cluster = leased_cluster(3);
-    let until = end(&cluster.nodes[0]).expect("it leads");
+    let until = end(&cluster.nodes[0], cluster.now).expect("it leads");
     let (now, leader) = (cluster.now, cluster.nodes[0].clone());
     cluster.down.insert(member(0));
     cluster.pass(2_000);
@@ -183,7 +184,7 @@ fn unbounded_clock_drift_allows_a_stale_lease_read() {
     cluster.nodes[next].propose(7).expect("it leads");
     cluster.settle();
     assert_eq!(cluster.applied[next].last(), Some(&Entry::Command(7)));
-    assert_eq!(end(&leader), Some(until));
+    assert_eq!(end(&leader, now), Some(until));
     assert!(
         now < until,
         "by its own clock it would serve a read that misses the 7"

@@ -161,9 +161,9 @@ impl Simulation {
             (Outcome::Applied(state), Request::Change(change)) => {
                 let list = state.value().clone();
                 assert_eq!(list.last(), Some(&change));
-                #[expect(deprecated, reason = "versions do not saturate in this test")]
-                let version = state.version();
-                assert_eq!(list.len(), version as usize);
+                // The version counts the changes. Only `Debug` shows it for a list.
+                let version = format!("version: {},", list.len());
+                assert!(format!("{state:?}").contains(&version), "{state:?}");
                 learn(&mut self.known, &list, before);
                 self.applied.push(change);
             }

@@ -3,7 +3,7 @@
 use clocks::{Canonical, Instant};
 use paxos_core::register::{Floor, State};
 use paxos_core::synod::{Contradiction, Dropped, Learner, Memory, Message, Proposer, Synod, Vote};
-use paxos_core::{Ballot, Epoch};
+use paxos_core::{Ballot, EnterError, Epoch};
 use quorum::MemberSet;
 
 use crate::cluster::{config, member};
@@ -12,6 +12,11 @@ use crate::host::bytes_of;
 /// A ballot of the first epoch.
 pub(crate) fn ballot(round: u64, owner: u64) -> Ballot {
     Ballot::from_bytes(&(round << 8 | owner).to_be_bytes()).unwrap()
+}
+
+/// The number of changes that led to a state. In the stored form, it follows the origin.
+pub(crate) fn version<V: Canonical>(state: &State<V>) -> u32 {
+    u32::take(&bytes_of(state)[Ballot::LEN_MAX..]).unwrap().0
 }
 
 fn vote(round: u64, value: u32) -> Vote<u32> {
@@ -88,18 +93,18 @@ fn node_without_a_value_asks_eight_times_and_learns_only_one() {
 }
 
 #[test]
-#[allow(deprecated)]
-fn unchecked_states_of_a_register_have_the_right_promise() {
+fn new_states_of_a_register_have_the_right_promise() {
     let origin = bytes_of(&ballot(3, 1));
-    let above = Memory::<State<u16>>::above(Floor::from_bytes(&origin).unwrap());
+    let floor = Floor::from_bytes(&origin).unwrap();
+    let above = Memory::<State<u16>>::above_in(Epoch::FIRST, floor).unwrap();
     assert_eq!((above.promised(), above.vote()), (Some(ballot(3, 1)), None));
 
     let [value, stop] = [1, 2].map(|kind| {
         State::<u16>::from_bytes(&[&origin[..], &[0, 0, 0, 9, kind, 0, 42]].concat()).unwrap()
     });
-    assert_eq!(Memory::after(&value), None);
-    let entered = Memory::after(&stop).unwrap();
+    assert_eq!(Memory::BLANK.enter(&value), Err(EnterError::NotLast));
+    let entered = Memory::BLANK.enter(&stop).unwrap();
     assert_eq!(entered.promised().map(Ballot::epoch), Epoch::new(1));
     let state = entered.vote().unwrap().value;
-    assert_eq!((*state.value(), state.version()), (42, 9));
+    assert_eq!((*state.value(), version(&state)), (42, 9));
 }

@@ -12,6 +12,7 @@ use paxos_core::{Ballot, Epoch};
 use quorum::systems::Threshold;
 
 use crate::cluster::{Cluster, WINDOW, config, member};
+use crate::roles::version;
 
 const FIXTURE: &str = include_str!("../specimens/members.txt");
 
@@ -52,7 +53,6 @@ fn fixture_history() -> Cluster {
 }
 
 /// Changes a register from `before` to `next`, and returns its stored state.
-#[allow(deprecated, reason = "the first release has no alternative")]
 fn change(memory: Memory<State<u32>>, before: Option<u32>, next: u32) -> Memory<State<u32>> {
     let mut node: Value = Register::restore(config(0, 1, Epoch::FIRST), memory, 9);
     node.request(Instant::ZERO).expect("it is idle");
@@ -148,12 +148,11 @@ fn members_recover_the_log_that_the_first_release_stored() {
 }
 
 #[test]
-#[allow(deprecated, reason = "the deprecated accessor must keep working")]
 fn a_register_recovers_the_state_that_the_first_release_stored() {
     let stored = &fixture()["register"][0];
     let memory = Memory::<State<u32>>::from_bytes(stored).expect("a whole memory");
     let state = memory.vote().expect("it has accepted something").value;
-    assert_eq!((*state.value(), state.version()), (70_000, 2));
+    assert_eq!((*state.value(), version(&state)), (70_000, 2));
     let next = change(memory, Some(70_000), 8);
     change(next, Some(8), 9);
 }

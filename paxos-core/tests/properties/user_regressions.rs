@@ -9,6 +9,7 @@ use quorum::systems::Threshold;
 use quorum::{Member, MemberSet};
 
 use crate::cluster::{config, member};
+use crate::roles::version;
 
 type Node = Register<u32, Threshold, Threshold>;
 
@@ -246,9 +247,7 @@ fn the_origin_reveals_a_change_that_saturated_versions_hide() {
     let up = [0, 1, 2];
     let seen = shared.change(0, &up, |_| None).expect("a value");
     let changed = shared.change(1, &up, |_| Some(6)).expect("a value");
-    #[expect(deprecated, reason = "this is the trap")]
-    let versions = (seen.version(), changed.version());
-    assert_eq!(versions.0, versions.1);
+    assert_eq!(version(&seen), version(&changed));
     let unless_changed = |state: Option<State<u32>>| {
         let origin = state.map(|state| state.origin());
         (origin == Some(seen.origin())).then_some(7)

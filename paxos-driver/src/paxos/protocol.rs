@@ -381,7 +381,7 @@ where
         self.observe(now);
         let (to, len, wanted) = self.send(|node| adapter::is_ready(ready, node), buffer)?;
         let bytes = buffer.get_mut(..len)?;
-        Some(adapter::draft(Outgoing { to, bytes, wanted }))
+        Some(adapter::draft(Outgoing { to, bytes }, wanted))
     }
 
     fn poll_committed(&mut self) -> Option<Committed<'_>> {

@@ -195,17 +195,6 @@ impl Node {
         Ok(())
     }
 
-    /// Appends a valid change, without checking that the group stays available.
-    pub(crate) fn reconfigure(
-        &mut self,
-        memory: &mut [u8],
-        changes: &[Change],
-    ) -> Result<EntryId, ReconfigureError> {
-        self.check_may_change()?;
-        self.check_changes(changes, &self.evaluate_change(self.now, changes))?;
-        self.append_change(memory, self.membership.stickiness, changes)
-    }
-
     /// Checks that this node may start a membership change now.
     pub(super) fn check_may_change(&self) -> Result<(), ReconfigureError> {
         self.check_alive().map_err(ReconfigureError::Faulted)?;

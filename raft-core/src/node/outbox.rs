@@ -67,9 +67,6 @@ pub struct Outgoing<'f> {
     pub to: NodeId,
     /// The bytes to send: a prefix of the buffer that was passed in.
     pub bytes: &'f mut [u8],
-    /// If the frame carries a snapshot chunk, the range of the snapshot that must be copied to the
-    /// end of `bytes` before sending.
-    pub wanted: Option<Wanted>,
 }
 
 /// The byte range of the node's latest [`snapshot`](crate::Raft::snapshot) that a frame carries.
@@ -83,28 +80,6 @@ pub struct Wanted {
     pub len: u32,
 }
 
-impl Outgoing<'_> {
-    /// The part of the frame to fill with snapshot data. Empty if none is wanted.
-    pub fn data(&mut self) -> &mut [u8] {
-        let len = self.wanted.map_or(0, |wanted| wanted.len as usize);
-        let start = self.bytes.len().saturating_sub(len);
-        self.bytes.get_mut(start..).unwrap_or_default()
-    }
-
-    /// Copies the wanted range, if any, from a snapshot that is entirely in memory.
-    ///
-    /// Returns whether the frame can be sent. `false` means that `snapshot` is too short to be the
-    /// latest one.
-    pub fn fill(&mut self, snapshot: &[u8]) -> bool {
-        let start = self.wanted.map_or(0, |wanted| wanted.offset);
-        let start = usize::try_from(start).unwrap_or(usize::MAX);
-        let dest = self.data();
-        let rest = snapshot.get(start..).unwrap_or_default();
-        let chunk = rest.get(..dest.len());
-        chunk.is_some_and(|chunk| copy(dest, chunk).is_some())
-    }
-}
-
 /// A frame that may still need snapshot data, see [`poll_draft`](crate::Raft::poll_draft).
 ///
 /// Its bytes are available only through [`fill`](Draft::fill). A driver with the snapshot in memory
@@ -113,17 +88,21 @@ impl Outgoing<'_> {
 #[derive(PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "fill it, then send the frame"]
-pub struct Draft<'f>(pub(crate) Outgoing<'f>);
+pub struct Draft<'f> {
+    pub(crate) frame: Outgoing<'f>,
+    /// The range of the snapshot that must still be copied to the end of the frame.
+    pub(crate) wanted: Option<Wanted>,
+}
 
 impl<'f> Draft<'f> {
     /// The receiver.
     pub const fn to(&self) -> NodeId {
-        self.0.to
+        self.frame.to
     }
 
     /// The range of the snapshot that the frame needs. `None` for most frames.
     pub const fn wanted(&self) -> Option<Wanted> {
-        self.0.wanted
+        self.wanted
     }
 
     /// Completes the frame with snapshot data.
@@ -132,14 +111,14 @@ impl<'f> Draft<'f> {
     /// and may be empty if no data is wanted. Returns `None` if it does not cover the wanted range.
     /// The frame then counts as lost, and the chunk is requested again with the next heartbeat.
     #[inline]
-    pub fn fill(mut self, start: u64, bytes: &[u8]) -> Option<Outgoing<'f>> {
-        if let Some(wanted) = self.0.wanted.take() {
+    pub fn fill(self, start: u64, bytes: &[u8]) -> Option<Outgoing<'f>> {
+        if let Some(wanted) = self.wanted {
             let skipped = usize::try_from(wanted.offset.checked_sub(start)?).ok()?;
             let chunk = bytes.get(skipped..)?.get(..wanted.len as usize)?;
-            let dest = self.0.bytes.len().checked_sub(chunk.len())?;
-            copy(self.0.bytes.get_mut(dest..)?, chunk)?;
+            let dest = self.frame.bytes.len().checked_sub(chunk.len())?;
+            copy(self.frame.bytes.get_mut(dest..)?, chunk)?;
         }
-        Some(self.0)
+        Some(self.frame)
     }
 }
 
@@ -158,10 +137,11 @@ impl Written {
     }
 
     #[inline]
-    pub(crate) fn in_buffer(self, buffer: &mut [u8]) -> Outgoing<'_> {
+    pub(crate) fn in_buffer(self, buffer: &mut [u8]) -> Draft<'_> {
         let Written { to, len, wanted } = self;
         let bytes = buffer.get_mut(..len).unwrap_or_default();
-        Outgoing { to, bytes, wanted }
+        let frame = Outgoing { to, bytes };
+        Draft { frame, wanted }
     }
 }
 
@@ -241,8 +221,7 @@ impl Node {
         }
         let frame_bytes = self.config.frame_bytes_max.min(buffer.len());
         self.observe_if_new(now);
-        // Polling for frames enables capability handshakes, from the next call on. The deprecated
-        // `poll_frame` must not send them, so it resets the flag around each call.
+        // Polling for frames enables capability handshakes, from the next call on.
         let was_enabled = replace(&mut self.sending.has_handshakes, true);
         let mut out = self.placeholder();
         if self

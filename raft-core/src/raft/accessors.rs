@@ -336,6 +336,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// # Errors
     ///
     /// A description of the violated invariant.
+    #[doc(hidden)]
     pub fn check_numbers(&self) -> Result<(), &'static str> {
         self.view().check_without_log_scan()
     }

@@ -27,6 +27,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// let later = Instant::ZERO.saturating_add(Duration::from_millis(5));
     /// assert_eq!(form(Instant::ZERO), form(later));
     /// ```
+    #[doc(hidden)]
     pub fn canonical(&self, names: &dyn Names, word: &mut dyn FnMut(u64)) {
         let mut form = Form { names, word };
         self.view().canonical(self.memory.as_ref(), &mut form);

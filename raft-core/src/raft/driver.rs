@@ -74,7 +74,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         } else {
             node.write_next(memory, now, ready, buffer)?
         };
-        Ok(written.map(|written| Draft(written.in_buffer(buffer))))
+        Ok(written.map(|written| written.in_buffer(buffer)))
     }
 
     /// Like [`poll_draft`](Raft::poll_draft), but the entries of an append are borrowed from the
@@ -128,7 +128,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         let written = node.write_next_with(self.memory.as_ref(), now, ready, buffer, |unsent| {
             swap(unsent, &mut entries);
         })?;
-        Ok(written.map(|written| (Draft(written.in_buffer(buffer)), entries)))
+        Ok(written.map(|written| (written.in_buffer(buffer), entries)))
     }
 
     /// Reports that the last write's ticket was dropped, for example with a cancelled future, and

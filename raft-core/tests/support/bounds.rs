@@ -22,10 +22,11 @@ fn full_member_table() {
     let mut solo = Past::new(1).voters(&members).establish();
     let one_more = [Change::AddLearner(identity(99))];
     assert_eq!(
-        solo.raft.reconfigure(&one_more),
+        solo.raft.force_change(&one_more),
         Err(ReconfigureError::TooManyMembers {
             members_max: MEMBERS
-        })
+        }
+        .into())
     );
     solo.raft.propose(b"x").unwrap();
     assert_eq!(solo.drain().sent.len(), MEMBERS - 1);

@@ -121,12 +121,12 @@ impl World {
             let leader = world.leader().expect("a leader");
             world
                 .raft(leader)
-                .reconfigure(&[Change::AddLearner(identity)])
+                .force_change(&[Change::AddLearner(identity)])
                 .expect("added");
             world.settle();
             world
                 .raft(leader)
-                .reconfigure(&[Change::Promote(NodeId::new(id))])
+                .force_change(&[Change::Promote(NodeId::new(id))])
                 .expect("promoted");
             world.settle();
         }
@@ -256,8 +256,8 @@ impl World {
 
     /// Proposes one membership change, which the node must accept.
     #[track_caller]
-    pub fn reconfigure(&mut self, id: u64, change: Change) {
-        self.raft(id).reconfigure(&[change]).unwrap();
+    pub fn force_change(&mut self, id: u64, change: Change) {
+        self.raft(id).force_change(&[change]).unwrap();
     }
 
     pub fn is_up(&self, id: u64) -> bool {
@@ -265,7 +265,6 @@ impl World {
     }
 
     /// Moves the node's outgoing messages to the network.
-    #[allow(deprecated)]
     pub fn transmit(&mut self, id: u64) -> usize {
         let now = self.now;
         let mut frames = Vec::new();
@@ -276,6 +275,8 @@ impl World {
         };
         // Check that the message API and the frame API produce the same bytes.
         let (mut twin, mut other) = (raft.clone(), vec![0; FRAME]);
+        // A poll that sends nothing switches handshakes on, which the fast path alone would not.
+        assert_eq!(twin.poll_draft(now, Ready::Only(&[]), &mut other), Ok(None));
         while let Some(transmit) = raft.poll_transmit(now, Ready::All) {
             let mut frame = vec![0; FRAME];
             let data = match &transmit.message.body {
@@ -290,9 +291,9 @@ impl World {
                 _ => &[][..],
             };
             let bytes = wire::encode_chunk(&transmit.message, data, &mut frame).expect("fits");
-            let framed = twin.poll_frame(now, Ready::All, &mut other);
-            let mut framed = framed.expect("fits").expect("as much to say");
-            framed.data().copy_from_slice(data);
+            let draft = twin.poll_draft(now, Ready::All, &mut other);
+            let draft = draft.expect("fits").expect("as much to say");
+            let framed = draft.fill(0, &snapshot).expect("the latest snapshot");
             assert_eq!((framed.to, &*framed.bytes), (transmit.to, bytes));
             frames.push(Frame {
                 from: id,
@@ -300,9 +301,12 @@ impl World {
                 bytes: bytes.to_vec(),
             });
         }
-        let rest = twin.poll_frame(now, Ready::All, &mut other);
-        assert_eq!(rest, Ok(None));
-        assert!(twin == *raft, "the same state afterwards");
+        // Only the frame API sends capability handshakes, so a copy is polled in that way too.
+        let mut copy = raft.clone();
+        assert_eq!(handshakes(&mut twin, now), handshakes(&mut copy, now));
+        // An idle `poll_draft` returns before it records the time, and this call records it.
+        assert!(twin.poll_transmit(now, Ready::All).is_none());
+        assert!(twin == copy, "the same state afterwards");
         let count = frames.len();
         for frame in frames {
             self.sent_bytes += frame.bytes.len();
@@ -490,4 +494,15 @@ pub fn decode_snapshot(mut bytes: &[u8]) -> Vec<(u64, Vec<u8>)> {
         bytes = rest;
     }
     applied
+}
+
+/// Drains the frames of a node that has sent all its messages.
+fn handshakes(raft: &mut Machine, now: Instant) -> Vec<(NodeId, Vec<u8>)> {
+    let (mut buffer, mut frames) = ([0; FRAME], Vec::new());
+    while let Some(draft) = raft.poll_draft(now, Ready::All, &mut buffer).expect("fits") {
+        let frame = draft.fill(0, &[]).expect("no chunk is left");
+        assert!(wire::decode(frame.bytes).is_err(), "no message is left");
+        frames.push((frame.to, frame.bytes.to_vec()));
+    }
+    frames
 }

@@ -213,7 +213,7 @@ impl Script {
                     Change::AddVoter(identity(4)),
                     Change::Remove(NodeId::new(3)),
                 ];
-                let _ = world.raft(leader).reconfigure(&change);
+                let _ = world.raft(leader).force_change(&change);
             }
             (10, Some(_)) => {
                 for id in world.ids() {

@@ -27,7 +27,7 @@ pub fn group() -> World {
     let identity = world.identity(3);
     world
         .raft(1)
-        .reconfigure(&[Change::AddWitness(identity)])
+        .force_change(&[Change::AddWitness(identity)])
         .expect("added");
     world.settle();
     assert!(world.raft(3).is_witness() && world.raft(3).is_voter());

@@ -82,39 +82,42 @@ pub(super) fn check(
 }
 
 /// Drains the node as messages and its copy as frames, and compares them.
-#[allow(deprecated)]
 fn sends_the_same(raft: &mut Machine, twin: &mut Machine, now: Instant) -> bool {
-    let mut frame = [0; FRAME_BYTES_MAX];
-    loop {
-        let transmit = raft.poll_transmit(now, Ready::All);
-        let framed = twin.poll_frame(now, Ready::All, &mut frame);
-        let (transmit, framed) = match (transmit, framed) {
-            (None, Ok(None)) => return true,
-            (Some(transmit), Ok(Some(framed))) => (transmit, framed),
-            _ => return false,
+    let [buffer, twin_buffer] = &mut [[0; FRAME_BYTES_MAX]; 2];
+    // Both get zeros as the data of a snapshot chunk.
+    let zeros = [0; FRAME_BYTES_MAX];
+    while let Some(transmit) = raft.poll_transmit(now, Ready::All) {
+        let Ok(Some(draft)) = twin.poll_draft(now, Ready::All, twin_buffer) else {
+            return false;
         };
-        let message = &transmit.message;
-        let wanted = match message.body {
+        let wanted = match transmit.message.body {
             Body::Chunk(chunk) => match chunk.data {
                 ChunkData::Wanted(len) => Some((chunk.offset, len)),
                 ChunkData::Received(_) | ChunkData::Hollow => None,
             },
             _ => None,
         };
-        // The copy leaves a gap for the snapshot chunk, so those bytes are not compared.
-        let gap = wanted.map_or(0, |(_, len)| len as usize);
-        let (mut bytes, blank) = ([0; FRAME_BYTES_MAX], [0; FRAME_BYTES_MAX]);
-        let data = blank.get(..gap).unwrap_or_default();
-        let encoded = wire::encode_chunk(message, data, &mut bytes);
-        let Some(said) = framed.bytes.len().checked_sub(gap) else {
+        if wanted != draft.wanted().map(|wanted| (wanted.offset, wanted.len)) {
             return false;
-        };
-        let is_same = transmit.to == framed.to
-            && wanted == framed.wanted.map(|wanted| (wanted.offset, wanted.len))
-            && encoded.map(<[u8]>::len) == Ok(framed.bytes.len())
-            && bytes[..said] == framed.bytes[..said];
+        }
+        let (offset, len) = wanted.unwrap_or_default();
+        let data = zeros.get(..len as usize).unwrap_or_default();
+        let encoded = wire::encode_chunk(&transmit.message, data, buffer);
+        let is_same = draft
+            .fill(offset, data)
+            .is_some_and(|frame| frame.to == transmit.to && encoded == Ok(&*frame.bytes));
         if !is_same {
             return false;
+        }
+    }
+    // What is left are capability handshakes, which exist only as frames.
+    loop {
+        let draft = raft.poll_draft(now, Ready::All, buffer);
+        if draft != twin.poll_draft(now, Ready::All, twin_buffer) {
+            return false;
+        }
+        if !matches!(draft, Ok(Some(_))) {
+            return draft.is_ok();
         }
     }
 }

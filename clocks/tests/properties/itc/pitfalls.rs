@@ -132,14 +132,13 @@ fn refusal(stamp: &mut Stamp<8>, other: &Stamp<8>) -> JoinError {
     refused.error
 }
 
-/// The misuse that `take_over` prevents: a joined stamp is used again. Both stamps count in the
+/// This is why `take_over` consumes the stamp. If a copy stays in use, both stamps count in the
 /// same part of the interval, so concurrent events appear ordered.
 #[test]
-#[expect(deprecated, reason = "the test demonstrates the misuse")]
 fn reusing_a_joined_stamp_orders_concurrent_events() {
     let mut a = Stamp::<8>::seed();
     let mut b = a.fork().unwrap();
-    a.join(&b).unwrap();
+    a.take_over(b.clone()).unwrap();
     b.event().unwrap();
     a.event().unwrap();
     assert_eq!(b.peek().causality(a.peek()), Causality::Before);

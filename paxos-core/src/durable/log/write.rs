@@ -227,17 +227,6 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
         log.install(first);
         Self { log }
     }
-
-    /// Like [`enter`](Self::enter), but unchecked. **Never** use it for a member that has already
-    /// entered the next epoch: it would forget its promises and votes there.
-    #[deprecated(
-        since = "0.1.1",
-        note = "use `enter`, which refuses to begin an epoch twice"
-    )]
-    #[must_use]
-    pub fn after(stop: Slot) -> Self {
-        Self::starting_at(stop.plus(1))
-    }
 }
 
 impl<V: Canonical + Clone + Eq, const W: usize, M: WindowMemory<V>> Recovered<V, W, M> {

@@ -9,7 +9,7 @@ use clocks::{Duration, Instant, Jitter};
 use quorum::NodeId;
 
 use crate::configuration::Change;
-use crate::node::outbox::{Draft, Ready};
+use crate::node::outbox::Ready;
 use crate::node::poll::Committed;
 use crate::node::{Node, Timer};
 use crate::raft::Raft;
@@ -142,8 +142,7 @@ impl Group {
             let (node, memory) = general.node_and_memory();
             node.write_next(memory, self.now, ready, &mut general_buffer)
         };
-        let expected =
-            expected.map(|written| written.map(|it| Draft(it.in_buffer(&mut general_buffer))));
+        let expected = expected.map(|written| written.map(|it| it.in_buffer(&mut general_buffer)));
         let expected = expected
             .expect("room")
             .map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
@@ -309,7 +308,7 @@ fn every_frame_of_a_steady_group_takes_the_fast_path() {
                 let Some(written) = node.try_fast_send(memory, now, Ready::All, &mut buffer) else {
                     break;
                 };
-                let frame = Draft(written.in_buffer(&mut buffer)).fill(0, &[]);
+                let frame = written.in_buffer(&mut buffer).fill(0, &[]);
                 let frame = frame.expect("no snapshot");
                 let mut nodes = group.nodes.iter_mut();
                 let receiver = nodes.find(|node| node.identity().node == frame.to);

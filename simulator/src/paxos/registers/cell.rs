@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use clocks::{Duration, Instant};
+use clocks::{Canonical, Duration, Instant};
 use paxos_core::register::{Floor, Outcome, Register, State};
 use paxos_core::synod::Memory;
-use paxos_core::{EnterError, Epoch, Ticket};
+use paxos_core::{Ballot, EnterError, Epoch, Ticket};
 use proof_kit::clients::{Answer, Want};
 use quorum::Member;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,13 @@ use crate::paxos::{Fact, Wish};
 
 /// The value, and in the upper half who keeps the register in the next epoch if it ends this one.
 pub(super) type Word = u64;
+
+/// The number of changes that led to a state. In the stored form, it follows the origin.
+fn version(state: &State<Word>) -> u32 {
+    let mut buffer = [0; State::<Word>::LEN_MAX];
+    let bytes = state.to_bytes(&mut buffer).expect("room for a state");
+    u32::take(&bytes[Ballot::LEN_MAX..]).expect("a version").0
+}
 
 /// What a member has stored of a register.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
@@ -167,8 +174,7 @@ impl Cell {
             }
         };
         if let Some(state) = state.filter(|_| self.is_kept) {
-            #[expect(deprecated, reason = "few changes, whose order is judged")]
-            let version = state.version();
+            let version = version(state);
             out.tell(Fact::Decided(self.key.into(), version.into(), value(state)));
         }
         let answer = match is_known {

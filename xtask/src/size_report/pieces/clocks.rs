@@ -246,7 +246,6 @@ pub(super) const PIECES: &[Piece] = &[
             "peek",
             "send",
             "receive",
-            "join",
             "take_over",
             "id_depth",
             "id_leaves",
