@@ -27,6 +27,8 @@ pub struct Greeting {
     pub remembers: Option<Sighting>,
     /// The program's own part, of at most 8 KiB.
     pub application: Vec<u8>,
+    /// The sender's [release](crate::RELEASE). Releases before 9 do not state it.
+    pub release: Option<u16>,
     /// Whether the sender accepts long frames in pieces, and acknowledges the bytes that arrive.
     pub(super) takes_pieces: bool,
     /// The sender has no vote, so it does not prevent a recovery.
@@ -67,6 +69,7 @@ impl Greeting {
             to: None,
             remembers: None,
             application: Vec::new(),
+            release: None,
             takes_pieces: false,
             is_learner: false,
             backup: None,

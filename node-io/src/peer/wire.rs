@@ -13,8 +13,8 @@
 //! greeting:  program | has cluster u8 | cluster u64 | node u64 | incarnation u64 | start u64
 //!            | process u64 | address | has to u8 | to u64
 //!            | remembered incarnation u64 | start u64 | address | length u16 | application
-//!            | features u8 [ | has backup u8 | backup u64 | length u16 | lineage [ | address ]
-//!            [ | federation u64 ] ]
+//!            | features u8 | has backup u8 | backup u64 | length u16 | lineage [ | address ]
+//!            [ | federation u64 ] | release u16
 //! frame:     length u32 | bytes
 //! ping:      length u32 with the top bit set | has cluster u8 | cluster u64 | start u64 | challenge u64
 //! piece:     length u32 with the top two bits set | a part of one frame, which begins with its length
@@ -25,16 +25,20 @@
 //! byte. Whole frames may come between the pieces of another. A dialer's first piece is empty, and
 //! asks for receipts.
 //!
-//! Only restored, recovered and federated clusters send the part in brackets, and only they send
-//! probes. Release 4 ignores that part, and hangs up on a probe.
+//! Releases before 9 end their greeting after `features`, unless their cluster is restored,
+//! recovered or federated. Only such clusters send probes. Release 4 ignores all that follows
+//! `features`, and hangs up on a probe.
 //!
 //! Bit 1 of `features` says that the sender is a learner. A member of a copy leaves the remembered
 //! address empty, and sends it last, where releases up to 5 cannot take it for a reason to stop.
-//! Bit 2 says that the id of a federation follows.
+//! Bit 2 says that the id of a federation follows, and bit 3 that the number of the release does.
 //!
 //! A program name or an address follows its length, which takes one byte. A later release may
 //! append to a greeting or a ping. The releases of Quorate's programs that had handshakes of their
 //! own all hang up on the first twelve bytes.
+
+#[cfg(test)]
+mod tests;
 
 use quorum::NodeId;
 
@@ -68,6 +72,8 @@ const TAKES_PIECES: u8 = 1;
 const IS_LEARNER: u8 = 2;
 /// Bit 2.
 const HAS_FEDERATION: u8 = 4;
+/// Bit 3.
+const HAS_RELEASE: u8 = 8;
 
 /// The kind of a message on an open connection, as the top bits of its length give it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -253,20 +259,23 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     out.push(
         u8::from(greeting.takes_pieces) * TAKES_PIECES
             + u8::from(greeting.is_learner) * IS_LEARNER
-            + u8::from(greeting.federation.is_some()) * HAS_FEDERATION,
+            + u8::from(greeting.federation.is_some()) * HAS_FEDERATION
+            + u8::from(greeting.release.is_some()) * HAS_RELEASE,
     );
-    if greeting.backup.is_some() || greeting.lineage.is_some() || greeting.federation.is_some() {
-        let lineage = greeting.lineage.as_ref().map(Lineage::text);
-        let lineage = lineage.unwrap_or_default();
-        put_option(out, greeting.backup);
-        out.extend((lineage.len() as u16).to_le_bytes());
-        out.extend(lineage.as_bytes());
-    }
+
+    let lineage = greeting.lineage.as_ref().map(Lineage::text);
+    let lineage = lineage.unwrap_or_default();
+    put_option(out, greeting.backup);
+    out.extend((lineage.len() as u16).to_le_bytes());
+    out.extend(lineage.as_bytes());
     if is_copy {
         put_text(out, &sighting.address);
     }
     if let Some(federation) = greeting.federation {
         out.extend(federation.value().to_le_bytes());
+    }
+    if let Some(release) = greeting.release {
+        out.extend(release.to_le_bytes());
     }
 }
 
@@ -315,6 +324,9 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
     if features & HAS_FEDERATION != 0 {
         greeting.federation = take_u64(rest).map(ClusterId::new);
     }
+    if features & HAS_RELEASE != 0 {
+        greeting.release = take(rest).map(u16::from_le_bytes);
+    }
     Some(greeting)
 }
 
@@ -346,23 +358,4 @@ fn take_text(rest: &mut &[u8]) -> Option<String> {
     let [len] = take(rest)?;
     let text = str::from_utf8(rest.split_off(..usize::from(len))?).ok()?;
     is_plain(text).then(|| text.to_owned())
-}
-
-#[test]
-fn the_greeting_of_a_learner_keeps_its_bytes() {
-    let mut greeting = Greeting::new("kv", Some(ClusterId::new(7)), NodeId::new(3), 4);
-    greeting.process = Some(5);
-    greeting.takes_pieces = true;
-    let sender = b"\x02kv\x01\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\
-        \0\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0";
-    for (is_learner, features) in [(false, 0b01), (true, 0b11)] {
-        greeting.is_learner = is_learner;
-        // It has no address, receiver, sighting or part of the program.
-        let parts: [&[u8]; 3] = [sender, &[0; 1 + 9 + 17 + 2], &[features]];
-        let fixture = parts.concat();
-        let mut written = Vec::new();
-        put_greeting(&mut written, &greeting);
-        assert_eq!(written, fixture);
-        assert_eq!(take_greeting(&fixture).unwrap(), greeting);
-    }
 }

@@ -18,12 +18,14 @@ fn long_frame() -> Vec<u8> {
     (0..LONG).map(|it| (it % 251) as u8).collect()
 }
 
-/// Converts to the handshake of release 3, which lacks the last byte. Keeps the data after it.
+/// Converts the handshake of an ordinary cluster to that of release 3, which ends before the
+/// features. Keeps the data after it.
 pub(super) fn without_features(bytes: &[u8]) -> Vec<u8> {
-    let len = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) - 1;
+    let end = [&[9][..], &[0; 11], &node_io::RELEASE.to_le_bytes()].concat();
+    let len = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) - end.len() as u32;
     let (greeting, rest) = bytes[16..].split_at(len as usize);
-    assert_eq!(rest[0], 1);
-    [&bytes[..12], &len.to_le_bytes(), greeting, &rest[1..]].concat()
+    let rest = rest.strip_prefix(&end[..]).unwrap();
+    [&bytes[..12], &len.to_le_bytes(), greeting, rest].concat()
 }
 
 impl Pair {

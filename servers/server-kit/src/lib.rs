@@ -27,8 +27,7 @@ pub mod process;
 
 use std::sync::LazyLock;
 
-/// The number of this release. `docs/releases.md` maps the numbers to commits.
-pub const RELEASE: u16 = 9;
+pub use node_io::RELEASE;
 
 /// What a status shows for a node that reports no number, as none did before release 5.
 pub const EARLIER_RELEASE: &str = "<5";

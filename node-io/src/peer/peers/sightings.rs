@@ -26,6 +26,7 @@ impl State {
             to,
             remembers: remembers.cloned(),
             application: application.to_vec(),
+            release: Some(crate::RELEASE),
             takes_pieces: true,
             is_learner: self.succession.is_learner,
             backup: self.backup(),

@@ -186,7 +186,7 @@ fn the_greeting_of_a_learner_of_a_copy_keeps_its_bytes() {
     let hello = Dialer::new(&peers, Some(id(2))).connect(Instant::now(), remote(), b"");
 
     let sighting = [7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
-    let (no_address, no_application, features, no_backup) = ([0], [0; 2], [3], [0; 9]);
+    let (no_address, no_application, features, no_backup) = ([0], [0; 2], [11], [0; 9]);
     let end = [
         &sighting[..],
         &no_address,
@@ -196,6 +196,7 @@ fn the_greeting_of_a_learner_of_a_copy_keeps_its_bytes() {
         &[67, 0],
         text.as_bytes(),
         b"\x05new:2",
+        &node_io::RELEASE.to_le_bytes(),
     ];
     let bytes = hello.poll_output();
     assert!(bytes.ends_with(&end.concat()), "{bytes:?}");

@@ -126,6 +126,7 @@ fn a_federation_keeps_its_lines_and_its_place_in_a_greeting() {
     assert_eq!(text_of(&parse(text)), text);
 
     let hello = super::Connection::probe(super::Instant::now(), &shard(1, 1, OLD), super::remote());
-    let end = [&[5][..], &[0; 11], &[0xa, 0, 0, 0, 0, 0, 0, 0]].concat();
+    let release = node_io::RELEASE.to_le_bytes();
+    let end = [&[13][..], &[0; 11], &[0xa, 0, 0, 0, 0, 0, 0, 0], &release].concat();
     assert!(hello.poll_output().ends_with(&end));
 }
