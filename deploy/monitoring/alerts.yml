@@ -219,20 +219,3 @@ groups:
         annotations:
           summary: "The S3 certificate of {{ $labels.instance }} expires within 14 days."
           action: Replace the files of --s3-cert and --s3-key.
-
-  # Deprecated, and kept for the queries of existing dashboards. No alert uses these series. They
-  # are the members as their leader sees them: kv lists the others, and a driver itself too.
-  - name: members
-    rules:
-      - record: member:up
-        expr: label_replace(max by (job, peer) (raft_peer_connected and on (job, instance) raft_role{role="leader"} == 1), "member", "$1", "peer", "(.*)")
-        labels: { self: excluded }
-      - record: member:up
-        expr: max by (job, member) ((raft_member_ready or 0 * raft_member_voter) and on (job, instance) raft_is_leader == 1) unless on (job) raft_role
-      - record: member:voter
-        expr: label_replace(max by (job, peer) (raft_peer_voter and on (job, instance) raft_role{role="leader"} == 1), "member", "$1", "peer", "(.*)")
-        labels: { self: excluded }
-      - record: member:voter
-        expr: max by (job, member) (raft_member_voter and on (job, instance) raft_is_leader == 1) unless on (job) raft_role
-      - record: job:voters
-        expr: 1 + sum by (job) (member:voter{self="excluded"}) or sum by (job) (member:voter)
