@@ -20,11 +20,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>> {
 }
 
 /// As [`read`], but returns the bytes as they are.
-///
-/// # Errors
-///
-/// As [`read`].
-pub fn read_unchanged(path: &Path) -> Result<Vec<u8>> {
+fn read_unchanged(path: &Path) -> Result<Vec<u8>> {
     if path.to_string_lossy().contains("-----BEGIN ") {
         // Any other error would print the path, which may be a private key.
         let why = "a PEM text was given in place of a file's name; save it, and name that file";
@@ -54,8 +50,8 @@ pub fn read_unchanged(path: &Path) -> Result<Vec<u8>> {
     Err(refuse(ErrorKind::InvalidData, &why))
 }
 
-/// Removes a UTF-8 byte order mark and the blanks at the ends of lines, as [`read`] does.
-pub fn clean(bytes: &[u8]) -> Vec<u8> {
+/// Removes a UTF-8 byte order mark and the blanks at the ends of lines.
+fn clean(bytes: &[u8]) -> Vec<u8> {
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let lines = bytes.split(|byte| *byte == b'\n');
     let lines: Vec<&[u8]> = lines.map(<[u8]>::trim_ascii_end).collect();

@@ -217,8 +217,5 @@ fn a_path_that_is_no_directory_is_not_taken_for_an_empty_one() {
 fn a_text_file_may_have_4_mib() {
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len(4 << 20).unwrap();
-    assert_eq!(
-        node_io::text::read_unchanged(file.path()).unwrap().len(),
-        4 << 20
-    );
+    assert_eq!(node_io::text::read(file.path()).unwrap().len(), 4 << 20);
 }

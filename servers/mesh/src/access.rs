@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, anyhow, ensure};
 use server_kit::client::{CONNECT_TIME_MAX, Connection};
 use server_kit::password::Password;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -63,16 +63,13 @@ impl Member {
                 "others on the way to {address} could read the password: give --tls-ca, or \
                  --insecure if the network can be trusted"
             );
-            // The password has several accepted forms, so try each.
-            for spelling in password.spellings() {
-                let answer = self
-                    .ask(&mut connection, &[b"AUTH", spelling.as_ref()])
-                    .await?;
-                if answer.starts_with('+') {
-                    return Ok(connection);
-                }
-            }
-            bail!("{address} does not accept the password");
+            let words: [&[u8]; 2] = [b"AUTH", password.as_str().as_bytes()];
+            let answer = self.ask(&mut connection, &words).await?;
+            ensure!(
+                answer.starts_with('+'),
+                "{address} does not accept the password"
+            );
+            return Ok(connection);
         }
 
         // Send any command that needs authentication, to report a missing password right away.

@@ -1,15 +1,14 @@
 //! A server's client password: reads it from a file, and checks `AUTH` against it.
 //!
 //! A server calls [`Password::read`] at its start, and [`check`] for each `AUTH` or `HELLO`. Client
-//! tools read the same file. Editors can add invisible characters to it, so a password may have two
-//! accepted forms, called *spellings*.
+//! tools read the same file.
 
 use core::fmt;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use node_io::text;
-use subtle::{Choice, ConstantTimeEq as _};
+use subtle::ConstantTimeEq as _;
 use tracing::warn;
 
 /// Redis's reply to a wrong user or password.
@@ -20,85 +19,55 @@ const UNEXPECTED: &str = "ERR AUTH <password> called without any password config
 
 /// A password. `Debug` does not show it.
 #[derive(Clone)]
-pub struct Password {
-    /// The accepted forms, the preferred one first. There is a second one only if the file has a
-    /// byte order mark or trailing blanks, see `read`.
-    spellings: Vec<String>,
-}
+pub struct Password(String);
 
 impl Password {
     /// A password that is exactly `text`.
     pub fn new(text: &str) -> Self {
-        let spellings = vec![text.to_owned()];
-        Self { spellings }
+        Self(text.to_owned())
     }
 
     /// Reads the first line of a file, without a byte order mark and without blanks at its end.
-    ///
-    /// Earlier releases of kv treated those characters as part of the password, and their clients
-    /// still send them. So the unchanged line is accepted as a second spelling, with a warning. For
-    /// the same reason a comment is not skipped, but causes a warning.
+    /// A comment is not skipped, because a password may look like one. It causes a warning.
     ///
     /// # Errors
     ///
-    /// The file cannot be read, is not UTF-8, or its first line is empty.
+    /// The file cannot be read, is not UTF-8, or its first line is blank.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
-        let bytes = text::read_unchanged(path).context("cannot read the password")?;
-        // `clean` is the text without the byte order mark and the trailing blanks.
-        let (Ok(clean), Ok(unchanged)) = (
-            String::from_utf8(text::clean(&bytes)),
-            String::from_utf8(bytes),
-        ) else {
+        let bytes = text::read(path).context("cannot read the password")?;
+        let Ok(text) = String::from_utf8(bytes) else {
             bail!("cannot read the password in {shown}: it is not UTF-8; save it as UTF-8");
         };
-
-        let doubt = reason_for_doubt(&clean);
-        let [clean, unchanged] = [&clean, &unchanged].map(|text| text.lines().next().unwrap_or(""));
-        // U+FEFF is the byte order mark.
-        if matches!(unchanged, "" | "\u{feff}") {
+        let Some(line) = text.lines().next().filter(|line| !line.is_empty()) else {
             bail!("there is no password in {shown}: write it on the first line");
-        }
+        };
 
-        let mut password = Self::new(unchanged);
-        if clean.is_empty() {
-            warn!("the password in {shown} consists of blanks: write a real one on the first line");
-        } else if clean != unchanged {
-            warn!(
-                "the password in {shown} has a byte order mark or ends in blanks. It is accepted \
-                 with and without them; remove them from the file once no client sends them"
-            );
-            password.spellings.insert(0, clean.to_owned());
-        }
-
-        if !clean.is_empty() && clean.starts_with([' ', '\t']) {
+        if line.starts_with([' ', '\t']) {
             warn!("the password in {shown} begins with a blank, which clients have to send too");
         }
-        if let Some(doubt) = doubt {
+        if let Some(doubt) = reason_for_doubt(&text) {
             warn!(
                 "{shown} {doubt}, but its whole first line is the password: if that is not meant, \
                  leave only the password in the file"
             );
         }
-        Ok(password)
+        Ok(Self::new(line))
     }
 
-    /// The accepted forms of the password. A client tries them in order until `AUTH` succeeds.
-    pub fn spellings(&self) -> impl Iterator<Item = &str> {
-        self.spellings.iter().map(String::as_str)
+    /// The text that a client sends with `AUTH`.
+    pub fn as_str(&self) -> &str {
+        &self.0
     }
 
-    /// Whether `guess` is one of the spellings. Every byte of it is compared, so the timing reveals
-    /// neither how much of it is right nor whether its length is.
+    /// Whether `guess` is the password. Every byte of it is compared, so the timing reveals neither
+    /// how much of it is right nor whether its length is.
     fn accepts(&self, guess: &[u8]) -> bool {
-        let is_equal = |secret: &str| {
-            // The secret is repeated, so that the number of comparisons depends only on the guess.
-            let pairs = guess.iter().zip(secret.as_bytes().iter().cycle());
-            let is_same_length = guess.len().ct_eq(&secret.len());
-            pairs.fold(is_same_length, |all, (left, right)| all & left.ct_eq(right))
-        };
-        let results = self.spellings().map(is_equal);
-        results.fold(Choice::from(0), |any, one| any | one).into()
+        // The secret is repeated, so that the number of comparisons depends only on the guess.
+        let pairs = guess.iter().zip(self.0.as_bytes().iter().cycle());
+        let is_same_length = guess.len().ct_eq(&self.0.len());
+        let is_equal = pairs.fold(is_same_length, |all, (left, right)| all & left.ct_eq(right));
+        is_equal.into()
     }
 }
 
@@ -156,21 +125,22 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_order_mark_and_trailing_blanks_are_optional() {
-        for (file, spellings) in [
-            ("sesame", &["sesame"][..]),
-            ("sesame\r\nmore\r\n", &["sesame"]),
-            ("\u{feff}sesame\r\n", &["sesame", "\u{feff}sesame"]),
-            ("sesame \t\n", &["sesame", "sesame \t"]),
-            (" open sésame\n", &[" open sésame"]),
-            ("  \n", &["  "]),
+    fn a_byte_order_mark_and_trailing_blanks_are_no_part_of_the_password() {
+        for (file, right) in [
+            ("sesame", "sesame"),
+            ("sesame\r\nmore\r\n", "sesame"),
+            ("\u{feff}sesame\r\n", "sesame"),
+            ("sesame \t\n", "sesame"),
+            (" open sésame\n", " open sésame"),
         ] {
             let password = read(file.as_bytes()).unwrap();
-            assert_eq!(password.spellings().collect::<Vec<_>>(), spellings);
-            for right in spellings {
-                assert_eq!(check(None, right.as_bytes(), Some(&password)), Ok(()));
-            }
-            for wrong in ["", "sesam", "sesamesesame", "Sesame", "sesame  "] {
+            assert_eq!(password.as_str(), right);
+            assert_eq!(check(None, right.as_bytes(), Some(&password)), Ok(()));
+            let unclean = ["\u{feff}sesame", "sesame \t"];
+            for wrong in ["", "sesam", "sesamesesame", "Sesame"]
+                .iter()
+                .chain(&unclean)
+            {
                 assert_eq!(check(None, wrong.as_bytes(), Some(&password)), Err(WRONG));
             }
         }
@@ -197,6 +167,7 @@ mod tests {
             (&b""[..], "there is no password"),
             (b"\r\nsesame\r\n", "on the first line"),
             (b"\xef\xbb\xbf\r\n", "there is no password"),
+            (b"  \n", "there is no password"),
             (b"\xff\xfes\0e\0", "UTF-16"),
             (b"\0s\0e", "UTF-16"),
             (b"s\xe9same\n", "not UTF-8"),

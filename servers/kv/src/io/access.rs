@@ -128,17 +128,13 @@ impl Access {
             return Ok(connection);
         };
 
-        // Nodes may differ in whether trailing blanks of the password file count, so try each
-        // spelling.
         let judge = |reply: &Reply<'_>| (matches!(reply, Reply::Simple(_)), reply.to_string());
-        for spelling in password.spellings() {
-            let words: [&[u8]; 2] = [b"AUTH", spelling.as_bytes()];
-            let (is_ok, text) = connection.call(&words, judge).await?;
-            if is_ok {
-                return Ok(connection);
-            }
-            TooManyClients::check(member, &text)?;
+        let words: [&[u8]; 2] = [b"AUTH", password.as_str().as_bytes()];
+        let (is_ok, text) = connection.call(&words, judge).await?;
+        if is_ok {
+            return Ok(connection);
         }
+        TooManyClients::check(member, &text)?;
         bail!("{member} does not accept the password")
     }
 
@@ -201,30 +197,6 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-
-    #[tokio::test]
-    async fn a_node_that_takes_a_trailing_blank_for_part_of_the_password_is_reached() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let node = tokio::spawn(async move {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            for (guess, reply) in [("sesame", "-WRONGPASS\r\n"), ("sesame ", "+OK\r\n")] {
-                let expected = format!("*2\r\n$4\r\nAUTH\r\n${}\r\n{guess}\r\n", guess.len());
-                let mut request = vec![0; expected.len()];
-                stream.read_exact(&mut request).await.unwrap();
-                assert_eq!(request, expected.as_bytes());
-                stream.write_all(reply.as_bytes()).await.unwrap();
-            }
-        });
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, "sesame \r\n").unwrap();
-        let access = Access {
-            password: Some(Password::read(file.path()).unwrap()),
-            ..Access::default()
-        };
-        access.open(&address.into()).await.unwrap();
-        node.await.unwrap();
-    }
 
     #[tokio::test]
     async fn a_node_that_closes_the_connection_is_asked_again() {

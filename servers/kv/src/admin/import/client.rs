@@ -231,18 +231,15 @@ impl Side {
         let mut connection = opened.map_err(|error| self.lost(node, error))?;
 
         if let Some(password) = &access.password {
-            let mut is_accepted = false;
-            // Servers differ in whether trailing blanks of the password count, so try each form.
-            for spelling in password.spellings() {
-                let words = [Some("AUTH"), self.server.user.as_deref(), Some(spelling)];
-                let words = Vec::from_iter(words.into_iter().flatten().map(str::as_bytes));
-                // An error reply may quote the password, so it is not passed on.
-                let answer = connection.call(&words, |reply| bytes(reply).is_some());
-                is_accepted = answer.await.map_err(|error| self.lost(node, error))?;
-                if is_accepted {
-                    break;
-                }
-            }
+            let words = [
+                Some("AUTH"),
+                self.server.user.as_deref(),
+                Some(password.as_str()),
+            ];
+            let words = Vec::from_iter(words.into_iter().flatten().map(str::as_bytes));
+            // An error reply may quote the password, so it is not passed on.
+            let answer = connection.call(&words, |reply| bytes(reply).is_some());
+            let is_accepted = answer.await.map_err(|error| self.lost(node, error))?;
             let credentials = match self.end {
                 End::Source => "user or password in the URL, --from-user or --from-password-file",
                 End::Target => "password in --password-file",

@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(source.address.as_str(), "[::1]:7");
         assert_eq!((source.is_tls, source.db), (true, Some(3)));
         assert_eq!(source.user.unwrap(), "a:b");
-        assert!(source.password.unwrap().spellings().eq(["p@/:@+"]));
+        assert_eq!(source.password.unwrap().as_str(), "p@/:@+");
 
         let source: Source = "redis://host/".parse().unwrap();
         assert_eq!(source.address.as_str(), "host:6379");
