@@ -174,10 +174,9 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotAPeer => f.write_str("it is not a peer; this port is for nodes only"),
-            Self::LegacyEnded => f.write_str(
-                "it is not a peer, or runs an earlier release whose protocol this cluster no \
-                 longer speaks; if it is a node, upgrade it",
+            Self::NotAPeer | Self::LegacyEnded => f.write_str(
+                "it is not a peer, or runs an earlier release whose protocol this one no longer \
+                 speaks; if it is a node, upgrade the cluster with a full stop",
             ),
             Self::Slow => f.write_str("it did not finish the handshake in time"),
             Self::Version(version) => write!(

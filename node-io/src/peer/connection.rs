@@ -471,7 +471,8 @@ impl Connection {
                 complaints.report(now, &format!("{name} at {remote}: {closed}"));
             }
             (Closed::Unanswered, _) if self.peers.legacy().is_none() => {
-                let cure = "unless it is stopping, check its address and its release";
+                let cure = "unless it is stopping, check its address; if it runs a release before \
+                            3, upgrade the cluster with a full stop";
                 return complaints.report(now, &format!("{remote}: {closed}; {cure}"));
             }
             _ => return crate::log!(debug, "the connection with {remote} has ended: {closed}"),

@@ -25,6 +25,7 @@ mod import;
 mod membership;
 mod metrics;
 mod moves;
+mod old_peers;
 mod past;
 mod pipelines;
 mod reads;

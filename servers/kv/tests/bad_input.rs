@@ -7,9 +7,8 @@ use std::process::Command;
 use std::time::Instant;
 
 use kv::transport::handshake::Hello;
-use kv::transport::released::LegacyHandshake;
 use node_io::ClusterId;
-use node_io::peer::{Dialer, Greeting, History, Legacy, Peers, Settings};
+use node_io::peer::{Dialer, Greeting, History, Peers, Settings};
 use quorum::NodeId;
 
 use crate::support::{
@@ -132,19 +131,14 @@ fn tell_peer_port(node: &Node, bytes: &[u8]) -> Vec<u8> {
     answer
 }
 
-/// The bytes of a hello, in today's handshake and in the released one.
-fn hellos(node: &Node, group: u64, (from, to): (u64, u64), own_part: &[u8]) -> [Vec<u8>; 2] {
-    let mut hello = Greeting::new("kv", Some(ClusterId::new(group)), NodeId::new(from), 1);
-    hello.to = Some(NodeId::new(to));
-    hello.address = "127.0.0.1:1".into();
-    hello.application = own_part.to_vec();
-    let settings = Settings::new(&hello.address);
-    let peers = Peers::new(hello.identity.clone(), settings, History::default(), 1).unwrap();
-    let today = Dialer::new(&peers, hello.to).connect(Instant::now(), node.peer, own_part);
-    [
-        today.poll_output().to_vec(),
-        LegacyHandshake::default().hello(&hello),
-    ]
+/// The bytes of a hello.
+fn hello(node: &Node, group: u64, (from, to): (u64, u64), own_part: &[u8]) -> Vec<u8> {
+    let identity = Greeting::new("kv", Some(ClusterId::new(group)), NodeId::new(from), 1).identity;
+    let settings = Settings::new("127.0.0.1:1");
+    let peers = Peers::new(identity, settings, History::default(), 1).unwrap();
+    let mut dialer = Dialer::new(&peers, Some(NodeId::new(to)));
+    let connection = dialer.connect(Instant::now(), node.peer, own_part);
+    connection.poll_output().to_vec()
 }
 
 #[test]
@@ -184,25 +178,22 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
         (group, (9, 2), "node 2 was dialled, and node 1 is there"),
         (group, (1, 1), "the same id"),
     ] {
-        for hello in hellos(&node, group, nodes, &own_part) {
-            assert_says(told(&hello, &[]), expected);
-        }
+        assert_says(told(&hello(&node, group, nodes, &own_part), &[]), expected);
     }
-    let [odd, _] = hellos(&node, group, (8, 1), &[]);
+    let odd = hello(&node, group, (8, 1), &[]);
     assert_says(told(&odd, &[]), "its handshake is not valid for kv");
-    let [today, released] = hellos(&node, group, (9, 1), &own_part);
-    for (hello, answer) in [(released, "\0\u{a}"), (today, &node.peer.to_string())] {
-        assert_says(told(&hello, &[0xff; 64]), answer);
-        // A frame of the right length that is none, and then one without end.
-        let noise = [&[3, 0, 0, 0, 1, 2, 3][..], &[0xff; 4]].concat();
-        assert_says(told(&hello, &noise), answer);
+    let valid = hello(&node, group, (9, 1), &own_part);
+    let answer = &node.peer.to_string();
+    assert_says(told(&valid, &[0xff; 64]), answer);
+    // A frame of the right length that is none, and then one without end.
+    let noise = [&[3, 0, 0, 0, 1, 2, 3][..], &[0xff; 4]].concat();
+    assert_says(told(&valid, &noise), answer);
 
-        // Many that say nothing keep no node out.
-        let silent = |_| TcpStream::connect(node.peer).unwrap();
-        let silent: Vec<TcpStream> = (0..300).map(silent).collect();
-        assert_says(told(&hello, &[0xff; 64]), answer);
-        drop(silent);
-    }
+    // Many that say nothing keep no node out.
+    let silent = |_| TcpStream::connect(node.peer).unwrap();
+    let silent: Vec<TcpStream> = (0..300).map(silent).collect();
+    assert_says(told(&valid, &[0xff; 64]), answer);
+    drop(silent);
 
     let log = wait_for("the log", || {
         let log = node.log();

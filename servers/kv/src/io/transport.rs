@@ -12,7 +12,6 @@
 //! the [handshake], each node states which versions it *reads*, that is, can decode.
 
 pub mod handshake;
-pub mod released;
 
 use core::cell::{Cell, RefCell};
 use core::future::poll_fn;
@@ -28,7 +27,7 @@ use tokio::sync::Notify;
 
 use crate::base::version::Version;
 use crate::base::watch::Instant;
-use handshake::Hello;
+use handshake::{Hello, Welcome};
 
 /// The longest frame, not counting its length prefix.
 pub const FRAME_BYTES_MAX: usize = 1024 * 1024;
@@ -60,9 +59,6 @@ pub struct Link {
     congested: Cell<Option<Instant>>,
     /// How many connections the peer has to this node.
     pub(crate) incoming: Cell<usize>,
-    /// Whether the latest incoming connection used the legacy handshake, which tells the peer no
-    /// versions.
-    pub(crate) is_incoming_legacy: Cell<bool>,
     pub(crate) is_connected: Cell<bool>,
     /// Wakes the sending task.
     waker: RefCell<Option<Waker>>,
@@ -86,8 +82,10 @@ pub struct Link {
     reads: Cell<Version>,
     /// The latest version of `raft-core`'s frames that the peer reads.
     pub(crate) reads_frames: Cell<u8>,
-    /// The latest version of kv's own messages that the peer reads.
-    pub(crate) reads_messages: Cell<u8>,
+    /// The latest answer to this node's hello, and the peer's process that has sent it.
+    welcome: Cell<Option<(Option<u64>, Welcome)>>,
+    /// Notified when `welcome` is set.
+    welcomed: Notify,
 }
 
 impl Link {
@@ -133,6 +131,22 @@ impl Link {
         self.connections.set(self.connections.get() + 1);
         self.connected.set(Some(Instant::now()));
         self.is_connected.set(true);
+    }
+
+    /// Records how a process of the peer has answered this node's hello.
+    pub(crate) fn note_welcome(&self, process: Option<u64>, welcome: Welcome) {
+        self.welcome.set(Some((process, welcome)));
+        self.welcomed.notify_waiters();
+    }
+
+    /// Waits until this process of the peer has answered this node's hello.
+    pub(crate) async fn welcome_of(&self, process: Option<u64>) -> Welcome {
+        loop {
+            match self.welcome.get() {
+                Some((sender, welcome)) if sender == process => return welcome,
+                Some(_) | None => self.welcomed.notified().await,
+            }
+        }
     }
 
     /// Records a failed attempt to connect.
@@ -231,9 +245,6 @@ impl Link {
     }
 
     /// Queues a frame of `raft-core`, unless the peer does not read its version.
-    ///
-    /// Only Raft's capability handshake can have a version that is too new, and Raft tolerates its
-    /// loss. The first release would report each such frame as damaged.
     pub fn push_frame(&self, frame: &[u8]) {
         if wire::may_overtake(frame) {
             self.push_urgent(&[frame]);

@@ -43,8 +43,6 @@ use crate::state::operation::{Layout, layout};
 /// The first bytes of a frame with a history. No frame of Raft or Paxos, and no health report,
 /// begins like this.
 const PREFIX: [u8; 4] = [0xff, 0xff, 0xff, 0xfe];
-/// The version of messages that has added histories. Earlier releases are sent none.
-const HISTORY_VERSION: u8 = 3;
 /// The number of runs that a node remembers.
 const RUNS_MAX: usize = 256;
 
@@ -82,11 +80,6 @@ pub(super) struct Decided {
     /// The total number of connections made, and the first index of the last run, when the history
     /// was last sent to all peers.
     announced: (u64, Option<u64>),
-}
-
-/// Whether the peer has said in its latest handshake that it sends and reads histories.
-pub(super) fn has_history(link: &Link) -> bool {
-    link.reads_messages.get() >= HISTORY_VERSION
 }
 
 /// The last index that `runs` cover, or 0 if there are none.
@@ -210,9 +203,9 @@ impl Decided {
         }
     }
 
-    /// Sends the history to one peer, if that peer is connected and reads histories.
+    /// Sends the history to one peer, if that peer is connected.
     pub(super) fn send(&self, link: &Link) {
-        if link.is_connected() && has_history(link) {
+        if link.is_connected() {
             let mut frame = PREFIX.to_vec();
             self.runs.put(&mut frame);
             link.push_urgent(&[&frame]);
@@ -259,8 +252,7 @@ impl Common {
         self.shares_history(from, None).map(|_| true)
     }
 
-    /// Whether the node may take a peer's message, which depends on the run `named`. A peer of an
-    /// earlier release is trusted.
+    /// Whether the node may take a peer's message, which depends on the run `named`.
     ///
     /// # Errors
     /// The peer contradicts what this node has committed.
@@ -277,13 +269,8 @@ impl Common {
                 let own = NodeId::new(self.settings.id);
                 Err(amnesia::stop_contradicted(&self.disk.storage, own, peer))
             }
-            // The peer is the one that must stop, or its history has not arrived. Its message is
-            // dropped, unless it cannot send a history at all.
-            Some(Ordering::Greater) | None => {
-                let link = self.peers.links.connected(peer);
-                // A peer that does not know this node's versions sends no history either.
-                Ok(link.is_some_and(|link| !has_history(link) || link.is_incoming_legacy.get()))
-            }
+            // The peer is the one that must stop, or its history has not arrived.
+            Some(Ordering::Greater) | None => Ok(false),
         }
     }
 }

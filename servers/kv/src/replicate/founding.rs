@@ -4,8 +4,8 @@
 //!   are voters.
 //! - `New`: the group raises its log to the latest [`Version`] of operations, since it has no
 //!   earlier release to go back to. That needs every member to be connected, so it is done early,
-//!   once the third member has joined. Until then nodes of older releases can still join, and a
-//!   smaller group needs all its members for every write anyway.
+//!   once the third member has joined. A smaller group needs all its members for every write
+//!   anyway.
 //! - `Over`: normal operation.
 //!
 //! Each node keeps its phase in the file `founding`. A node that joins copies it from
@@ -117,10 +117,7 @@ pub(crate) fn tick(engine: &mut dyn Replica) -> Option<Founding> {
         }
         Founding::New => {
             let is_raised = engine.store().version() >= Version::SEVENTH;
-            // With a member of an older release the group is in a rolling upgrade, so the version
-            // is not raised automatically.
-            let is_mixed = engine.readable() < Version::SEVENTH;
-            if !(is_raised || is_mixed || furthest >= Founding::Over.number()) {
+            if !is_raised && furthest < Founding::Over.number() {
                 if engine.members().len() >= MEMBERS_MIN {
                     // This proposes the entry that raises the version. A later tick sees the
                     // result.

@@ -29,13 +29,11 @@ use super::founding::Founding;
 use super::info::RaftFacts;
 use super::replica::Replica;
 use super::soundness::Soundness;
-use crate::base::version::Version;
 use crate::base::watch::Instant;
 use crate::io::slots::Health;
 use crate::state::operation::{Layout, layout};
 
-/// The first bytes of a report. No frame of Raft or Paxos begins like this. Nodes before
-/// [`Version::SEVENTH`] are sent no reports.
+/// The first bytes of a report. No frame of Raft or Paxos begins like this.
 const PREFIX: [u8; 4] = [0xff; 4];
 /// The interval between reports. A tick is a tenth of a second.
 const REPORT_TICKS: u32 = 5;
@@ -301,13 +299,12 @@ pub(crate) fn tick(engine: &dyn Replica) {
     for node in others {
         let report = inner.reports.entry(node.value());
         let report = report.or_insert((Health::Loading, 0));
-        let (health, silent_ticks) = *report;
-        *report = match common.peers.links.find(node).and_then(|link| link.reads()) {
-            // An older release sends no reports, but its connection ends when it answers no pings.
-            Some(reads) if reads < Version::SEVENTH => (Health::Online, 0),
-            _ if silent_ticks >= SILENT_TICKS_MAX => (Health::Failed, silent_ticks),
-            _ => (health, silent_ticks + 1),
-        };
+        let (health, silent_ticks) = report;
+        if *silent_ticks >= SILENT_TICKS_MAX {
+            *health = Health::Failed;
+        } else {
+            *silent_ticks += 1;
+        }
     }
 
     // A leader judges the members itself, and so does a node without recent verdicts.
@@ -333,7 +330,7 @@ pub(crate) fn tick(engine: &dyn Replica) {
     let sent = (frame, links().map(|link| link.connections()).sum());
     inner.ticks = (inner.ticks + 1) % REPORT_TICKS;
     if inner.ticks == 0 || sent != inner.sent {
-        for link in links().filter(|link| link.reads() >= Some(Version::SEVENTH)) {
+        for link in links().filter(|link| link.is_connected()) {
             // The history of committed terms is sent on the same schedule.
             common.decided.send(link);
             link.push_urgent(&[&sent.0]);

@@ -18,11 +18,8 @@
 //! that offset, and converts the absolute times of clients with it. Each node stores it for the
 //! next full stop.
 //!
-//! All this begins once every voter supports it. `legacy` has the rule until then.
-//!
 //! Times are in microseconds since 1970, and `now` is a reading of this node's monotonic clock.
 
-mod legacy;
 mod report;
 
 use core::cell::Cell;
@@ -100,8 +97,6 @@ pub(crate) struct Timekeeper {
     steady: SteadyClock,
     /// Without a source, this is only the lower bound that the log gives.
     clock: Cell<Clock>,
-    /// The time by the rule of earlier releases.
-    own: Cell<Clock>,
     source: Option<Source>,
     /// The latest reports of the source itself, oldest first.
     samples: VecDeque<Clock>,
@@ -110,8 +105,6 @@ pub(crate) struct Timekeeper {
     stored_ahead: i64,
     /// Each peer's latest report, and when it arrived.
     reports: BTreeMap<u64, (Report, i64)>,
-    /// The latest term that a leader of an earlier release has had. Older sources are void.
-    void_term: u64,
     /// The term, whether this node led, and the number of connections made, at the last turn.
     seen: (u64, bool, u64),
     /// When the term or the leadership last changed.
@@ -183,13 +176,11 @@ impl Timekeeper {
         Self {
             clock: Cell::new(Clock::new(0, now, LAGGING)),
             steady,
-            own: Cell::new(Clock::new(wall(), now, 0)),
             samples: VecDeque::new(),
             source: None,
             ahead,
             stored_ahead: ahead,
             reports: BTreeMap::new(),
-            void_term: 0,
             seen: (0, false, 0),
             changed_at: 0,
             led_term: None,
@@ -212,11 +203,7 @@ impl Timekeeper {
         // A guess is good enough for the stale reads of a node that has only just started.
         if self.source.is_none() {
             let wall = wall();
-            time = time.max(if self.follows_older_leader() {
-                self.own_time(micros(log_time), now)
-            } else {
-                estimate(wall, ahead)
-            });
+            time = time.max(estimate(wall, ahead));
             ahead = offset(time - wall);
         }
         Now {
@@ -277,8 +264,7 @@ impl Timekeeper {
             return;
         }
         for (sender, (report, arrival)) in &self.reports {
-            let is_valid = |source: &Source| self.void_term < source.term && source.term <= term;
-            let Some(source) = report.source.filter(is_valid) else {
+            let Some(source) = report.source.filter(|source| source.term <= term) else {
                 continue;
             };
             if report.source > self.source
@@ -494,12 +480,8 @@ pub(super) fn take_over(engine: &mut impl Replica) -> bool {
     let keeper = &mut common.time;
     let now = keeper.now();
     keeper.catch_up(common.store.clock(), now);
-    if keeper.source.is_none() {
-        if keeper.follows_older_leader() || legacy::has_older_voter(&common.peers.links, &others) {
-            keeper.start_in_mixed_group(&others, micros(common.store.clock()), now);
-        } else if !keeper.start_from_wall_clocks(&others, now) {
-            return false;
-        }
+    if keeper.source.is_none() && !keeper.start_from_wall_clocks(&others, now) {
+        return false;
     }
     keeper.source = Some(Source {
         term,
@@ -515,24 +497,15 @@ pub(super) fn take_over(engine: &mut impl Replica) -> bool {
 
 /// Compares the time with the wall clocks, and reports it. Called ten times a second.
 pub(crate) fn tick(engine: &mut dyn Replica) {
-    let (term, leader) = (engine.term_number(), engine.other_leader());
+    let term = engine.term_number();
     let is_source = engine.leads() && engine.common().time.is_source_in(term);
     let others = is_source.then(|| other_voters(engine));
     let common = engine.common_mut();
     let keeper = &mut common.time;
     let now = keeper.now();
 
-    if let Some(link) = leader.and_then(|leader| common.peers.links.connected(leader)) {
-        keeper.yield_to_older_leader(link, term, now);
-    }
     keeper.catch_up(common.store.clock(), now);
-    keeper.own_time(micros(common.store.clock()), now);
-    if others
-        .as_ref()
-        .is_some_and(|others| legacy::has_older_voter(&common.peers.links, others))
-    {
-        keeper.steer_in_mixed_group(now);
-    } else if let Some(others) = others {
+    if let Some(others) = others {
         // A shard may hold keys outside its map, during a move.
         let is_empty = common.store.is_empty()
             && common.store.shard().is_none()

@@ -294,7 +294,6 @@ impl Node {
     pub async fn run(self: Rc<Self>, mut reports: UnboundedReceiver<Done>) -> anyhow::Result<()> {
         let mut alarm = pin!(sleep_until(Instant::now()));
         let mut applied_before = self.look(|engine| engine.applied());
-        let mut had_caught_up = false;
         let mut turns = Turns::new(self.look(|engine| engine.metrics().longest_turn.clone()));
         loop {
             let deadline = self.look(|engine| engine.deadline());
@@ -362,12 +361,8 @@ impl Node {
                 (engine.is_behind(), engine.take_members_changed())
             };
 
-            // The member list for the peer layer depends on whether this node has caught up; see
-            // `publish_members`.
-            let has_caught_up = had_caught_up || self.look(|engine| engine.has_caught_up());
-            if have_members_changed || has_caught_up != had_caught_up {
-                had_caught_up = has_caught_up;
-                self.publish_members(has_caught_up);
+            if have_members_changed {
+                self.publish_members();
                 self.dial_members();
             }
 

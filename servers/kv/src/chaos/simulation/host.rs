@@ -74,8 +74,6 @@ pub(super) struct Host {
     pub(super) started: Cell<Instant>,
     /// The current process has been seen ready for clients.
     pub(super) has_been_ready: Cell<bool>,
-    /// If not, its links have the version of release 5, so it leads by its own wall clock.
-    pub(super) reports_time: Cell<bool>,
     node: RefCell<Weak<Node>>,
     killed: Notify,
     terminated: Notify,
@@ -97,7 +95,6 @@ impl Host {
             peer_port: RefCell::default(),
             started: Cell::new(Instant::now()),
             has_been_ready: Cell::new(false),
-            reports_time: Cell::new(true),
             node: RefCell::default(),
             killed: Notify::new(),
             terminated: Notify::new(),

@@ -118,13 +118,6 @@ impl Dialer {
             sleep(2 * self.delay(0)).await;
             if let Some(connection) = self.connect() {
                 link.reads_frames.set(Welcome::OWN.frames);
-                let is_current = |id: &NodeId| self.world.host(id.value()).reports_time.get();
-                link.reads_messages
-                    .set(if is_current(peer) && is_current(&node.id) {
-                        Welcome::OWN.messages
-                    } else {
-                        3
-                    });
                 link.connect(Welcome::OWN.reads);
                 node.notify();
                 self.send(connection).await;

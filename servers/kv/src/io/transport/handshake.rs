@@ -11,12 +11,16 @@
 //!         | latest version of kv's own messages u8
 //! ```
 //!
-//! A later release may append fields to both messages.
+//! A later release may append fields to both messages. A peer that sends no reports of the time is
+//! refused, because the times to live are safe only if every member does.
 
 use node_io::peer::Greeting;
 use raft_core::{Identity, Incarnation, wire};
 
 use crate::base::version::Version;
+
+/// The lowest [`Welcome::messages`] of a peer. Release 6 was the first to have it.
+const MESSAGES_MIN: u8 = 4;
 
 /// The identity and addresses that a node sends when it dials a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,10 +78,22 @@ impl Welcome {
     pub const OWN: Self = Self {
         reads: Version::LATEST,
         frames: wire::VERSION_MAX,
-        // Version 3 added the histories of committed terms (`replicate::decided`).
-        // Version 4 added the reports of the time (`replicate::timekeeping`).
         messages: 4,
     };
+
+    /// Checks that this release can work with the sender.
+    ///
+    /// # Errors
+    /// The reason to refuse it, which both nodes log.
+    pub fn check(self) -> Result<(), &'static str> {
+        if self.messages < MESSAGES_MIN {
+            return Err(
+                "kv before release 6 cannot run beside this release; upgrade the group with a full \
+                 stop",
+            );
+        }
+        Ok(())
+    }
 
     /// Encodes kv's part of the answer.
     pub fn encode(self) -> [u8; 3] {
@@ -96,19 +112,19 @@ impl Welcome {
 }
 
 /// Appends a length byte and the text, which is truncated to at most 255 bytes.
-pub(super) fn push_text(out: &mut Vec<u8>, text: &str) {
+fn push_text(out: &mut Vec<u8>, text: &str) {
     let text = &text[..text.floor_char_boundary(u8::MAX.into())];
     out.push(u8::try_from(text.len()).unwrap_or(u8::MAX));
     out.extend_from_slice(text.as_bytes());
 }
 
 /// Removes `LEN` bytes from the front of `rest`.
-pub(super) fn take<const LEN: usize>(rest: &mut &[u8]) -> Option<[u8; LEN]> {
+fn take<const LEN: usize>(rest: &mut &[u8]) -> Option<[u8; LEN]> {
     rest.split_off(..LEN)?.try_into().ok()
 }
 
 /// Removes a length byte and that many bytes of UTF-8 from the front of `rest`.
-pub(super) fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
+fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
     let [len] = take(rest)?;
     str::from_utf8(rest.split_off(..usize::from(len))?).ok()
 }

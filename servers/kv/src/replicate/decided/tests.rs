@@ -29,12 +29,8 @@ type Running = (Box<dyn Replica>, UnboundedReceiver<Done>);
 struct Group {
     root: TempDir,
     window_bytes: usize,
-    /// The version of messages that all nodes say they read.
-    version: u8,
     nodes: BTreeMap<u64, Running>,
     loses_histories: bool,
-    /// Whether new connections count as made with the handshake of an earlier release.
-    has_legacy_handshakes: bool,
     /// The nodes that have stopped with an error, as they were then.
     stopped: BTreeMap<u64, Box<dyn Replica>>,
 }
@@ -45,14 +41,12 @@ fn value(engine: &dyn Replica) -> &[u8] {
 }
 
 impl Group {
-    fn new(protocol: Protocol, window_bytes: usize, version: u8) -> Self {
+    fn new(protocol: Protocol, window_bytes: usize) -> Self {
         let mut group = Self {
             root: tempfile::tempdir().unwrap(),
             window_bytes,
-            version,
             nodes: BTreeMap::new(),
             loses_histories: false,
-            has_legacy_handshakes: false,
             stopped: BTreeMap::new(),
         };
         let addresses = |id| format!("127.0.0.1:{id} 127.0.0.2:{id}");
@@ -100,8 +94,6 @@ impl Group {
             engine.links().add(NodeId::new(peer));
             let link = engine.links().find(NodeId::new(peer)).unwrap();
             link.reads_frames.set(raft_core::wire::VERSION_MAX);
-            link.reads_messages.set(self.version);
-            link.is_incoming_legacy.set(self.has_legacy_handshakes);
             link.connect(Version::LATEST);
         };
         for (peer, (other, _)) in &mut self.nodes {
@@ -237,7 +229,7 @@ impl Group {
 /// Node 1 has ten writes that node 2 forgets and node 3 never gets. Then those two write on.
 fn check_contradiction(window_bytes: usize, later_writes: usize) {
     for protocol in PROTOCOLS {
-        let mut group = Group::new(protocol, window_bytes, HISTORY_VERSION);
+        let mut group = Group::new(protocol, window_bytes);
         let copy = group.path(9);
         group.stop(2);
         fs::create_dir(&copy).unwrap();
@@ -298,8 +290,8 @@ fn a_contradicted_member_stops_for_a_shorter_log() {
     check_contradiction(LARGE_WINDOW_BYTES, 2);
 }
 
-fn lag_and_install(protocol: Protocol, version: u8) -> Group {
-    let mut group = Group::new(protocol, SMALL_WINDOW_BYTES, version);
+fn lag_and_install(protocol: Protocol) -> Group {
+    let mut group = Group::new(protocol, SMALL_WINDOW_BYTES);
     let log_end = group.node(3).raft_facts().last;
     group.stop(3);
     group.restart([1, 2]);
@@ -316,30 +308,11 @@ fn lag_and_install(protocol: Protocol, version: u8) -> Group {
 #[test]
 fn a_member_that_only_lags_installs_a_snapshot_and_keeps_its_history() {
     for protocol in PROTOCOLS {
-        let mut group = lag_and_install(protocol, HISTORY_VERSION);
+        let mut group = lag_and_install(protocol);
         group.restart([2, 3]);
         let runs = |id| &group.node(id).common().decided.runs;
         assert_eq!(runs(3), runs(1), "{protocol:?}");
     }
-}
-
-#[test]
-fn a_snapshot_of_an_earlier_release_needs_no_history() {
-    for protocol in PROTOCOLS {
-        let group = lag_and_install(protocol, HISTORY_VERSION - 1);
-        let histories = &group.node(3).common().decided.peers;
-        assert!(histories.values().all(Vec::is_empty), "none may be sent");
-    }
-}
-
-#[test]
-fn a_peer_that_dials_with_the_legacy_handshake_needs_no_history() {
-    let mut group = Group::new(Protocol::Paxos, LARGE_WINDOW_BYTES, HISTORY_VERSION);
-    group.loses_histories = true;
-    group.has_legacy_handshakes = true;
-    group.restart([1, 2]);
-    group.write("last");
-    assert_eq!(value(group.node(3)), b"last");
 }
 
 #[test]
@@ -386,7 +359,7 @@ fn a_history_of_a_newer_release_is_refused() {
 
 #[test]
 fn the_last_fields_of_a_health_report_keep_their_bytes() {
-    let mut group = Group::new(Protocol::Raft, LARGE_WINDOW_BYTES, HISTORY_VERSION);
+    let mut group = Group::new(Protocol::Raft, LARGE_WINDOW_BYTES);
     let is_settled = |(engine, _): &Running| {
         let verdicts = engine.common().health.monitor.group();
         verdicts.voters() == [1, 2, 3].map(|id| (NodeId::new(id), true))

@@ -5,8 +5,7 @@
 //!
 //! The notice is a frame of kv's own. Its numbers are big endian, and no frame of `raft-core`
 //! begins with a zero. It is only sent to a member that rejects an append for lack of an entry that
-//! it had acknowledged. So a member of an earlier release, which would log a notice as a damaged
-//! frame, sees none while it is healthy.
+//! it had acknowledged.
 //!
 //! ```text
 //! 0 | group u64 | incarnation u32 | leader's term u32 | entry's index u64 | entry's term u32

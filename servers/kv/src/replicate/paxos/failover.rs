@@ -17,7 +17,7 @@ use paxos_core::Ballot;
 use quorum::NodeId;
 
 use super::Engine;
-use super::message::{Body, WAIVER_VERSION};
+use super::message::Body;
 use crate::base::watch::Instant as Clock;
 use crate::io::transport::Link;
 
@@ -79,9 +79,7 @@ impl Failover {
     fn poll_waiver(&mut self, ballot: Ballot, node: NodeId, link: &Link) -> bool {
         // Each new connection gets the waiver again, because the member may have restarted.
         let waiver = (ballot, link.connections());
-        link.is_connected()
-            && link.reads_messages.get() >= WAIVER_VERSION
-            && self.waivers_sent.insert(node, waiver) != Some(waiver)
+        link.is_connected() && self.waivers_sent.insert(node, waiver) != Some(waiver)
     }
 }
 

@@ -16,15 +16,11 @@ use paxos_core::Ballot;
 use raft_core::Snapshot;
 
 use super::state::{State, encode_snapshot, take, take_snapshot};
-use crate::io::transport::Link;
-use crate::replicate::decided::{Run, has_history};
+use crate::replicate::decided::Run;
 use crate::state::operation;
 
 /// The longest chunk of a snapshot.
 pub(super) const PIECE_BYTES_MAX: u64 = 512 * 1024;
-
-/// The version of these messages that has added [`Body::Waiver`].
-pub(super) const WAIVER_VERSION: u8 = 2;
 
 /// The sender's position in the log, which every message carries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,16 +30,8 @@ pub(super) struct Progress {
     /// The first slot that the sender does not know to be decided.
     pub(super) decided: u64,
     /// The sender's last run of decided slots with equal ballots. The receiver compares it with its
-    /// own [history](crate::replicate::decided) to detect divergence. Earlier releases omit it.
+    /// own [history](crate::replicate::decided) to detect divergence.
     pub(super) last_run: Option<Run>,
-}
-
-impl Progress {
-    /// Drops `last_run` if the peer at this link runs a release that cannot decode it.
-    pub(super) fn for_link(self, link: &Link) -> Self {
-        let last_run = self.last_run.filter(|_| has_history(link));
-        Self { last_run, ..self }
-    }
 }
 
 /// The content of a message.

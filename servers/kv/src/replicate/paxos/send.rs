@@ -100,7 +100,7 @@ impl Engine {
 
             // The header and the frame are passed separately, which saves a copy.
             let parts = [
-                &message::encode(progress.for_link(link), &Body::Frame(&[]))[..],
+                &message::encode(progress, &Body::Frame(&[]))[..],
                 frame.bytes,
             ];
             // Frames without values, such as heartbeats, need not wait behind queued batches.
@@ -182,5 +182,5 @@ pub(super) fn send(links: &Links, progress: Progress, to: NodeId, body: &Body<'_
         | Body::Waiver(_)
         | Body::Acknowledged { .. } => &[],
     };
-    link.push_parts(&[&message::encode(progress.for_link(link), body), payload]);
+    link.push_parts(&[&message::encode(progress, body), payload]);
 }

@@ -6,12 +6,10 @@
 //!
 //! The numbers are little-endian. The offset is in milliseconds, and the times in microseconds.
 
-use crate::io::transport::{Link, Links};
+use crate::io::transport::Links;
 
 /// No other frame begins like this.
 pub(super) const PREFIX: [u8; 4] = [0xff, 0xff, 0xff, 0xfd];
-/// The version of messages that has added these reports.
-const TIME_VERSION: u8 = 4;
 /// The latest time, in about 36,000 years. Sums of a few such times cannot overflow.
 pub(super) const MICROS_MAX: i64 = 1 << 60;
 
@@ -34,18 +32,10 @@ pub(super) struct Report {
     pub(super) ahead: i64,
 }
 
-/// Whether the peer has said in its latest handshake that it sends and reads reports.
-pub(super) fn keeps_time(link: &Link) -> bool {
-    link.reads_messages.get() >= TIME_VERSION
-}
-
 impl Report {
     pub(super) fn send(self, links: &Links) {
         let fields = self.encode();
-        for (_, link) in links
-            .iter()
-            .filter(|(_, link)| link.is_connected() && keeps_time(link))
-        {
+        for (_, link) in links.iter().filter(|(_, link)| link.is_connected()) {
             link.push_urgent(&[&PREFIX, fields.as_flattened()]);
         }
     }

@@ -10,12 +10,14 @@
 
 use std::rc::Rc;
 
-use node_io::peer::Closed;
 use node_io::peer::tokio::{Link as Connection, Listener};
+use node_io::peer::{Closed, Greeting};
 use tokio::task::spawn_local;
+use tokio::time::timeout;
 use tracing::debug;
 
 use super::{Node, outgoing};
+use crate::io::transport::Link;
 use crate::io::transport::handshake::{Hello, Welcome};
 
 /// Accepts peers until one of them stops the node.
@@ -31,7 +33,6 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
     let Some(hello) = Hello::decode(connection.peer()) else {
         return connection.refuse("its handshake is not valid for kv").await;
     };
-    connection.accept(&Welcome::OWN.encode());
 
     // A node sends only on connections that it has dialled, so a new peer needs a task for that.
     let peer = hello.from.node;
@@ -41,9 +42,12 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
 
     // The link is the engine's record of the peer. It counts the connections from that peer.
     let link = node.links().find(peer).cloned();
+    if let Err(reason) = check_release(&node, connection.peer(), link.as_deref()).await {
+        return connection.refuse(reason).await;
+    }
+    connection.accept(&Welcome::OWN.encode());
     if let Some(link) = &link {
         link.incoming.update(|count| count + 1);
-        link.is_incoming_legacy.set(connection.peer().is_legacy());
     }
     let closed = loop {
         match connection.receive_or_contact().await {
@@ -61,4 +65,25 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
         Closed::Stop(_) => node.check_stop(),
         closed => debug!("the connection from node {peer} has ended: {closed}"),
     }
+}
+
+/// Checks that a dialer's release can work with this one, before any of its frames is read.
+///
+/// A hello of a release before 9 shows no version, so this waits for the same process to answer
+/// this node's own hello. Those releases answer at once, so no two nodes wait for each other.
+async fn check_release(
+    node: &Node,
+    dialer: &Greeting,
+    link: Option<&Link>,
+) -> Result<(), &'static str> {
+    const UNKNOWN: &str = "the dialer cannot be dialled in turn, so its release is not known; \
+                           check the address that it announces";
+    if dialer.release.is_some() {
+        return Ok(());
+    }
+
+    // This outlasts a dead connection to the dialer's previous process, but not the handshake.
+    let wait = node.network.peers.settings().timeout * 3 / 2;
+    let welcome = timeout(wait, link.ok_or(UNKNOWN)?.welcome_of(dialer.process)).await;
+    welcome.or(Err(UNKNOWN))?.check()
 }

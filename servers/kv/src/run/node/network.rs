@@ -7,8 +7,6 @@
 //! A new group also waits before it serves clients. Its directory may have been created in place of
 //! a wiped member's, and the members of that *earlier group* need time to dial it and stop it.
 
-use std::sync::Arc;
-
 use anyhow::{Context, anyhow};
 use node_io::Identity;
 use node_io::peer::{self, History, Peers, Security, Stop};
@@ -20,7 +18,6 @@ use crate::io::settings::Settings;
 use crate::io::storage::Disk;
 use crate::io::storage::history::{self, Start};
 use crate::io::transport::FRAME_BYTES_MAX;
-use crate::io::transport::released::LegacyHandshake;
 
 /// The number of sleeps for each redial interval in `wait_for_earlier_group`. With one long sleep,
 /// a process that was suspended would end the wait without having listened.
@@ -31,8 +28,6 @@ const STEPS_PER_REDIAL: u32 = 10;
 pub struct Network {
     /// The node's knowledge of itself and its peers.
     pub(crate) peers: Peers,
-    /// The handshake of earlier releases.
-    legacy_handshake: Arc<LegacyHandshake>,
     /// The node's data directory.
     folder: Disk,
     /// Whether this is the first start on the directory, and which command created it.
@@ -66,22 +61,17 @@ impl Network {
         // The group that a restore or a recovery has replaced with this one, if any.
         let predecessor = history::predecessor(&mut folder).context(unusable.clone())?;
 
-        let legacy_handshake = Arc::new(LegacyHandshake::default());
         let mut settings = peer::Settings::new(announce);
         settings.security = security;
         settings.frame_bytes_max = FRAME_BYTES_MAX;
-        settings.legacy = Some(Arc::clone(&legacy_handshake) as _);
         let peers = Peers::open(folder.clone(), identity, settings).context(unusable)?;
         if let Some(group) = predecessor {
             peers.set_predecessor(group);
         }
         match start {
             // The directory may replace a wiped member's. If so, that member's group must be able
-            // to stop this node, even with the old handshake.
-            Start::Bootstrap => {
-                legacy_handshake.presume_met_at(Some(announce));
-                peers.begin_bootstrap();
-            }
+            // to stop this node.
+            Start::Bootstrap => peers.begin_bootstrap(),
             // The operator has just given this node its address, whichever group had it before.
             Start::First => peers.settle(),
             Start::Later => {}
@@ -89,7 +79,6 @@ impl Network {
 
         Ok(Self {
             peers,
-            legacy_handshake,
             folder,
             start,
             #[cfg(test)]
@@ -118,7 +107,6 @@ impl Network {
         }
 
         // No earlier group has appeared, so later starts need not wait.
-        self.legacy_handshake.presume_met_at(None);
         self.peers.end_bootstrap();
         let mut folder = self.folder.clone();
         if let Ok(Err(error)) = spawn_blocking(move || history::end_bootstrap(&mut folder)).await {
@@ -198,7 +186,6 @@ impl Network {
         let settings = peer::Settings::new(announce);
         Ok(Self {
             peers: Peers::new(identity, settings, History::default(), 0)?,
-            legacy_handshake: Arc::default(),
             folder,
             start: Start::Later,
             simulated_dials: Some(dials),

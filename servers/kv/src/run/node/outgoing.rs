@@ -51,11 +51,10 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
     let mut last_connected = Instant::now();
     let mut attempt = 0;
     while link.is_wanted.get() {
-        let closed = match connect(&node, &mut dialer, peer, attempt).await {
+        let closed = match connect(&node, &mut dialer, peer, &link, attempt).await {
             Ok((mut connection, welcome)) => {
                 debug!("connected to node {peer}");
                 link.reads_frames.set(welcome.frames);
-                link.reads_messages.set(welcome.messages);
                 link.connect(welcome.reads);
                 node.notify();
 
@@ -98,12 +97,13 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
     }
 }
 
-/// Connects to a peer, and refuses it if its release cannot decode all operations in the log.
-/// `attempt` selects one of the peer's known addresses.
+/// Connects to a peer, and refuses it if its release is too old, or cannot decode all operations in
+/// the log. `attempt` selects one of the peer's known addresses.
 async fn connect(
     node: &Node,
     dialer: &mut Dialer,
     peer: NodeId,
+    link: &Rc<Link>,
     attempt: usize,
 ) -> Result<(Connection, Welcome), Closed> {
     let (address, hello) = node
@@ -112,6 +112,11 @@ async fn connect(
     let connection = dial(dialer, &address, &hello).await?;
 
     let welcome = Welcome::decode(&connection.peer().application);
+    link.note_welcome(connection.peer().process, welcome);
+    if let Err(reason) = welcome.check() {
+        connection.refuse(reason).await;
+        return Err(Refusal::Application(reason.to_owned()).into());
+    }
     let reads = welcome.reads;
     let log = node.links().version();
     if reads < log {
@@ -122,10 +127,7 @@ async fn connect(
         connection.refuse(&reason).await;
         return Err(Refusal::Application(reason).into());
     }
-    // A legacy connection has no pings, so it may outlast its peer.
-    if !connection.peer().is_legacy()
-        && let Some(link) = node.links().find(peer)
-    {
+    if link.is_wanted.get() {
         let connected = Connected {
             name: address,
             remote: connection.remote(),

@@ -97,13 +97,8 @@ impl Node {
     }
 
     /// Tells the peer layer who the members are.
-    ///
-    /// The peer layer stops accepting the handshake of earlier releases, for good, once all members
-    /// have used the current one. A node that is catching up may see an outdated membership. So it
-    /// leaves itself out of the list, and such a list never ends the old handshake.
-    pub(super) fn publish_members(&self, has_caught_up: bool) {
-        let mut members = self.look(|engine| engine.members());
-        members.retain(|member| has_caught_up || *member != self.id);
+    pub(super) fn publish_members(&self) {
+        let members = self.look(|engine| engine.members());
         self.network.peers.set_members(members);
     }
 }
