@@ -9,9 +9,7 @@
 //! - Tag 4 is the delta of a set, in the layout of a record.
 //! - Tag 5 is a [`Note`], which occurs only in the journal.
 //!
-//! A node of release 2 understands only records, and the variants of [`Message`] up to
-//! [`Message::Answer`]. The [crate documentation](crate#terms) defines record, roster, barrier,
-//! sweep and floor.
+//! The [crate documentation](crate#terms) defines record, roster, barrier, sweep and floor.
 
 use core::fmt;
 

@@ -23,8 +23,6 @@
 //!   acknowledged.
 //! - The *repair* is anti-entropy with one peer. The *sweep* is the garbage collection of strays
 //!   and tombstones.
-//! - The modules named `legacy` have the journal and the handshake of release 2, which differ from
-//!   the current ones. A peer of that release has `Protocol::Released`.
 
 #![forbid(unsafe_code)]
 

@@ -23,7 +23,7 @@ pub struct Meta {
     /// The id that the operator gave the node.
     pub id: Id,
     /// The id of the mesh: the incarnation of the node that bootstrapped it. A mesh from release 2
-    /// takes the incarnation of its lowest member, once all members are upgraded and connected.
+    /// takes the incarnation of its lowest member, once all members are connected.
     pub cluster: Option<u64>,
     /// Whether the directory was made from a backup, whose mesh may still be running.
     pub is_restored: bool,

@@ -41,7 +41,7 @@ use crate::value::Change;
 
 use barrier::Barrier;
 pub use hello::Refusal;
-pub use link::{Link, Protocol};
+pub use link::Link;
 use route::Forwards;
 pub use route::Outcome;
 pub use sweep::EXPULSION_DELAY;
@@ -232,9 +232,9 @@ impl<D: Directory> Node<D> {
     /// Starts the link to a peer that is connected in both directions, and has passed
     /// [`handle_hello`](Self::handle_hello). The caller must not pass on any more frames of an
     /// earlier connection.
-    pub fn handle_connected(&mut self, now: Instant, peer: Id, protocol: Protocol) {
+    pub fn handle_connected(&mut self, now: Instant, peer: Id) {
         self.disconnect(peer);
-        let mut link = Link::new(protocol);
+        let mut link = Link::new();
         link.send_status(&self.status());
         // The roster may have changed since the hello.
         link.announce_roster(&self.meta.roster);
@@ -344,13 +344,9 @@ impl<D: Directory> Node<D> {
         }
 
         // A mesh that release 2 created has no cluster id. Its lowest member chooses one when all
-        // members are connected and upgraded.
+        // members are connected.
         let is_lowest_member = view.members.iter().next() == Some(self.id.member());
-        let is_upgraded = self
-            .links
-            .values()
-            .all(|link| link.protocol == Protocol::Current);
-        if has_all_members && is_lowest_member && is_upgraded && self.meta.cluster.is_none() {
+        if has_all_members && is_lowest_member && self.meta.cluster.is_none() {
             self.meta.cluster = Some(self.meta.incarnation());
             self.store_meta();
         }

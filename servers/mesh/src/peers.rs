@@ -10,7 +10,6 @@
 //! [roster](crate::roster), which [`Node::handle_hello`] checks. A `Link` here is one connection of
 //! `node-io`, whereas `Node::links` holds the frames that wait for it.
 
-mod legacy;
 mod talk;
 
 use core::cell::{Cell, RefCell};
@@ -19,7 +18,6 @@ use core::pin::pin;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use anyhow::{anyhow, bail};
 use node_io::peer::tokio::{Link, Listener, dial};
@@ -33,7 +31,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use crate::frame::{self, Damaged};
-use crate::node::{Node, Protocol, Refusal};
+use crate::node::{Node, Refusal};
 use crate::roster::{Id, View};
 use crate::server::Server;
 use crate::storage;
@@ -76,7 +74,6 @@ impl Peers {
         let mut settings = Settings::new(announce);
         settings.security = security;
         settings.frame_bytes_max = frame::LEN_MAX;
-        settings.legacy = Some(Arc::new(legacy::Handshake));
         let directory = node.storage.directory().clone();
         let shared = peer::Peers::open(directory, storage::identity(&node.meta), settings)?;
         // The mesh that the backup came from may still be running, and remember this address.
@@ -272,7 +269,7 @@ async fn handshake(
 ) -> Result<Link, Closed> {
     // The hello carries the roster, which must be durable before a peer learns it.
     server.synced().await;
-    let hello = server.node.borrow().hello(to, Protocol::Current);
+    let hello = server.node.borrow().hello(to);
     let link = dial(dialer, address, &hello).await?;
     match check_hello(server, &link).await {
         Ok(_) => Ok(link),
@@ -311,15 +308,6 @@ async fn check_hello(server: &Server, link: &Link) -> Result<Id, Refusal> {
     checked
 }
 
-/// The set of frames that the peer understands, judging by the handshake that it used.
-fn protocol(link: &Link) -> Protocol {
-    if link.peer().is_legacy() {
-        Protocol::Released
-    } else {
-        Protocol::Current
-    }
-}
-
 /// Accepts connections from peers, and passes each to the task of its peer.
 ///
 /// # Errors
@@ -333,7 +321,7 @@ pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Resul
             .map_err(|stop| anyhow!(stop_message(stop)))?;
         match check_hello(server, &link).await {
             Ok(peer) => {
-                link.accept(&server.node.borrow().hello(None, protocol(&link)));
+                link.accept(&server.node.borrow().hello(None));
                 dial_new(server);
                 // If the task's queue is full, the connection is dropped, and the peer dials again.
                 let _ = server.peers.tasks.borrow()[&peer].accepted.try_send(link);
@@ -341,7 +329,7 @@ pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Resul
             // The peer is expelled and has to stop, but a refusal in the handshake is only text, on
             // which no node stops. So accept the connection, and answer with `Expelled` in place of
             // a hello.
-            Err(refusal) if refusal.is_final && protocol(&link) == Protocol::Current => {
+            Err(refusal) if refusal.is_final => {
                 link.accept(&refusal.frame());
                 spawn_local(async move { drop(timeout(HANDSHAKE_WAIT_MAX, link.receive()).await) });
             }

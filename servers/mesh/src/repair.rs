@@ -15,7 +15,6 @@ use replication_core::reconcile::{Session, Side, Step};
 use replication_core::{Duration, Instant, Member};
 
 use crate::frame::{Bytes, Damaged, Message};
-use crate::node::Protocol;
 use crate::store::{Store, hash_of, range_of};
 
 /// The maximum length of a reconciliation request or answer.
@@ -43,7 +42,6 @@ pub struct Repair {
     pub is_in_sync: bool,
     /// The number of completed rounds on this connection under the current roster.
     pub rounds: u32,
-    protocol: Protocol,
     phase: Phase,
     /// How many answers will still arrive for comparisons under an earlier roster.
     stale_answers: u32,
@@ -62,30 +60,27 @@ enum Phase {
 
 impl Repair {
     /// The state for a new connection, whose first round is due at once.
-    pub fn new(protocol: Protocol) -> Self {
+    pub fn new() -> Self {
         Self {
             strays: u64::MAX,
-            protocol,
             ..Self::default()
         }
     }
 
     /// Starts over with a first round, because the roster has changed.
     pub fn restart(&mut self) {
-        // The answer to a comparison in flight describes the old placement, and must be skipped. A
-        // peer of the earlier release may never answer, so its answers are not counted.
-        let is_answer_pending =
-            self.protocol == Protocol::Current && self.phase == Phase::Comparing;
+        // The answer to a comparison in flight describes the old placement, and must be skipped.
+        let is_answer_pending = self.phase == Phase::Comparing;
         *self = Self {
             stale_answers: self.stale_answers + u32::from(is_answer_pending),
-            ..Self::new(self.protocol)
+            ..Self::new()
         };
     }
 
     /// Handles the answer to a comparison. `segments` has a bit for each segment that differs.
     pub fn handle_differing(&mut self, now: Instant, segments: u64) {
         if self.stale_answers > 0 || self.phase != Phase::Comparing {
-            // This answers a repeated comparison, or one from before the roster changed.
+            // This answers a comparison from before the roster changed, or none at all.
             self.stale_answers = self.stale_answers.saturating_sub(1);
             return;
         }
@@ -140,13 +135,9 @@ impl Repair {
                 self.rounds = self.rounds.saturating_add(1);
                 return;
             } else {
-                // A node of release 2 drops its answer if it has not dialled this node yet, so the
-                // comparison is repeated for such a peer.
-                let may_ask = self.phase == Phase::Resting || self.protocol == Protocol::Released;
-                if may_ask && now >= self.next {
+                if self.phase == Phase::Resting && now >= self.next {
                     self.phase = Phase::Comparing;
                     Message::Compare(store.summaries(peer).to_vec()).write(out);
-                    self.next = now.saturating_add(RETRY_TIMEOUT);
                     self.asked.get_or_insert(now);
                 }
                 return;

@@ -6,8 +6,7 @@
 //! A node leaves in up to two steps. A *removed* node owns no keys, but may still connect and hand
 //! over its writes. An *expelled* node is refused by all others.
 //!
-//! Nodes send their rosters to each other when they connect, and whenever one changes. Nodes of
-//! release 2 may still be in the mesh.
+//! Nodes send their rosters to each other when they connect, and whenever one changes.
 
 use core::fmt;
 use core::str::FromStr;
@@ -139,7 +138,7 @@ impl Entry {
     }
 }
 
-/// The address of an expelled node. It wins every merge, also at a node of release 2.
+/// The address of an expelled node. It wins every merge.
 const NO_ADDRESS: (u64, String) = (u64::MAX, String::new());
 
 /// A roster without its addresses. Two nodes with equal views place all keys alike.
@@ -197,14 +196,6 @@ impl Roster {
             let is_random = own.incarnation > Entry::RESERVED.incarnation;
             is_random && other.0.get(id).map(|theirs| theirs.incarnation) == Some(own.incarnation)
         })
-    }
-
-    /// Returns the roster without the ids that two nodes were given. A node of release 2 would
-    /// refuse a sender whose roster has such an entry.
-    pub fn without_conflicts(&self) -> Self {
-        let mut roster = self.clone();
-        roster.0.retain(|_, entry| !entry.is_conflict());
-        roster
     }
 
     /// The placement of keys on this roster's members.

@@ -10,7 +10,7 @@ mod stored;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mesh::frame::{self, Bytes, Frame};
-use mesh::node::{Node, Outcome, Protocol, Refusal, Start};
+use mesh::node::{Node, Outcome, Refusal, Start};
 use mesh::value::{Answer, Operation};
 use node_io::testing::SimulatedDirectory;
 use replication_core::{Duration, Instant};
@@ -138,12 +138,12 @@ impl Network {
             .0
             .get(&peer)
             .map(|it| it.incarnation);
-        let mut frame = self.node(dialer).hello(to, Protocol::Current);
+        let mut frame = self.node(dialer).hello(to);
         for name in [other, dialer] {
             let node = self.node(name);
             let heard = node.handle_hello(frame::take(&mut &frame[..]).unwrap().unwrap());
             frame = match heard {
-                Ok(_) if node.sync().is_ok() => node.hello(None, Protocol::Current),
+                Ok(_) if node.sync().is_ok() => node.hello(None),
                 Ok(_) => return Err(Refusal::new("it has stopped")),
                 Err(refusal) if name == dialer => return Err(refusal),
                 Err(refusal) => refusal.frame(),
@@ -165,8 +165,7 @@ impl Network {
         if is_possible && self.greet(one, other).is_ok() {
             for (from, to) in [(one, other), (other, one)] {
                 let (now, peer) = (self.now(), self.nodes[&to].id);
-                self.node(from)
-                    .handle_connected(now, peer, Protocol::Current);
+                self.node(from).handle_connected(now, peer);
                 self.wires.insert((from, to), Vec::new());
             }
         }

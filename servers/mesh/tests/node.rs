@@ -1,17 +1,15 @@
-//! Pairs of nodes without sockets, which send each other only the frames of release 2.
+//! Pairs of nodes without sockets.
 
 use std::fs;
 use std::path::Path;
 
-use mesh::frame::{self, Bytes, Frame};
-use mesh::node::{Node, Outcome, Protocol, Start};
+use hashring::Key;
+use mesh::frame::{self, Bytes, Frame, Message};
+use mesh::node::{Node, Outcome, Start};
 use mesh::roster::Id;
 use mesh::value::{Answer, Operation};
 use node_io::Folder;
 use replication_core::Instant;
-
-/// The index of `Message::Answer`.
-const LAST_RELEASED_MESSAGE: u8 = 8;
 
 pub(crate) fn id(number: u8) -> Id {
     Id::try_from(number).unwrap()
@@ -37,29 +35,38 @@ pub(crate) fn perform(node: &mut Node, key: &str, operation: Operation<'_>) -> A
     }
 }
 
-pub(crate) fn connect(from: &mut Node, to: &mut Node) {
-    let hello = to.hello(None, Protocol::Released);
+fn connect(from: &mut Node, to: &mut Node) {
+    let hello = to.hello(None);
     from.handle_hello(frame::take(&mut &hello[..]).unwrap().unwrap())
         .unwrap();
-    from.handle_connected(Instant::ZERO, to.id, Protocol::Released);
+    from.handle_connected(Instant::ZERO, to.id);
 }
 
 /// Hands over what one node may send, and says how many records that were.
-pub(crate) fn carry(from: &mut Node, to: &mut Node) -> usize {
+fn carry(from: &mut Node, to: &mut Node) -> usize {
     from.advance(Instant::ZERO);
     from.release();
     let outbox = std::mem::take(&mut from.links.get_mut(&to.id).unwrap().outbox);
-    let (mut frames, mut records, mut before) = (&outbox[..], 0, outbox.len());
+    let (mut frames, mut records) = (&outbox[..], 0);
     while let Some(frame) = frame::take(&mut frames).unwrap() {
-        let is_released = match &frame {
-            Frame::Message(_) => outbox[outbox.len() - before + 5] <= LAST_RELEASED_MESSAGE,
-            Frame::Record(_) => true,
-            Frame::Delta(_) | Frame::Note(_) => false,
-        };
-        assert!(is_released, "{frame:?}");
-        before = frames.len();
         records += usize::from(matches!(frame, Frame::Record(_)));
         to.handle_frame(Instant::ZERO, from.id, frame).unwrap();
+    }
+    records
+}
+
+/// Connects two nodes, lets them catch up with each other, and says how many records that took.
+pub(crate) fn catch_up(one: &mut Node, two: &mut Node) -> usize {
+    connect(one, two);
+    connect(two, one);
+    let mut records = 0;
+    for _ in 0..1_000 {
+        for node in [&mut *one, &mut *two] {
+            if node.wants_sync() {
+                node.sync().unwrap();
+            }
+        }
+        records += carry(one, two) + carry(two, one);
     }
     records
 }
@@ -68,8 +75,7 @@ pub(crate) fn carry(from: &mut Node, to: &mut Node) -> usize {
 fn a_change_leaves_the_node_only_when_a_later_batch_is_durable() {
     let directory = tempfile::tempdir().unwrap();
     let [mut one, mut two] = [1, 2].map(|number| open(directory.path(), number));
-    connect(&mut one, &mut two);
-    connect(&mut two, &mut one);
+    catch_up(&mut one, &mut two);
     perform(&mut one, "key", Operation::Add(1));
     assert!(one.is_dirty());
     assert_eq!(carry(&mut one, &mut two), 0);
@@ -85,12 +91,7 @@ fn repair_sends_only_the_records_that_differ() {
     let directory = tempfile::tempdir().unwrap();
     let [mut one, mut two] = [1, 2].map(|number| open(directory.path(), number));
     let level = |one: &mut Node, two: &mut Node| {
-        connect(one, two);
-        connect(two, one);
-        (0..2).for_each(|_| one.sync().and(two.sync()).unwrap());
-        let records = (0..1_000)
-            .map(|_| carry(one, two) + carry(two, one))
-            .sum::<usize>();
+        let records = catch_up(one, two);
         assert_eq!(
             one.store.summaries(two.id.member()),
             two.store.summaries(one.id.member())
@@ -134,7 +135,7 @@ fn a_directory_takes_another_id_only_while_it_is_blank() {
 fn the_journal_shrinks_and_keeps_every_record() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = open(directory.path(), 1);
-    let hello = node.hello(None, Protocol::Current);
+    let hello = node.hello(None);
     for key in 0..200 {
         perform(&mut node, &key.to_string(), Operation::Add(key));
     }
@@ -153,10 +154,7 @@ fn the_journal_shrinks_and_keeps_every_record() {
     let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
     assert!(bytes < 18 << 20, "{bytes}");
     let mut node = open(directory.path(), 1);
-    assert_eq!(
-        (node.hello(None, Protocol::Current), node.store.live()),
-        (hello, 201)
-    );
+    assert_eq!((node.hello(None), node.store.live()), (hello, 201));
     assert_eq!(
         perform(&mut node, "large", Operation::Get),
         Answer::Value(Some(large))
@@ -173,8 +171,7 @@ fn damaged_frames_of_a_peer_never_crash_a_node() {
 fn damage_frames() {
     let directory = tempfile::tempdir().unwrap();
     let [mut one, mut two] = [1, 2].map(|number| open(directory.path(), number));
-    connect(&mut one, &mut two);
-    connect(&mut two, &mut one);
+    catch_up(&mut one, &mut two);
     perform(&mut one, "t", Operation::Set(Bytes(b"text")));
     perform(&mut one, "c", Operation::Add(-3));
     perform(
@@ -183,8 +180,11 @@ fn damage_frames() {
         Operation::Insert(vec![Bytes(b"a"), Bytes(b"b")]),
     );
     one.sync().and(one.sync()).unwrap();
-    let sent = one.links[&two.id].outbox.clone();
-    let roster_len = 4 + usize::from(sent[0]);
+    let mut sent = Message::Roster(one.meta.roster.clone()).to_frame();
+    let roster_len = sent.len();
+    for key in [b"t", b"c", b"s"] {
+        sent.extend(one.store.sendable(Key::of(key).hash()).flatten());
+    }
     let mut refused = 0;
     for (place, byte) in
         (0..sent.len()).flat_map(|place| [0, 1, 2, 3, 0x7f, 0xff].map(|byte| (place, byte)))
@@ -202,7 +202,7 @@ fn damage_frames() {
             two = open(directory.path(), 2);
         }
         if two.links.is_empty() {
-            two.handle_connected(Instant::ZERO, one.id, Protocol::Released);
+            two.handle_connected(Instant::ZERO, one.id);
         }
     }
     assert!(refused > 50, "{refused}");

@@ -42,6 +42,7 @@ fn run(root: &Path, words: &str) -> Result<String, String> {
 #[derive(Debug)]
 struct Process {
     node: Node,
+    log: tempfile::NamedTempFile,
     clients: SocketAddr,
     peers: SocketAddr,
 }
@@ -66,6 +67,7 @@ impl Process {
         let (clients, peers) = addresses.next().zip(addresses.next()).unwrap();
         Ok(Self {
             node,
+            log,
             clients,
             peers,
         })

@@ -9,7 +9,7 @@ use mesh::frame::Bytes;
 use mesh::node::Node;
 use mesh::value::{Answer, Operation};
 
-use crate::node::{carry, connect, id, open, perform};
+use crate::node::{catch_up, id, open, perform};
 use crate::processes::{start, talk};
 
 /// Node 9 has a higher id than fits the short form of a string's state.
@@ -56,13 +56,9 @@ fn read(node: &mut Node, key: &str, operation: Operation<'_>) -> String {
 
 /// Connects the nodes, and returns the number of records that their repair sends.
 fn repair(one: &mut Node, other: &mut Node) -> usize {
-    connect(one, other);
-    connect(other, one);
-    let round = |_| {
-        one.sync().and(other.sync()).unwrap();
-        carry(one, other) + carry(other, one)
-    };
-    let records = (0..100).map(round).sum();
+    one.sync().and(other.sync()).unwrap();
+    let records = catch_up(one, other);
+    one.sync().and(other.sync()).unwrap();
     one.disconnect(other.id);
     other.disconnect(one.id);
     records

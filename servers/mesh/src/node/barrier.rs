@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use replication_core::{Duration, Instant};
 use tracing::{info, warn};
 
-use super::{Link, Protocol};
+use super::Link;
 use crate::frame::Message;
 use crate::roster::Id;
 
@@ -134,9 +134,8 @@ impl Barrier {
             self.issued += 1;
             self.waited = Duration::ZERO;
             for link in links.values_mut() {
-                // A peer of the earlier release does not know `Flush`. A stalled peer has yet to
-                // complete an older barrier.
-                if link.protocol == Protocol::Current && !link.flush.is_stalled {
+                // A stalled peer has yet to complete an older barrier.
+                if !link.flush.is_stalled {
                     link.flush.asked = self.issued;
                     link.send_now(&Message::Flush(self.issued));
                 }

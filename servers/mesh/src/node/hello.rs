@@ -9,7 +9,7 @@
 
 use node_io::Directory;
 
-use super::{Node, Protocol, REPLACE};
+use super::{Node, REPLACE};
 use crate::frame::{Damaged, Frame, Message, VERSION};
 use crate::roster::{Entry, Id, Roster};
 
@@ -31,8 +31,7 @@ impl Refusal {
         }
     }
 
-    /// Encodes the frame that answers the hello of a peer of the current protocol. `Expelled` makes
-    /// that peer stop.
+    /// Encodes the frame that answers the hello of a peer. `Expelled` makes that peer stop.
     pub fn frame(&self) -> Vec<u8> {
         if self.is_final {
             Message::Expelled(&self.why).to_frame()
@@ -89,12 +88,12 @@ fn sanitize(text: &str) -> String {
 
 impl<D: Directory> Node<D> {
     /// The frame that begins a connection. `to` is the incarnation expected at the other end.
-    pub fn hello(&self, to: Option<u64>, protocol: Protocol) -> Vec<u8> {
+    pub fn hello(&self, to: Option<u64>) -> Vec<u8> {
         Message::Hello {
             version: VERSION,
             from: self.id,
             to,
-            roster: protocol.roster(&self.meta.roster),
+            roster: self.meta.roster.clone(),
         }
         .to_frame()
     }

@@ -15,7 +15,6 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use hashring::Key;
 use replication_core::{Duration, Instant, Member};
 
 use super::barrier::Flush;
@@ -44,16 +43,6 @@ const CONGESTED_BYTES: usize = 64 << 10;
 /// For this long after a long transfer has made progress, the peer counts as running.
 const TRANSFER_GRACE_TIME: Duration = Duration::from_secs(1);
 
-/// The set of frames that a peer understands.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub enum Protocol {
-    /// Only the frames of release 2.
-    Released,
-    /// All frames.
-    #[default]
-    Current,
-}
-
 /// The connection with one peer.
 #[derive(Debug, Default)]
 pub struct Link {
@@ -67,8 +56,6 @@ pub struct Link {
     pub(crate) progressed_at: Option<Instant>,
     /// The state of anti-entropy with the peer.
     pub repair: Repair,
-    /// The set of frames that the peer understands.
-    pub protocol: Protocol,
     /// The latest status that the peer has sent.
     pub(super) status: Option<Status>,
     /// The roster under which the peer has sent all records that this node lacked.
@@ -91,9 +78,6 @@ pub struct Link {
     is_staged_awaited: bool,
     /// Whether a node waits for a frame in `held`.
     is_held_awaited: bool,
-    /// The hashes of the changed sets, for a peer that does not understand deltas. Each set is sent
-    /// whole, once per batch.
-    changed_sets: BTreeSet<u64>,
     /// The latest status that was sent to the peer.
     sent_status: Option<Status>,
     /// The bytes of copies for which the repair has not had its share yet. A long record can make
@@ -102,28 +86,22 @@ pub struct Link {
 }
 
 impl Link {
-    pub(super) fn new(protocol: Protocol) -> Self {
+    pub(super) fn new() -> Self {
         Self {
-            repair: Repair::new(protocol),
-            protocol,
+            repair: Repair::new(),
             ..Self::default()
         }
     }
 
     /// Whether records may be sent. They must wait until the peer's status has shown that this node
-    /// has lost none of the batches that the peer remembers. The earlier release sends no status.
+    /// has lost none of the batches that the peer remembers.
     pub(super) fn is_open(&self) -> bool {
-        self.protocol == Protocol::Released || self.status.is_some()
+        self.status.is_some()
     }
 
     /// Whether the peer has sent all records that this node lacked under `view`.
     pub(super) fn has_sent_all(&self, view: View) -> bool {
-        match self.protocol {
-            Protocol::Current => self.caught_up == Some(view),
-            // The earlier release sends no `CaughtUp`. Its first round of repair takes about as
-            // long as a round of this node, so it is assumed to be over after two of those.
-            Protocol::Released => self.repair.is_in_sync || self.repair.rounds >= 2,
-        }
+        self.caught_up == Some(view)
     }
 
     /// Whether a node waits for a frame that only a sync can release.
@@ -193,27 +171,17 @@ impl Link {
     }
 
     /// Sends the copy of a change that this node has made, and credits the repair with its size.
-    /// `hash` is the hash of the changed key.
-    pub(super) fn send_copy(&mut self, hash: Key, change: &Change) {
+    pub(super) fn send_copy(&mut self, change: &Change) {
         let [records, delta] = change.compact();
         let credit = self
             .repair_credit
             .saturating_add_unsigned(records.len() + delta.len());
         self.repair_credit = credit.min(REPAIR_BACKLOG_MAX.cast_signed());
 
-        match self.protocol {
-            // The first repair has not begun, and will find this change.
-            Protocol::Current if !self.is_open() => {}
-            Protocol::Current => {
-                self.staged.extend_from_slice(records);
-                self.staged.extend_from_slice(delta);
-            }
-            Protocol::Released => {
-                self.staged.extend_from_slice(records);
-                if !delta.is_empty() {
-                    self.changed_sets.insert(hash.hash());
-                }
-            }
+        // Until the link is open, the first repair has not begun, and will find this change.
+        if self.is_open() {
+            self.staged.extend_from_slice(records);
+            self.staged.extend_from_slice(delta);
         }
     }
 
@@ -223,9 +191,7 @@ impl Link {
             positions: Default::default(),
             ..*status
         };
-        if self.protocol == Protocol::Current
-            && self.sent_status.as_ref().map(essentials) != Some(essentials(status))
-        {
+        if self.sent_status.as_ref().map(essentials) != Some(essentials(status)) {
             self.sent_status = Some(*status);
             self.send_now(&Message::Status(Box::new(*status)));
         }
@@ -233,7 +199,7 @@ impl Link {
 
     /// Sends a roster that is new to this connection, and restarts the repair under it.
     pub(super) fn announce_roster(&mut self, roster: &Roster) {
-        self.send(&Message::Roster(self.protocol.roster(roster)));
+        self.send(&Message::Roster(roster.clone()));
         self.repair.restart();
     }
 
@@ -261,15 +227,13 @@ impl Link {
         // The first round has just ended, so every record that the peer lacked is on its way.
         if rounds_before == 0 && self.repair.rounds > 0 {
             self.sent_ahead.clear();
-            if self.protocol == Protocol::Current {
-                self.send(&Message::CaughtUp(view));
-            }
+            self.send(&Message::CaughtUp(view));
         }
     }
 
     /// Handles a sync of the journal: moves `held` to the outbox, and `staged` to `held`. The
     /// synced batch has a `position` if it holds a change of this node.
-    pub(super) fn handle_synced(&mut self, position: Option<u64>, store: &Store) {
+    pub(super) fn handle_synced(&mut self, position: Option<u64>) {
         // This batch seals the previous one.
         self.outbox.append(&mut self.held);
 
@@ -281,11 +245,6 @@ impl Link {
             Message::Position(position).write(&mut self.held);
         }
         self.held.append(&mut self.staged);
-        for hash in core::mem::take(&mut self.changed_sets) {
-            store
-                .sendable(hash)
-                .for_each(|frame| self.held.extend_from_slice(frame));
-        }
         self.is_held_awaited = core::mem::take(&mut self.is_staged_awaited);
     }
 
@@ -305,15 +264,5 @@ impl Link {
     /// The number of bytes that the connection has not taken yet.
     fn backlog(&self) -> usize {
         self.outbox.len() + self.held.len() + self.staged.len() + self.answers.len()
-    }
-}
-
-impl Protocol {
-    /// The roster as it is sent to a peer of this protocol.
-    pub(super) fn roster(self, roster: &Roster) -> Roster {
-        match self {
-            Self::Released => roster.without_conflicts(),
-            Self::Current => roster.clone(),
-        }
     }
 }

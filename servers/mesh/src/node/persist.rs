@@ -100,7 +100,7 @@ impl<D: Directory> Node<D> {
         // this node.
         self.is_unsealed = core::mem::take(&mut self.is_dirty);
         for link in self.links.values_mut() {
-            link.handle_synced(position, &self.store);
+            link.handle_synced(position);
         }
         self.release();
         Ok(())
@@ -117,7 +117,7 @@ impl<D: Directory> Node<D> {
         let owners = self.owners.of(hash);
         for (peer, link) in &mut self.links {
             if owners.contains(peer.member()) {
-                link.send_copy(hash, &self.change);
+                link.send_copy(&self.change);
             }
         }
         self.keep_change(hash);

@@ -10,7 +10,7 @@ use node_io::Directory;
 use replication_core::Instant;
 use replication_core::reconcile::{answer, is_question};
 
-use super::{Link, Node, Protocol};
+use super::{Link, Node};
 use crate::frame::{self, Bytes, Damaged, Frame, Message, Note, Record, SetDelta, Status};
 use crate::repair::FRAME_LEN;
 use crate::roster::Id;
@@ -235,7 +235,7 @@ impl<D: Directory> Node<D> {
         // position.
         let position = self.meta.positions.latest[own_index];
         let link = self.link(from);
-        if link.protocol == Protocol::Current && link.status.replace(status).is_none() {
+        if link.status.replace(status).is_none() {
             link.send(&Message::Position(position));
         }
     }

@@ -19,7 +19,7 @@ use node_io::Directory;
 use replication_core::{Duration, Instant, MemberSet};
 use tokio::sync::oneshot;
 
-use super::{Link, Node, Protocol, decode_own_message};
+use super::{Link, Node, decode_own_message};
 use crate::frame::{Bytes, Message};
 use crate::roster::{COPIES, Id};
 use crate::scan::{Items, Scan};
@@ -148,12 +148,6 @@ impl<D: Directory> Node<D> {
         count: u32,
         items: Items<'_>,
     ) -> Result<Vec<Outcome>, String> {
-        // The earlier release does not know `Message::Scan`.
-        let is_old = |(_, link): &(_, &Link)| link.protocol == Protocol::Released;
-        if let Some((peer, _)) = self.links.iter().find(is_old) {
-            return Err(format!("ERR node {peer} is to be upgraded first"));
-        }
-
         let peers: Vec<Id> = self
             .links
             .keys()
@@ -365,14 +359,12 @@ impl<D: Directory> Node<D> {
     }
 
     /// Returns the members that `node` has caught up with, and whether it is current. `node` must
-    /// be this node or a connected peer.
+    /// be this node or a peer whose link is open.
     fn progress_of(&self, node: Id) -> (MemberSet, bool) {
-        match self.links.get(&node).map(|link| link.status) {
+        match self.links.get(&node).and_then(|link| link.status) {
+            Some(status) => (status.settled, status.is_current),
             // This node has no link to itself.
             None => (self.meta.settled, self.is_current),
-            Some(Some(status)) => (status.settled, status.is_current),
-            // A node of release 2 sends no status, and is assumed to be up to date.
-            Some(None) => (self.view().members, true),
         }
     }
 

@@ -29,7 +29,7 @@ use hashring::Key;
 use node_io::Directory;
 use replication_core::{Duration, Instant, MemberSet};
 
-use super::{Link, Node, Protocol};
+use super::{Link, Node};
 use crate::frame::{self, Bytes, Damaged, Kind, Message, Note, Presence, Record};
 use crate::roster::{Id, NODES_MAX, View};
 use crate::store::Entry;
@@ -102,15 +102,10 @@ impl Sweep {
 }
 
 impl<D: Directory> Node<D> {
-    /// Whether this node has strays that it is about to drop. While a member is away or not
-    /// upgraded, they may have to stay, and do not count.
+    /// Whether this node has strays that it is about to drop. While a member is away, they may
+    /// have to stay, and do not count.
     pub fn is_handing_over(&self) -> bool {
-        self.store.strays() > 0
-            && self.view().members.is_subset(self.connected())
-            && self
-                .links
-                .values()
-                .all(|link| link.protocol == Protocol::Current)
+        self.store.strays() > 0 && self.view().members.is_subset(self.connected())
     }
 
     /// Drops the tombstones that are ready, ends the current round if it is confirmed or overdue,

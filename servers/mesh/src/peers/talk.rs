@@ -9,7 +9,7 @@ use tokio::select;
 use tokio::task::yield_now;
 use tracing::warn;
 
-use super::{Pair, Task, protocol};
+use super::{Pair, Task};
 use crate::roster::Id;
 use crate::server::Server;
 
@@ -27,7 +27,7 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
     server
         .node
         .borrow_mut()
-        .handle_connected(server.now(), peer, protocol(&outgoing));
+        .handle_connected(server.now(), peer);
 
     let handle_frames = |mut frames: &[u8]| {
         let handled = server

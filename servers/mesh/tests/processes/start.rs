@@ -4,7 +4,8 @@ use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use tokio::net::TcpSocket;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::sleep;
 
 use super::{PROGRAM, Process};
@@ -130,5 +131,23 @@ async fn a_removed_id_was_dialled_at_the_address_of_its_successor() {
         }
         assert!(attempt < 1200, "{nodes}");
         sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test]
+async fn the_handshake_of_release_2_is_refused() {
+    let root = tempfile::tempdir().unwrap();
+    let served = Process::serve(root.path(), "--dir a --id 1 --bootstrap").await;
+    let process = served.unwrap();
+    // That release begins with the bare frame of its hello.
+    let hello = crate::node::open(root.path(), 2).hello(None);
+    let mut stream = TcpStream::connect(process.peers).await.unwrap();
+    stream.write_all(&hello).await.unwrap();
+    assert!(matches!(stream.read(&mut [0]).await, Ok(0) | Err(_)));
+    while !fs::read_to_string(&process.log)
+        .unwrap()
+        .contains("full stop")
+    {
+        sleep(Duration::from_millis(10)).await;
     }
 }
