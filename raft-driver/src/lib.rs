@@ -133,6 +133,8 @@ pub mod files;
 #[cfg(feature = "flash")]
 mod flash;
 #[cfg(feature = "std")]
+pub mod legacy;
+#[cfg(feature = "std")]
 mod member;
 mod message;
 #[cfg(feature = "std")]
@@ -162,7 +164,7 @@ pub use node::{Forwarding, Node, Origin};
 pub use output::{Failure, Notice, Outcome, Output, Why};
 pub use state::{Sink, Source, State};
 #[cfg(feature = "std")]
-pub use {files::Files, member::Machine, threaded::Threaded};
+pub use {files::Files, protocol::hosted::Machine, threaded::Threaded};
 
 #[cfg(feature = "std")]
 #[allow(deprecated, reason = "released programs use it")]

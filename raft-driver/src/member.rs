@@ -18,7 +18,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clocks::Instant;
-use raft_core::Raft;
 
 use crate::data::{Data, PROGRAM};
 use crate::network::{Protocol, Setup};
@@ -31,11 +30,9 @@ use crate::server::replica::open::{Parts, ReplayedJournal, StartMode};
 use crate::server::runtime::{self, Running};
 use crate::server::storage::Storage;
 use crate::server::{self, Events, Settings, Stop, Waiting};
-use crate::{Outcome, State, Why};
+use crate::{Machine, Outcome, State, Why};
 use bare::Bare;
 
-/// The most members of a [`Member`]'s group.
-const MEMBERS_MAX: usize = 7;
 /// How long a command or read is retried while it cannot be accepted.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The settings of every `Member`. The log window has the same size as in release 2, so that the
@@ -43,9 +40,6 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const SETTINGS: Settings = Settings::new()
     .window_bytes(16 << 20)
     .snapshot_log_bytes_min(7 << 20);
-
-/// The Raft state machine inside a [`Member`].
-pub type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 
 /// A handle to a running node, which any number of threads can share. New programs use
 /// [`server::Handle`], which has typed and async calls and says why one fails.

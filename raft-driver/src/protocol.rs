@@ -25,7 +25,7 @@
 //! - No record begins with the byte `i`, which the driver uses for the initial members.
 
 #[cfg(feature = "std")]
-mod hosted;
+pub(crate) mod hosted;
 mod raft;
 
 use clocks::{Duration, Instant};

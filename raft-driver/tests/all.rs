@@ -31,6 +31,7 @@ mod files;
 mod forwarding;
 mod hosts;
 mod latency;
+mod legacy;
 mod linearizable;
 mod lines;
 mod log;

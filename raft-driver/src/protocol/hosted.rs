@@ -18,6 +18,12 @@ use super::{Protocol, Record, Replay, Start};
 pub const CLUSTER_MEMBERS_MAX: usize = 40;
 /// The [`Engine::prefix`] of Raft.
 const RAFT_PREFIX: &str = "cluster";
+/// The most members of a [`Machine`].
+pub(crate) const SMALL_MEMBERS_MAX: usize = 7;
+
+/// A Raft node for at most seven members. As the parameter of a [`Builder`](super::Builder) it
+/// selects Raft, whose servers have room for [`CLUSTER_MEMBERS_MAX`] members.
+pub type Machine = Raft<Vec<u8>, SMALL_MEMBERS_MAX>;
 
 /// A protocol that a server can run.
 pub trait Hosted: Protocol + Any + Send {}
@@ -67,10 +73,9 @@ impl Engine {
         }
     }
 
-    /// The engine of [`Machine`](crate::Machine), a Raft node for at most seven members. `Member`
-    /// exposes that type in its API, and a host of many groups runs it too.
+    /// The engine of [`Machine`], which a host of many groups runs.
     pub(crate) fn small() -> Self {
-        Engine::of::<crate::Machine>(RAFT_PREFIX)
+        Engine::of::<Machine>(RAFT_PREFIX)
     }
 
     /// The state of an empty journal, with a log window of this size.
@@ -139,7 +144,7 @@ impl<P: Start<Vec<u8>, Recovered: Send> + Hosted> Stored for Journal<P> {
     }
 }
 
-impl Server for crate::Machine {
+impl Server for Machine {
     #[inline(never)]
     fn engine() -> Engine {
         Engine {
