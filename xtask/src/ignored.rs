@@ -58,6 +58,8 @@ pub(crate) const CLIENTS: Selection = kv(&["clients::", "import::"]);
 pub(crate) const REDIS: Selection = kv(&["redis_answers_as_recorded", "of_a_running_redis"]);
 pub(crate) const STORM: Selection = kv(&["fault_test::a_write_to_a_frozen_slot"]);
 pub(crate) const S3_CLIENTS: Selection = files(&["clients::"]);
+pub(crate) const MISHAPS: Selection =
+    Selection::new("test-support/mishaps", "--test=all", &["a_stand_in_that_"]);
 pub(crate) const NTP: Selection = Selection::new("examples/ntp", "--test=chrony", &[]);
 pub(crate) const PLAYGROUND: Selection =
     Selection::new("learn/playground", "--test=playground", &[]);
@@ -123,6 +125,7 @@ const OTHERS: [Selection; 5] = [
 
 pub(crate) fn selections() -> Vec<Selection> {
     let mut all = vec![CLIENTS, REDIS, STORM, S3_CLIENTS, NTP, PLAYGROUND, USABLE];
+    all.push(MISHAPS);
     all.extend(MACHINES_OFF);
     all.extend(LONG_ALONE);
     all.extend(SCHEDULES);

@@ -5,12 +5,12 @@ use std::process::Command;
 use anyhow::{Result, bail};
 
 use crate::tools::{self, Context, skip};
-use crate::{monitoring, unit};
+use crate::unit::Tiers;
+use crate::{ignored, monitoring, unit};
 
 /// The harness, and the programs of its columns, which it finds beside itself.
-const PROGRAMS: [&str; 10] = [
+const PROGRAMS: [&str; 9] = [
     "mishaps",
-    "mishaps-service",
     "kv",
     "mesh",
     "files",
@@ -24,8 +24,11 @@ const PROGRAMS: [&str; 10] = [
 /// The harness's exit code if no cell has failed, but some could not run.
 const SKIPPED: i32 = 3;
 
-/// The part of the table that the commit chooses.
+/// The tests of the harness itself, and the part of the table that the commit chooses.
 pub(crate) fn step(context: &Context) -> Result<()> {
+    unit::build_programs(context, &PROGRAMS)?;
+    context.run(&mut ignored::MISHAPS.command(context, Tiers::Slow)?)?;
+
     let mut git = context.git(&["rev-parse", "HEAD"]);
     // A copy of the source without its history runs the first part.
     let hash = tools::capture(&mut git).map_or(String::new(), |(_, output)| output);

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use rustix::process::Signal;
 
 use crate::cell::{Cell, Poll};
-use crate::columns::{Bootstrap, Contents, LARGE_BYTES_MIN, Program, Write};
+use crate::columns::{Bootstrap, Contents, LARGE_BYTES_MIN, LARGE_PADDING, Program, Write};
 use crate::files;
 use crate::health::Claims;
 use crate::node::{Contact, Entry, Node};
@@ -302,7 +302,7 @@ impl<'a> Cluster<'a> {
 
     /// Writes one large value through a node, until that is acknowledged.
     pub(crate) fn write_large(&self, node: &Node) -> Result<()> {
-        let (number, padding) = (self.history().next(), self.program.large_padding());
+        let (number, padding) = (self.history().next(), LARGE_PADDING);
         self.send_large(node, number, padding)
     }
 

@@ -9,7 +9,6 @@ mod files;
 mod kv;
 mod mesh;
 mod redis;
-mod service;
 mod shard;
 mod treasury;
 
@@ -32,6 +31,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A slow link may take long to carry a request above this size.
 pub(crate) const LARGE_BYTES_MIN: usize = 64_000;
+
+/// The padding of a write that is nearly the largest that the programs take.
+pub(crate) const LARGE_PADDING: usize = 900_000;
 
 fn request_timeout(bytes: usize) -> Duration {
     REQUEST_TIMEOUT * if bytes > LARGE_BYTES_MIN { 10 } else { 1 }
@@ -56,7 +58,6 @@ fn is_behind(lag: Option<&str>) -> bool {
 }
 
 pub(crate) const COLUMNS: &[Column] = &[
-    service::COLUMN,
     examples::PAXOS,
     kv::RAFT,
     kv::PAXOS,
@@ -193,11 +194,6 @@ pub(crate) trait Program: Sync {
         Ok(lost)
     }
 
-    /// The padding of a write that is nearly the largest that the program takes.
-    fn large_padding(&self) -> usize {
-        900_000
-    }
-
     /// The flags of a node with [`Node::has_other_settings`], if the program has any settings.
     fn other_settings(&self) -> Option<&'static [&'static str]> {
         None
@@ -230,9 +226,9 @@ pub(crate) trait Program: Sync {
         Ok(())
     }
 
-    /// The answer of the node's route `/ok-to-stop`, if the program has that.
-    fn ok_to_stop(&self, node: &Node) -> Option<Result<()>> {
-        Some(monitor(node, "/ok-to-stop").map(drop))
+    /// The answer of the node's route `/ok-to-stop`.
+    fn ok_to_stop(&self, node: &Node) -> Result<()> {
+        monitor(node, "/ok-to-stop").map(drop)
     }
 
     /// Its ways back from a disaster, if it has any.

@@ -4,45 +4,50 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::process::Command;
 
 /// Runs a row against a script that stands in for the service. The script gets the real service as
 /// `$SERVICE` and the data directory as `$2`. Returns the exit code and the output of the harness.
 fn run(row: &str, script: &str) -> (Option<i32>, String) {
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let stand_in = scratch.path().join("mishaps-service");
+    let stand_in = scratch.path().join("service-kv");
     fs::write(&stand_in, format!("#!/bin/sh\n{script}\n")).unwrap();
     fs::set_permissions(&stand_in, fs::Permissions::from_mode(0o755)).unwrap();
     let mut harness = Command::new(env!("CARGO_BIN_EXE_mishaps"));
     harness
-        .args([row, "raft-driver", "--programs"])
+        .args([row, "service-kv", "--programs"])
         .arg(scratch.path());
-    harness.env("SERVICE", env!("CARGO_BIN_EXE_mishaps-service"));
+    let service = Path::new(harness.get_program()).with_file_name("service-kv");
+    harness.env("SERVICE", service);
     let output = harness.env("TMPDIR", scratch.path()).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat());
     (output.status.code(), text.unwrap())
 }
 
 #[test]
-fn a_sound_service_passes() {
+#[ignore = "needs service-kv, which the step `mishaps` builds"]
+fn a_stand_in_that_is_sound_passes() {
     let (code, output) = run("sigkill", r#"exec "$SERVICE" "$@""#);
     assert_eq!(code, Some(0), "{output}");
     assert!(output.contains("1 passed"), "{output}");
 }
 
 #[test]
-fn a_service_that_forgets_its_data_at_each_start_fails() {
+#[ignore = "needs service-kv, which the step `mishaps` builds"]
+fn a_stand_in_that_forgets_its_data_at_each_start_fails() {
     let (code, output) = run("sigkill", r#"rm -rf "${2:?}"; exec "$SERVICE" "$@""#);
     assert_eq!(code, Some(1), "{output}");
     assert!(
         output.contains("acknowledged writes, first number"),
         "{output}"
     );
-    assert!(output.contains("replay: cargo xtask mishaps sigkill raft-driver"));
+    assert!(output.contains("replay: cargo xtask mishaps sigkill service-kv"));
 }
 
 #[test]
-fn a_service_that_stops_without_a_cure_fails() {
+#[ignore = "needs service-kv, which the step `mishaps` builds"]
+fn a_stand_in_that_stops_without_a_cure_fails() {
     let script = r#"case "$*" in *--join*) echo "in use by another process" >&2; exit 1; esac
         exec "$SERVICE" "$@""#;
     let (code, output) = run("same-directory", script);

@@ -139,11 +139,7 @@ pub(super) fn majority_hangs(cell: &Cell) -> Result<Outcome> {
     let cluster = cluster.bootstrap()?;
     let (first, others) = (&cluster.nodes[0], &cluster.nodes[1..]);
     let ok_to_stop = || cluster.program.ok_to_stop(first);
-    let await_yes = || {
-        cell.until("the node may be stopped", || {
-            Ok(ok_to_stop().unwrap_or(Ok(())).into())
-        })
-    };
+    let await_yes = || cell.until("the node may be stopped", || Ok(ok_to_stop().into()));
     await_yes()?;
     cell.until("a healthy cluster raises no alert", || match alerts::check(
         cell,
@@ -157,7 +153,7 @@ pub(super) fn majority_hangs(cell: &Cell) -> Result<Outcome> {
     // The cluster is idle, so only the question itself can find the disk that hangs.
     others[0].shim()?.set(Field::IsHung, 1)?;
     ensure!(
-        ok_to_stop().is_none_or(|answer| answer.is_err()),
+        ok_to_stop().is_err(),
         "it may be stopped beside a hung disk"
     );
     cluster.write(first)?;

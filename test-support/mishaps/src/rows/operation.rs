@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use crate::cause::Cause;
 use crate::cell::{Cell, Outcome};
 use crate::cluster::{Cluster, PRODUCTION, ensure_running};
-use crate::columns::{Port, Signs};
+use crate::columns::{LARGE_PADDING, Port, Signs};
 use crate::node::{Entry, Node};
 use crate::observe::{CarryOn, Watch};
 use crate::shim::Field;
@@ -61,7 +61,7 @@ pub(super) fn slow_link(cell: &Cell) -> Result<Outcome> {
     }
     let cluster = cluster.bootstrap()?;
     for link in &links {
-        link.limit((cluster.program.large_padding() / CROSSING_SECONDS).try_into()?);
+        link.limit((LARGE_PADDING / CROSSING_SECONDS).try_into()?);
     }
     for node in &cluster.nodes[..2] {
         cluster.write_large(node)?;
