@@ -22,8 +22,6 @@ use crate::files::JOURNAL;
 use crate::server::Reason;
 use crate::server::report::error::prefixed;
 
-/// The program name of a `Member`, in its identity and in its handshakes.
-pub(crate) const PROGRAM: &str = "raft-driver";
 /// A marker file, which exists once the node has learned that it has lost acknowledged entries.
 /// Without it, a node that a supervisor restarts could vote before it learns of the loss again.
 pub(crate) const LOST: &str = "lost-entries";
@@ -106,10 +104,7 @@ impl Data {
         let mut found = self.identity.clone();
         found.cluster = cluster;
         if found.check(&self.identity).is_err() {
-            let found = format!(
-                "{found} by its journal (if `Raft::recover` made that cluster, remove the file \
-                 `identity`)"
-            );
+            let found = format!("{found} by its journal");
             let wanted = self.identity.to_string();
             return Err(node_io::Error::Foreign { found, wanted });
         }

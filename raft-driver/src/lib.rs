@@ -71,6 +71,7 @@
 //! | monitor a node, and see why it waits | [`server::Status`], [`server::Event`] |
 //! | use gRPC or another transport | [`server::Transport`] |
 //! | test your state without sockets | [`testing`] |
+//! | move a cluster from `Member` of release 8 | [`legacy`] |
 //!
 //! # The low-level API
 //!
@@ -81,19 +82,14 @@
 //! [`Status`], [`Event`] and [`Duration`] at the root are those of `raft-core` and `clocks`. A
 //! server has [`server::Status`], [`server::Event`] and the `Duration` of the standard library.
 //!
-//! # Superseded
-//!
-//! [`tcp`], [`udp`] and [`Member`] are the older API for servers. They are deprecated, and keep
-//! working.
-//!
 //! # Features
 //!
 //! Without `std` the crate is `no_std` and does not allocate. It has no `unsafe` code.
 //!
 //! | Feature | Default | Adds |
 //! |---|---|---|
-//! | `std` | no | [`server`], [`tcp`], [`udp`], [`Member`], [`Files`], [`Threaded`], and the default features |
-//! | `tls` | no | mutual TLS for [`server`] and [`tcp`], and `std` |
+//! | `std` | no | [`server`], [`legacy`], [`Files`], [`Threaded`], and the default features |
+//! | `tls` | no | mutual TLS for [`server`], and `std` |
 //! | `testing` | no | [`testing`], for tests of your state, and `std` |
 //! | `flash` | no | [`Flash`], storage on NOR flash |
 //! | `runner` | no | [`runner`], an async node for firmware, and `flash` and `admission` |
@@ -134,8 +130,6 @@ pub mod files;
 mod flash;
 #[cfg(feature = "std")]
 pub mod legacy;
-#[cfg(feature = "std")]
-mod member;
 mod message;
 #[cfg(feature = "std")]
 mod network;
@@ -147,14 +141,10 @@ pub mod runner;
 #[cfg(feature = "std")]
 pub mod server;
 mod state;
-#[cfg(feature = "std")]
-pub mod tcp;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(feature = "std")]
 mod threaded;
-#[cfg(feature = "std")]
-pub mod udp;
 
 pub use clients::Place;
 pub use disk::{Disk, Part, ReadBack, Stored, load, save};
@@ -165,10 +155,6 @@ pub use output::{Failure, Notice, Outcome, Output, Why};
 pub use state::{Sink, Source, State};
 #[cfg(feature = "std")]
 pub use {files::Files, protocol::hosted::Machine, threaded::Threaded};
-
-#[cfg(feature = "std")]
-#[allow(deprecated, reason = "released programs use it")]
-pub use member::Member;
 
 // Re-exports of types in this crate's API, so that users need no other dependency.
 pub use clocks::{Duration, Instant};

@@ -17,7 +17,6 @@ mod bootstrap;
 mod carrier;
 mod custom;
 mod inbound;
-mod legacy;
 mod reception;
 mod roster;
 mod succession;
@@ -26,8 +25,7 @@ mod tests;
 
 use std::boxed::Box;
 use std::collections::BTreeMap;
-use std::format;
-use std::io::{Error, Result};
+use std::io::Result;
 use std::net::SocketAddr;
 use std::string::String;
 use std::sync::mpsc::Sender;
@@ -44,7 +42,6 @@ use raft_core::{GroupId, LogIndex};
 use crate::book::{self, Book, BookFile, Listed};
 use crate::data::Data;
 use crate::server::Machine;
-use crate::server::report::error::invalid_input;
 use bootstrap::{Bootstrap, RunningCluster};
 use carrier::Carrier;
 pub(crate) use custom::{FRAME_BYTES_MIN, TAG_BYTES};
@@ -53,8 +50,6 @@ pub(crate) use inbound::Inbound;
 use roster::Roster;
 pub(crate) use succession::{Choice, backup_id};
 
-/// The timeout of connections that [`tcp`](crate::tcp) and [`udp`](crate::udp) use.
-pub(crate) const TIMEOUT: time::Duration = time::Duration::from_secs(1);
 /// How often unknown addresses of members are asked for, and learned ones are stored.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -91,7 +86,6 @@ pub(crate) trait Link {
 /// The kind of transport that a node uses.
 pub(crate) enum Protocol {
     Tcp,
-    Udp,
     Custom(Box<dyn Transport>),
     /// No transport, for a host that is started offline, only to salvage its data.
     Unplugged,
@@ -127,11 +121,6 @@ impl Setup {
     pub(crate) fn seeds(&self) -> Vec<NodeId> {
         self.listed.keys().copied().collect()
     }
-}
-
-/// The error for an initial member that is not in its own list.
-pub(crate) fn unlisted(id: u64) -> Error {
-    invalid_input(format!("the list of members has no address for node {id}"))
 }
 
 /// Records that this address is the node's own, whatever members of another cluster remember. Call
@@ -273,9 +262,8 @@ impl Network {
         self.carrier.dial_time_max
     }
 
-    /// Whether every running member that knows this address dials it, so that a restoring node can
-    /// rely on handshakes to reveal a running cluster. That holds for TCP and UDP. Over a custom
-    /// transport, members that run an earlier release do not dial.
+    /// Whether a restoring node can rely on handshakes to reveal a running cluster. That holds for
+    /// TCP. A custom transport may have no addresses, which those checks compare.
     pub(crate) const fn is_dialled_by_all(&self) -> bool {
         self.carrier.is_built_in()
     }

@@ -64,6 +64,7 @@ pub(crate) mod storage;
 mod sync;
 
 pub use crate::network::{Inbox, Transport};
+#[cfg(feature = "testing")]
 pub(crate) use builder::check_size;
 pub use calls::call::Call;
 pub use events::Events;

@@ -1,7 +1,5 @@
 //! All tests of the driver, as one program.
 
-#![allow(deprecated, reason = "the released `Member` keeps working")]
-
 #[macro_use]
 extern crate test_tiers;
 
@@ -19,12 +17,10 @@ macro_rules! by_protocol {
 
 mod admission;
 mod amnesia;
-mod bounds;
 mod cluster;
 mod common;
 mod contract;
 mod cuts;
-mod directories;
 mod disks;
 mod errors;
 mod files;
@@ -35,11 +31,8 @@ mod legacy;
 mod linearizable;
 mod lines;
 mod log;
-mod members;
 mod messages;
-mod options;
 mod outcomes;
-mod peers;
 mod read_back;
 mod runner;
 mod server;

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 const TYPED_SERVER: &str = "examples/typed_map.rs";
-const SERVER: &str = "examples/map.rs";
 const BOARD: &str = "../examples/firmware/counter/src/main.rs";
 
 fn read(path: &str) -> String {
@@ -27,12 +26,7 @@ fn own_lines(text: &str) -> usize {
 }
 
 #[test]
-fn server_takes_25_lines_and_a_board_50() {
-    assert!(
-        own_lines(&read(SERVER)) <= 25,
-        "{}",
-        own_lines(&read(SERVER))
-    );
+fn a_board_takes_50_lines() {
     assert!(own_lines(&read(BOARD)) <= 50, "{}", own_lines(&read(BOARD)));
 }
 

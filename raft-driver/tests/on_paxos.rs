@@ -1,5 +1,5 @@
 //! The driver's tests again, with `paxos-driver` under the name of `raft-driver`. Left out are those
-//! of Raft's formats, of its witnesses and quiescence, and of `Member` and the async runner.
+//! of Raft's formats, of its witnesses and quiescence, and of the async runner.
 
 #[macro_use]
 extern crate test_tiers;

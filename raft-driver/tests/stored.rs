@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use embedded_storage::nor_flash::{NorFlash as _, ReadNorFlash as _};
 use raft_core::Change;
 use raft_driver::files::Folder;
-use raft_driver::{Disk, Files, Flash, Instant, Member, NodeId, Origin, Outcome, tcp, udp};
+use raft_driver::{Disk, Files, Flash, Instant, NodeId, Origin};
 
 use crate::cluster::{Cluster, start};
-use crate::common::{addresses, new_fixtures};
+use crate::common::new_fixtures;
 use crate::world::{LOADS, List, REFUSES_SNAPSHOTS};
 
 /// The members at the end. Node 3 was a seed and has been removed; node 4 joined later.
@@ -170,32 +170,6 @@ fn migrated_fixtures_are_written() {
 fn released_flash_images_are_read_and_written_to() {
     let chips = BTreeMap::from(MEMBERS.map(|id| (id, stored_chip(id))));
     reads_everything_and_keeps_writing(|id| flash(&chips[&id]));
-}
-
-fn members_serve_the_files(start: impl Fn(u64, &[(u64, String)], PathBuf) -> Member<List>) {
-    let root = tempfile::tempdir().unwrap();
-    copy_directories("files", root.path());
-    let mut all = addresses(4);
-    all.retain(|(id, _)| MEMBERS.contains(id));
-    let members = MEMBERS.map(|id| start(id, &all, root.path().join(id.to_string())));
-    for member in &members {
-        let state = (0..10).find_map(|_| member.read(List::clone));
-        assert_eq!(state, Some(List((1..=LOGGED).collect())));
-    }
-    // A change of leader leaves the outcome of a command unknown, so the command may be repeated.
-    let is_done =
-        |_| matches!(members[0].execute(&[9; 4]), Outcome::Done(len) if len > LOGGED as usize);
-    assert!((0..10).any(is_done));
-}
-
-#[test]
-fn udp_members_start_from_released_files() {
-    members_serve_the_files(|id, all, path| udp::start(id, all, path).unwrap());
-}
-
-#[test]
-fn tcp_members_start_from_released_files() {
-    members_serve_the_files(|id, all, path| tcp::start(id, all, path).unwrap());
 }
 
 /// Returns the description of the nodes before they stop.

@@ -1,24 +1,13 @@
-//! Golden bytes for every driver message of release 2, and for its framing over UDP and TCP.
+//! Golden bytes for every driver message of release 2.
 //!
 //! The tests play the peer with bytes that are spelled out here, so a change to both the encoder
 //! and the decoder fails them too. Stamps, incarnations and the number of a start are drawn by
 //! their sender, so only their positions are fixed.
 
-use std::fs;
-use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::path::Path;
-use std::time::Duration;
-
 use raft_core::{Identity, Incarnation};
-use raft_driver::{Disk, Instant, Member, NodeId, Origin, Outcome, Output, Why, tcp, udp};
+use raft_driver::{Disk, Instant, NodeId, Origin, Outcome, Output, Why};
 
-use crate::bounds::connect;
 use crate::cluster::{Command, Driver, start};
-use crate::common::addresses;
-use crate::common::wait_for;
-use crate::log::has_line;
-use crate::peers::{Site, TCP, UDP, write};
 use crate::stored::{LOGGED, empty_flash, stored_cluster};
 use crate::world::List;
 
@@ -28,14 +17,10 @@ const NEWCOMER: &[u8] = &[2];
 const COMMAND: &[u8] = &[3];
 const TAKEN: &[u8] = &[4];
 const BLANK_TOO: &[u8] = &[5];
-const WHERE: &[u8] = &[14];
-const THERE: &[u8] = &[15];
 
 const STAMP: &[u8] = &[0xa1, 0xa2, 0xa3, 0xa4];
 const GROUP: &[u8] = &[0x11, 0x12, 0x13, 0x14, 0x15, 0x16, 0x17, 0x18];
 const NODE_1: &[u8] = &[1, 0, 0, 0, 0, 0, 0, 0];
-const NODE_2: &[u8] = &[2, 0, 0, 0, 0, 0, 0, 0];
-const NODE_9: &[u8] = &[9, 0, 0, 0, 0, 0, 0, 0];
 const SEEDS: Origin<'_> = Origin::Seeds(&[NodeId::new(1), NodeId::new(2)]);
 
 /// The driver messages and the outcomes that a node has produced.
@@ -197,188 +182,4 @@ fn raft_frames_have_no_envelope() {
         }
         assert_eq!(raft.last(), entry);
     }
-}
-
-/// After this a test fails instead of hanging.
-const TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
-
-/// A peer of member 2, played by the test.
-trait Peer {
-    fn bind() -> Self;
-    fn address(&self) -> String;
-    fn start_member(members: &[(u64, String)], path: &Path) -> Member<List>;
-    /// Sends a message as node 1 to the member at this address.
-    fn send(&mut self, member: &str, message: &[u8]);
-    /// Receives a message from the member at this address, and checks its framing.
-    fn receive(&mut self, member: &str) -> Vec<u8>;
-
-    /// Repeats the request after every other message, until a message of this kind arrives.
-    fn ask(&mut self, member: &str, request: &[&[u8]], kind: &[u8]) -> Vec<u8> {
-        for _ in 0..100 {
-            self.send(member, &request.concat());
-            let message = self.receive(member);
-            if message.starts_with(kind) {
-                return message;
-            }
-        }
-        panic!("no message of kind {kind:?} follows {request:?}");
-    }
-}
-
-impl Peer for UdpSocket {
-    fn bind() -> Self {
-        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        socket.set_read_timeout(TIMEOUT).unwrap();
-        socket
-    }
-
-    fn address(&self) -> String {
-        self.local_addr().unwrap().to_string()
-    }
-
-    fn start_member(members: &[(u64, String)], path: &Path) -> Member<List> {
-        udp::start(2, members, path).unwrap()
-    }
-
-    fn send(&mut self, member: &str, message: &[u8]) {
-        self.send_to(&[NODE_1, message].concat(), member).unwrap();
-    }
-
-    fn receive(&mut self, _: &str) -> Vec<u8> {
-        let mut datagram = [0; 1500];
-        loop {
-            let len = self.recv(&mut datagram).unwrap();
-            assert_eq!(&datagram[..8], NODE_2);
-            // The release drops the new handshake, as a Raft frame of an unknown version.
-            if !datagram[8..len].starts_with(b"\xffnio") {
-                return datagram[8..len].to_vec();
-            }
-        }
-    }
-}
-
-struct TcpPeer {
-    listener: TcpListener,
-    incoming: Option<TcpStream>,
-}
-
-fn with_length(bytes: &[u8]) -> Vec<u8> {
-    [&[u8::try_from(bytes.len()).unwrap(), 0, 0, 0], bytes].concat()
-}
-
-impl TcpPeer {
-    fn accept(&self, member: &str) -> TcpStream {
-        let (mut stream, _) = self.listener.accept().unwrap();
-        stream.set_read_timeout(TIMEOUT).unwrap();
-        let expected = [NODE_2, &with_length(member.as_bytes())].concat();
-        let mut handshake = vec![0; expected.len()];
-        stream.read_exact(&mut handshake).unwrap();
-        // The release hangs up on the new handshake.
-        if handshake.starts_with(b"node-io\n") {
-            drop(stream);
-            return self.accept(member);
-        }
-        assert_eq!(handshake, expected);
-        stream
-    }
-}
-
-impl Peer for TcpPeer {
-    fn bind() -> Self {
-        TcpPeer {
-            listener: TcpListener::bind("127.0.0.1:0").unwrap(),
-            incoming: None,
-        }
-    }
-
-    fn address(&self) -> String {
-        self.listener.local_addr().unwrap().to_string()
-    }
-
-    fn start_member(members: &[(u64, String)], path: &Path) -> Member<List> {
-        tcp::start(2, members, path).unwrap()
-    }
-
-    fn send(&mut self, member: &str, message: &[u8]) {
-        let address = with_length(self.address().as_bytes());
-        let bytes = [NODE_1, &address, &with_length(message)].concat();
-        let mut stream = TcpStream::connect(member).unwrap();
-        stream.write_all(&bytes).unwrap();
-    }
-
-    fn receive(&mut self, member: &str) -> Vec<u8> {
-        // The member may replace its connection.
-        loop {
-            let mut stream = self.incoming.take().unwrap_or_else(|| self.accept(member));
-            let mut len = [0; 4];
-            if stream.read_exact(&mut len).is_ok() {
-                assert_eq!(len[1..], [0; 3], "the length is little endian");
-                let mut message = vec![0; len[0].into()];
-                stream.read_exact(&mut message).unwrap();
-                self.incoming = Some(stream);
-                return message;
-            }
-        }
-    }
-}
-
-fn frames_messages_and_looks_up_addresses<P: Peer>() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut seed, mut leader, known) = (P::bind(), P::bind(), P::bind());
-    let stored = format!("8 {}\n", known.address());
-    fs::write(directory.path().join("addresses"), &stored).unwrap();
-    let (_, address) = addresses(1).remove(0);
-    let members = [(1, seed.address()), (2, address.clone())];
-    let _member = P::start_member(&members, directory.path());
-
-    let answer = seed.ask(&address, &[BLANK, STAMP], BLANK_TOO);
-    assert_eq!(answer, [BLANK_TOO, STAMP].concat());
-    let node_8 = &[8, 0, 0, 0, 0, 0, 0, 0];
-    let answer = seed.ask(&address, &[WHERE, node_8], THERE);
-    assert_eq!(answer, [THERE, node_8, known.address().as_bytes()].concat());
-
-    // The member hears of a leader whose address it does not know.
-    let question = seed.ask(&address, &[MEMBER, GROUP, STAMP, NODE_9], WHERE);
-    assert_eq!(question, [WHERE, NODE_9].concat());
-    seed.ask(
-        &address,
-        &[THERE, NODE_9, leader.address().as_bytes()],
-        NEWCOMER,
-    );
-    assert_eq!(leader.receive(&address)[..9], [NEWCOMER, GROUP].concat());
-    let read = || fs::read_to_string(directory.path().join("addresses")).unwrap();
-    let learned = wait_for(|| Some(read()).filter(|text| *text != stored));
-    assert_eq!(learned, format!("{stored}9 {}\n", leader.address()));
-}
-
-#[test]
-fn udp_has_the_released_framing_and_address_lookup() {
-    frames_messages_and_looks_up_addresses::<UdpSocket>();
-}
-
-#[test]
-fn tcp_has_the_released_framing_and_address_lookup() {
-    frames_messages_and_looks_up_addresses::<TcpPeer>();
-}
-
-#[slow]
-#[test]
-fn the_released_protocol_is_refused_once_all_members_have_spoken_the_new_one() {
-    let site = Site::new(TCP, 3);
-    let members = site.start_all();
-    let mut stream = connect(&site.all[0].1, 41);
-    stream.set_read_timeout(TIMEOUT).unwrap();
-    assert_eq!(stream.read(&mut [0]).unwrap(), 0, "it hangs up");
-    assert!(has_line(&["node 41", "earlier release", "upgrade it"]));
-    write(&members[0], 1);
-
-    let (site, socket) = (Site::new(UDP, 3), <UdpSocket as Peer>::bind());
-    let _members = site.start_all();
-    wait_for(|| {
-        let blank = [NODE_9, BLANK, STAMP].concat();
-        socket.send_to(&blank, &site.all[0].1).unwrap();
-        has_line(&["127.0.0.1: it is not a peer, or runs an earlier release"]).then_some(())
-    });
-    socket.set_nonblocking(true).unwrap();
-    assert!(socket.recv(&mut [0; 64]).is_err(), "it does not answer");
 }

@@ -140,7 +140,7 @@ mod tests {
     fn unmarked_commands_are_run_once() {
         let page = format!(
             "{HEAD}| ? | `cargo run --release -p lab -- ring --seeds 1` | `x y` |\n\
-             | ? | `cargo run --bin udp -- 1` (then `2` and `3`) | `lab ring --seeds 1` |\n\
+             | ? | `cargo run --bin tokio-udp -- 1` (then `2` and `3`) | `lab ring --seeds 1` |\n\
              | ? | `cargo test -p a --test all queue -- --nocapture` | `lab cap` |\n\
              | ? | `cargo run -p a --example b --features c` | |\n"
         );

@@ -1,4 +1,4 @@
-//! What the two minimal nodes share: the state machine, the command line, and the nodes' addresses.
+//! The parts around the minimal node: the state machine, the command line and the addresses.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -65,11 +65,6 @@ impl Arguments {
         let path = PathBuf::from(format!("node-{id}"));
         adopt(&path)?;
         Ok(Arguments { id, members, path })
-    }
-
-    /// Whether it is one of the first members.
-    pub fn is_first(&self) -> bool {
-        self.members.contains(&self.id)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The two programs as people use them, and what the first release has stored.
+//! The program as people use it, and what the first release has stored.
 
 use std::fs;
 use std::process::Command;
@@ -7,8 +7,6 @@ use std::time::Duration;
 
 use loopback::Process;
 
-const UDP: &str = env!("CARGO_BIN_EXE_udp");
-const TOKIO: &str = env!("CARGO_BIN_EXE_tokio-udp");
 /// Made by the first release, with `1 found` and three lines.
 const JOURNAL: &[u8] = include_bytes!("specimens/node-1.journal");
 
@@ -44,26 +42,24 @@ fn nodes_agree_and_go_on_with_what_the_first_release_stored() {
     let _ports = harness::ports::reserve(harness::ports::DRIVER_EXAMPLES).expect("the lock");
     let directory = tempfile::tempdir().expect("a directory");
     fs::write(directory.path().join("node-1.journal"), JOURNAL).expect("it has room");
-    let start = |program, words: &[&str]| {
-        let mut command = Command::new(program);
+    let start = |words: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tokio-udp"));
         Process::spawn_piped(command.args(words).current_dir(&directory)).expect("it starts")
     };
-    let first = start(UDP, &["1", "run"]);
+    let first = start(&["1", "run"]);
     for line in ["one", "two", "three"] {
         while !hears(&first, line) {}
     }
     agree(&[&first], "four");
 
     // The words of that release.
-    let second = start(TOKIO, &["2", "join", "8161cb5e02108015"]);
-    // It sends bare datagrams, which a cluster of two `udp` nodes would no longer accept.
-    agree(&[&first, &second], "four and a half");
-    let third = start(UDP, &["3", "join", "8161cb5e02108015"]);
+    let second = start(&["2", "join", "8161cb5e02108015"]);
+    let third = start(&["3", "join", "8161cb5e02108015"]);
     agree(&[&third, &first, &second], "five");
     drop((first, second, third));
 
-    let first = start(TOKIO, &["1", "run"]);
-    let second = start(UDP, &["2", "run"]);
-    let third = start(UDP, &["3", "run"]);
+    let first = start(&["1", "run"]);
+    let second = start(&["2", "run"]);
+    let third = start(&["3", "run"]);
     agree(&[&second, &first, &third], "six");
 }

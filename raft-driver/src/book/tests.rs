@@ -8,7 +8,7 @@ const LISTED: NodeId = NodeId::new(2);
 
 fn open() -> (Book, BookFile, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
-    let listed = [(LISTED, ["listed:1".into()].into())].into();
+    let listed = [(LISTED, "listed:1".into())].into();
     let folder = Folder::unlocked(directory.path());
     let (book, file) = Book::open(NodeId::new(1), listed, folder).unwrap();
     (book, file, directory)

@@ -1,27 +1,27 @@
-//! The three kinds of transport behind one interface: TCP, UDP and the application's own.
+//! The two kinds of transport behind one interface: TCP and the application's own.
 //!
-//! `Network` owns one [`Carrier`]. TCP is polled on the node's thread. The other two deliver frames
-//! from other threads, through a queue. All three run the handshake of `node-io`, whose state is in
-//! `Peers`: it checks each peer's cluster and id, and detects a node that was rolled back.
+//! `Network` owns one [`Carrier`]. TCP is polled on the node's thread. A custom transport delivers
+//! frames from other threads, through a queue. Both run the handshake of `node-io`, whose state is
+//! in `Peers`: it checks each peer's cluster and id, and detects a node that was rolled back.
 
 use std::boxed::Box;
 use std::format;
 use std::io::{Error, Result};
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{SocketAddr, TcpListener};
 use std::string::String;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_io::peer::{Peers, Security, Settings, tcp, udp};
+use node_io::peer::{Peers, Settings, tcp};
 use quorum::NodeId;
 
 use super::bootstrap::RunningCluster;
 use super::custom::Custom;
 use super::inbound::{Inbound, Queue};
 use super::reception::Reception;
-use super::{Link, Protocol, Setup, legacy};
+use super::{Link, Protocol, Setup};
 use crate::book::{Book, is_address};
-use crate::data::{Data, PROGRAM};
+use crate::data::Data;
 use crate::server::report::error::{invalid_input, prefixed};
 
 /// A running transport of any kind.
@@ -33,15 +33,13 @@ pub(super) struct Carrier {
     pub(super) dial_time_max: Duration,
     /// The address that the node gives to its peers.
     pub(super) announce: String,
-    /// The address of the socket, over TCP and UDP.
+    /// The address of the socket, over TCP.
     pub(super) local_addr: Option<SocketAddr>,
 }
 
 enum Kind {
     /// The sockets, and the handler that they call while they are polled.
     Tcp(Box<tcp::Reactor>, Reception),
-    /// The transport, and the queue into which its thread puts the frames.
-    Udp(udp::Transport, Arc<Queue>),
     /// The application's transport.
     Custom(Box<Custom>),
     /// No transport. The queue never has frames, and only lets the waker end a wait.
@@ -76,9 +74,6 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
             settings.announce.clear();
         }
         settings.probes_over_tcp = false;
-        // Setting `legacy` admits nodes of earlier releases, which have no handshake on a custom
-        // transport, until all members are upgraded. Its methods are never called here.
-        settings.legacy = Some(Arc::new(legacy::Released));
     } else if !is_address(&setup.announce) {
         let why = format!("the address {:?} is not host:port", setup.announce);
         return Err(invalid_input(why));
@@ -87,12 +82,6 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
     settings.security = setup.security.clone();
     settings.timeout = setup.timeout;
     settings.frame_bytes_max = setup.frame_bytes_max;
-    // The handshake of release 2 knows neither TLS nor cluster names, so it is accepted only where
-    // neither is used.
-    let is_plain = matches!(setup.security, Security::Loopback | Security::Insecure);
-    if is_plain && data.identity.program == PROGRAM {
-        settings.legacy = Some(Arc::new(legacy::Released));
-    }
     settings.backup = setup.succession.backup;
 
     Ok(Peers::open(
@@ -136,28 +125,15 @@ impl Carrier {
             });
         }
 
-        let listen = &setup.listen;
-        let mut reception = Reception {
+        let socket = listener.map_or_else(|| node_io::net::listen(&setup.listen), Ok);
+        let socket = socket.map_err(|error| cannot_listen(&setup.listen, error))?;
+        let local = socket.local_addr()?;
+        let reactor = Box::new(tcp::Reactor::new(&peers, socket)?);
+        let reception = Reception {
             book,
             announce: setup.announce.clone(),
             running_cluster,
-            queue: None,
             inbound: Inbound::default(),
-        };
-
-        let bind_error = |error| cannot_listen(listen, error);
-        let (local, kind) = if matches!(protocol, Protocol::Udp) {
-            let socket = UdpSocket::bind(listen).map_err(bind_error)?;
-            let queue = Arc::clone(reception.queue.insert(Arc::default()));
-            let local = socket.local_addr()?;
-            let transport = udp::Transport::start(&peers, socket, |_| reception)?;
-            (local, Kind::Udp(transport, queue))
-        } else {
-            let socket = listener.map_or_else(|| node_io::net::listen(listen), Ok);
-            let socket = socket.map_err(bind_error)?;
-            let local = socket.local_addr()?;
-            let reactor = Box::new(tcp::Reactor::new(&peers, socket)?);
-            (local, Kind::Tcp(reactor, reception))
         };
 
         // Outside loopback a dial may get no answer at all, and then takes its whole timeout.
@@ -165,7 +141,7 @@ impl Carrier {
             dial_time_max = dial_time_max.saturating_add(setup.timeout);
         }
         Ok(Carrier {
-            kind,
+            kind: Kind::Tcp(reactor, reception),
             peers: Some(peers),
             dial_time_max,
             announce: setup.announce,
@@ -173,9 +149,9 @@ impl Carrier {
         })
     }
 
-    /// Whether the transport is TCP or UDP.
+    /// Whether the transport is TCP.
     pub(super) const fn is_built_in(&self) -> bool {
-        matches!(self.kind, Kind::Tcp(..) | Kind::Udp(..))
+        matches!(self.kind, Kind::Tcp(..))
     }
 
     /// Returns a function that ends the current or the next `wait`, from any thread.
@@ -185,7 +161,7 @@ impl Carrier {
                 let waker = reactor.waker();
                 return Arc::new(move || waker.wake());
             }
-            Kind::Udp(_, queue) | Kind::Unplugged(queue) => Arc::clone(queue),
+            Kind::Unplugged(queue) => Arc::clone(queue),
             Kind::Custom(custom) => Arc::clone(custom.queue()),
         };
         Arc::new(move || queue.wake())
@@ -194,7 +170,7 @@ impl Carrier {
     pub(super) fn flush(&mut self) {
         match &mut self.kind {
             Kind::Tcp(reactor, _) => reactor.flush(),
-            Kind::Udp(..) | Kind::Unplugged(_) => {}
+            Kind::Unplugged(_) => {}
             Kind::Custom(custom) => custom.flush(),
         }
     }
@@ -208,11 +184,12 @@ impl Carrier {
                 std::mem::swap(inbound, &mut reception.inbound);
                 let polled = reactor.poll(timeout, reception);
                 std::mem::swap(inbound, &mut reception.inbound);
-                polled.map_err(|error| prefixed("cannot wait for the peers' sockets", error))
+                polled.map_err(|error| prefixed("cannot wait for the peers' sockets", error))?;
             }
-            Kind::Udp(_, queue) | Kind::Unplugged(queue) => queue.wait(timeout, inbound),
+            Kind::Unplugged(queue) => queue.wait(timeout, inbound),
             Kind::Custom(custom) => custom.wait(timeout, inbound),
         }
+        Ok(())
     }
 }
 
@@ -220,7 +197,6 @@ impl Link for Carrier {
     fn send(&mut self, to: NodeId, frame: &[u8]) {
         match &mut self.kind {
             Kind::Tcp(reactor, _) => reactor.send_vectored(to, &[frame]),
-            Kind::Udp(transport, _) => transport.sender().send(to, frame),
             Kind::Custom(custom) => custom.send(to, frame),
             Kind::Unplugged(_) => {}
         }
@@ -229,14 +205,14 @@ impl Link for Carrier {
     fn send_vectored(&mut self, to: NodeId, parts: &[&[u8]]) {
         match &mut self.kind {
             Kind::Tcp(reactor, _) => reactor.send_vectored(to, parts),
-            Kind::Udp(..) | Kind::Custom(_) | Kind::Unplugged(_) => self.send(to, &parts.concat()),
+            Kind::Custom(_) | Kind::Unplugged(_) => self.send(to, &parts.concat()),
         }
     }
 
     fn is_busy(&self, to: NodeId) -> bool {
         match &self.kind {
             Kind::Tcp(reactor, _) => reactor.is_busy(to),
-            Kind::Udp(..) | Kind::Unplugged(_) => false,
+            Kind::Unplugged(_) => false,
             Kind::Custom(custom) => custom.is_busy(to),
         }
     }
@@ -244,14 +220,14 @@ impl Link for Carrier {
     fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
         match &mut self.kind {
             Kind::Tcp(reactor, _) => reactor.send_urgent(to, frame),
-            Kind::Udp(..) | Kind::Custom(_) | Kind::Unplugged(_) => self.send(to, frame),
+            Kind::Custom(_) | Kind::Unplugged(_) => self.send(to, frame),
         }
     }
 
     fn backlog(&self, to: NodeId) -> usize {
         match &self.kind {
             Kind::Tcp(reactor, _) => reactor.backlog(to),
-            Kind::Udp(..) | Kind::Custom(_) | Kind::Unplugged(_) => 0,
+            Kind::Custom(_) | Kind::Unplugged(_) => 0,
         }
     }
 }

@@ -5,6 +5,7 @@
 //! identity. The sessions run on the node's thread. `wire.rs` has the format of the messages.
 
 mod inquiry;
+mod sessionless;
 mod wire;
 
 use std::boxed::Box;
@@ -27,6 +28,7 @@ use super::{Setup, lock};
 use crate::book::{ADDRESS_BYTES_MAX, Book};
 use crate::server::report::error::invalid_input;
 pub(super) use inquiry::CustomInquiry;
+use sessionless::Sessionless;
 use wire::{Message, Parts, Remote, Tag, Wire};
 
 /// The length of the tag that precedes each message on the transport.
@@ -190,6 +192,9 @@ pub(super) struct Custom {
     shared: Arc<Shared>,
     /// The session messages of which some parts are still missing.
     parts: Parts,
+    sessionless: Sessionless,
+    /// A peer that has sessions sends a hello within this time, unless its session is open.
+    hello_time_max: Duration,
     /// Set if a handshake shows that a running cluster remembers this node.
     running_cluster: RunningCluster,
     /// This node's address in its handshakes. It is empty if they cannot carry the address.
@@ -227,6 +232,8 @@ impl Custom {
             sessions: Sessions::new(peers, wire, node_io::random()?),
             shared,
             parts: Parts::default(),
+            sessionless: Sessionless::default(),
+            hello_time_max: peers.settings().timeout.saturating_mul(4),
             running_cluster,
             handshake_address: peers.settings().announce.clone(),
             next_probe: Instant::now(),
@@ -251,7 +258,7 @@ impl Custom {
     }
 
     /// Runs the timers, waits for input, and appends the frames of accepted peers to `inbound`.
-    pub(super) fn wait(&mut self, timeout: Duration, inbound: &mut Inbound) -> io::Result<()> {
+    pub(super) fn wait(&mut self, timeout: Duration, inbound: &mut Inbound) {
         let now = Instant::now();
         self.handle_timeout(now);
         self.flush();
@@ -260,7 +267,7 @@ impl Custom {
 
         // The queue delivers raw messages. Keep only the frames among them, without their tags.
         let first = inbound.len();
-        self.shared.queue.wait(timeout, inbound)?;
+        self.shared.queue.wait(timeout, inbound);
         let now = Instant::now();
         let mut down = std::mem::take(&mut inbound.down);
         inbound.retain_from(first, |from, frame| {
@@ -268,7 +275,6 @@ impl Custom {
         });
         inbound.strip_from(first, TAG_BYTES);
         inbound.down = down;
-        Ok(())
     }
 
     /// Runs the timers of the sessions, dials the nodes that are due, and sends the probes.
@@ -294,18 +300,18 @@ impl Custom {
         down: &mut Vec<NodeId>,
     ) -> bool {
         let sessions = &mut self.sessions;
-        let unaddressed = Remote::Node(from, None);
         match self.shared.tag.read(input) {
             Some(Message::Frame(mark)) => {
+                self.sessionless.note_session(from);
                 return sessions.accepts_apart(now, from, |number| wire::mark(number) == mark);
             }
-            Some(Message::LegacyFrame) => return sessions.accepts_legacy(now, from, unaddressed),
-            Some(Message::Announcement(address)) => {
-                if sessions.accepts_legacy(now, from, unaddressed) {
-                    lock(&sessions.port.book).note(from, address.into());
+            Some(Message::Bare) => {
+                if self.sessionless.note_bare(now, from) > self.hello_time_max {
+                    self.shared.complaints.report(now, sessionless::REFUSAL);
                 }
             }
             Some(Message::Part(part)) => {
+                self.sessionless.note_session(from);
                 if let Some(message) = self.parts.join(from, part)
                     && self.handle_session_message(now, from, &message)
                 {

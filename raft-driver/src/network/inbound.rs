@@ -1,10 +1,9 @@
 //! Frames that have arrived and wait for the node.
 //!
 //! The node's thread passes an [`Inbound`] to each wait for the network, and then reads the frames
-//! from it. TCP fills it directly. UDP and custom transports receive on other threads, and go
+//! from it. TCP fills it directly. A custom transport receives on other threads, and goes
 //! through a [`Queue`].
 
-use std::io::{Error, Result};
 use std::ops::Range;
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -168,7 +167,7 @@ struct State {
     is_woken: bool,
     /// The node waits, and has not been notified.
     is_waiting: bool,
-    /// The node has stopped, or the transport's thread has panicked.
+    /// The node has stopped.
     is_closed: bool,
 }
 
@@ -194,7 +193,7 @@ impl Queue {
         self.change(|state| state.is_woken = true);
     }
 
-    /// Drops the queued frames and all later ones, and makes `wait` fail.
+    /// Drops the queued frames and all later ones.
     pub(super) fn close(&self) {
         self.change(|state| {
             state.is_closed = true;
@@ -214,9 +213,9 @@ impl Queue {
     }
 
     /// Waits for frames or a wake-up, and appends the frames to `inbound`.
-    pub(super) fn wait(&self, timeout: Duration, inbound: &mut Inbound) -> Result<()> {
+    pub(super) fn wait(&self, timeout: Duration, inbound: &mut Inbound) {
         let is_idle = |state: &mut State| {
-            state.is_waiting = state.inbound.is_empty() && !state.is_woken && !state.is_closed;
+            state.is_waiting = state.inbound.is_empty() && !state.is_woken;
             state.is_waiting
         };
         let waited = self
@@ -225,11 +224,6 @@ impl Queue {
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         state.is_waiting = false;
         state.is_woken = false;
-        // The node does not wait after it has stopped, so only a panic can have closed the queue.
-        if state.is_closed {
-            let why = "the transport's thread has panicked; restart the node";
-            return Err(Error::other(why));
-        }
 
         // Swapping the buffers saves a copy, but works only if the caller's has no frames.
         if inbound.is_empty() {
@@ -240,6 +234,5 @@ impl Queue {
             }
         }
         state.inbound.clear();
-        Ok(())
     }
 }

@@ -1,33 +1,29 @@
-//! The callbacks through which the transports of `node-io` query the node and deliver frames.
+//! The callbacks through which the TCP transport of `node-io` queries the node and delivers frames.
 //!
-//! `carrier.rs` gives a [`Reception`] to the TCP or UDP transport. It tells the transport where to
-//! dial, learns addresses from handshakes, and collects frames for the node. Over TCP it runs on
-//! the node's thread, and over UDP on the transport's.
+//! `carrier.rs` gives a [`Reception`] to the transport. It tells the transport where to dial, learns
+//! addresses from handshakes, and collects frames for the node. It runs on the node's thread.
 
 use std::net::SocketAddr;
-use std::string::{String, ToString as _};
+use std::string::String;
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::vec::Vec;
 
 use node_io::peer::{Contact, Greeting, Handler, Stop};
 use quorum::NodeId;
 
 use super::bootstrap::{self, RunningCluster};
-use super::inbound::{Inbound, Queue};
+use super::inbound::Inbound;
 use super::lock;
 use crate::book::{Book, is_address};
 
-/// The node's handler for the TCP and UDP transports.
+/// The node's handler for the TCP transport.
 pub(super) struct Reception {
     pub(super) book: Arc<Mutex<Book>>,
     /// This node's address.
     pub(super) announce: String,
     /// Set if a handshake shows that a running cluster remembers this node.
     pub(super) running_cluster: RunningCluster,
-    /// Where frames go over UDP, whose transport has a thread.
-    pub(super) queue: Option<Arc<Queue>>,
-    /// Where frames go over TCP: the caller's buffer, for the duration of a wait.
+    /// Where frames go: the caller's buffer, for the duration of a wait.
     pub(super) inbound: Inbound,
 }
 
@@ -36,28 +32,21 @@ impl Handler for Reception {
         lock(&self.book).next_address(node)
     }
 
-    fn handle_hello(&mut self, peer: &Greeting, remote: SocketAddr) -> Result<(), String> {
+    fn handle_hello(&mut self, peer: &Greeting, _: SocketAddr) -> Result<(), String> {
         // The peer is running, so withdraw any report that it is down.
         self.inbound.down.retain(|node| *node != peer.node());
 
-        let address = match self.queue {
-            None => peer.address.clone(),
-            // Over UDP, use the source address. It also reaches a node that listens on all of its
-            // addresses.
-            Some(_) => remote.to_string(),
-        };
+        let address = peer.address.clone();
         if !is_address(&address) {
             return Err("its address is not of the form host:port; correct it".into());
         }
 
-        // Two kinds of address must not override a configured one: `0.0.0.0`, which leads to this
-        // host, and one from the legacy handshake, which would not notice a wrong node.
+        // `0.0.0.0` leads to this host, so it must not override a configured address.
         let is_wildcard = address
             .parse()
             .is_ok_and(|socket: SocketAddr| socket.ip().is_unspecified());
-        let may_override = !is_wildcard && !peer.is_legacy();
         let mut book = lock(&self.book);
-        if may_override || !book.contradicts(peer.node(), &address) {
+        if !is_wildcard || !book.contradicts(peer.node(), &address) {
             book.note(peer.node(), address);
         }
 
@@ -66,17 +55,11 @@ impl Handler for Reception {
     }
 
     fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
-        match &self.queue {
-            Some(queue) => queue.push(from, frame),
-            None => self.inbound.push(from, frame),
-        }
+        self.inbound.push(from, frame);
     }
 
     fn handle_frames(&mut self, from: NodeId, frames: &mut Vec<u8>) {
-        match &self.queue {
-            Some(queue) => node_io::peer::frames(frames).for_each(|frame| queue.push(from, frame)),
-            None => self.inbound.take_buffer(from, frames),
-        }
+        self.inbound.take_buffer(from, frames);
     }
 
     fn handle_contact(&mut self, peer: NodeId, contact: Contact) {
@@ -92,20 +75,6 @@ impl Handler for Reception {
     }
 
     fn handle_stop(&mut self, _: Stop) {
-        // End the node's wait, so that it notices the stop.
-        if let Some(queue) = &self.queue {
-            queue.wake();
-        }
-    }
-}
-
-impl Drop for Reception {
-    fn drop(&mut self) {
-        // If the UDP thread has panicked, closing the queue makes the node's next wait fail.
-        if let Some(queue) = &self.queue
-            && thread::panicking()
-        {
-            queue.close();
-        }
+        // The poll returns, and the node then asks `Network::stop`.
     }
 }

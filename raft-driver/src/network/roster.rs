@@ -1,9 +1,8 @@
 //! Decides which nodes the transport treats as members.
 //!
-//! `Network` passes this list to the transport, which dials the members. Once all of them have used
-//! the current handshake, the transport turns off the legacy handshake of earlier releases for
-//! good, but only if this node is in the list. So this node is left out until its configuration can
-//! be trusted to name every node that may still need the legacy handshake.
+//! `Network` passes this list to the transport, which dials the members. It also forgets the
+//! addresses of all other nodes, but only if this node is in the list. So this node is left out
+//! until its configuration can be trusted to name every member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::vec::Vec;

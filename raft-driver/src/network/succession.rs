@@ -60,7 +60,7 @@ impl Setup {
         let others = self.listed.iter().filter(|(id, _)| **id != self.id);
         claim
             .listed
-            .extend(others.flat_map(|(_, addresses)| addresses).cloned());
+            .extend(others.map(|(_, address)| address.clone()));
         claim.is_in_place = self.announce.is_empty() && old.iter().any(|(id, _)| *id == self.id);
         self.inquire(data, old, |inquiry| Ok(proposal.decide(&claim, inquiry)?))
     }

@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 use std::string::ToString as _;
-use std::vec;
+use std::{format, vec};
 
 use node_io::Identity;
 use node_io::peer::{Closed, Connection, Dialer, Phase, Refusal, Settings};
@@ -19,12 +19,15 @@ fn id(node: u64) -> NodeId {
     NodeId::new(node)
 }
 
+fn data_of(node: u64, program: &str) -> (TempDir, Data) {
+    let directory = tempdir().unwrap();
+    let data = Data::open(directory.path(), program, id(node)).unwrap();
+    (directory, data)
+}
+
 /// The directory of node 1.
 fn data(program: &str) -> (TempDir, Data) {
-    let directory = tempdir().unwrap();
-    let mut data = Data::open(directory.path(), crate::data::PROGRAM, id(1)).unwrap();
-    data.identity.program = program.into();
-    (directory, data)
+    data_of(1, program)
 }
 
 fn open(protocol: Protocol, data: &Data) -> Result<Network> {
@@ -32,14 +35,14 @@ fn open(protocol: Protocol, data: &Data) -> Result<Network> {
         succession: Default::default(),
         inbox: None,
         caller: None,
-        id: id(1),
+        id: data.identity.node,
         protocol,
         listen: "127.0.0.1:0".into(),
-        announce: ANNOUNCE.into(),
+        announce: format!("host-{}:1", data.identity.node),
         security: Security::Loopback,
         listed: Listed::new(),
         frame_bytes_max: 1 << 20,
-        timeout: TIMEOUT,
+        timeout: FOREVER,
     };
     Network::open(setup, data)
 }
@@ -98,39 +101,74 @@ fn receive(network: &mut Network) -> Vec<(NodeId, Vec<u8>)> {
         .collect()
 }
 
-#[test]
-fn a_custom_transport_carries_the_frames_of_the_fixture() {
-    let (_directory, data) = data("cluster-shop");
-    let (mut network, recorder, inbox) = custom(&data);
-    network.set_addresses(&[(id(3), "any text\n".into())].into());
-    // No hello is answered, so the node takes its peers for an earlier release.
-    let mut send = |to| {
-        network.send(id(to), b"frame");
-        let mut sent = Vec::new();
-        while sent.len() < 2 {
-            network.wait(TIMEOUT, &mut Inbound::default()).unwrap();
-            let all = std::mem::take(&mut lock(&recorder.0).sent);
-            sent.extend(all.into_iter().filter(|(_, frame)| frame[4] != 0xff));
+/// Opens node 1 on a `Recorder`, and lets node 2 complete a handshake with it. Also returns the
+/// bytes that precede each frame of node 2.
+fn in_session(data: &Data) -> (Network, Recorder, Inbox, Vec<u8>) {
+    let (_directory, other) = data_of(2, &data.identity.program);
+    let mut ends = [custom(data), custom(&other)];
+    ends[0].0.send(id(2), b"first");
+    ends[1].0.send(id(1), b"first");
+    let mut tag = None;
+    for _ in 0..5 {
+        for (from, to) in [(0, 1), (1, 0)] {
+            receive(&mut ends[from].0);
+            let sent = std::mem::take(&mut lock(&ends[from].1.0).sent);
+            for (_, message) in sent {
+                ends[to].2.deliver(id(from as u64 + 1), &message);
+                if from == 1 && message.ends_with(b"first") {
+                    tag = Some(message[..TAG_BYTES].to_vec());
+                }
+            }
         }
-        sent
-    };
-    let unaddressed = fixture().into_iter().map(|frame| (None, frame));
-    assert_eq!(send(2), Vec::from_iter(unaddressed));
-    assert_eq!(send(3)[1].0.as_deref(), Some("any text\n"));
+    }
+    let [(network, recorder, inbox), _] = ends;
+    (network, recorder, inbox, tag.expect("the session opens"))
+}
 
-    fixture()
-        .iter()
-        .for_each(|frame| inbox.deliver(id(3), frame));
-    assert_eq!(receive(&mut network), [(id(3), b"frame".to_vec())]);
-    assert_eq!(network.address(id(3)).unwrap(), ANNOUNCE, "it has moved");
+#[test]
+fn bare_frames_and_announcements_are_dropped_without_an_alarm() {
+    let (_directory, data) = data("cluster-shop");
+    let (mut network, _, inbox) = custom(&data);
+    for message in fixture() {
+        inbox.deliver(id(3), &message);
+    }
+    assert_eq!(
+        (receive(&mut network), network.address(id(3))),
+        (vec![], None)
+    );
+    assert_eq!(network.peers().unwrap().refusals(), 0);
+}
+
+#[test]
+fn an_address_from_the_file_is_looked_up_with_the_golden_bytes() {
+    let (directory, data) = data("cluster-shop");
+    std::fs::write(directory.path().join("addresses"), "8 host-8:1\n").unwrap();
+    let (mut network, recorder, inbox, tag) = in_session(&data);
+    let node = [8, 0, 0, 0, 0, 0, 0, 0];
+    inbox.deliver(id(2), &[&tag[..], &[14], &node].concat());
+    assert_eq!(receive(&mut network), []);
+    let (address, answer) = lock(&recorder.0).sent.pop().unwrap();
+    assert_eq!(address.as_deref(), Some("host-2:1"));
+    assert_eq!(
+        answer[TAG_BYTES..],
+        [&[15][..], &node, b"host-8:1"].concat()
+    );
 }
 
 #[test]
 fn a_custom_transport_delivers_nothing_of_a_cluster_with_another_name() {
+    let (_directory, shop) = data_of(2, "cluster-shop");
+    let (mut other, recorder, _) = custom(&shop);
+    other.send(id(1), b"frame");
+    receive(&mut other);
+    let hello = std::mem::take(&mut lock(&recorder.0).sent);
+    assert!(!hello.is_empty());
+
     let (_directory, data) = data("cluster-staging");
     let (mut network, _, inbox) = custom(&data);
-    for frame in fixture().into_iter().chain([vec![], vec![1, 2, 3]]) {
-        inbox.deliver(id(2), &frame);
+    let hello = hello.into_iter().map(|(_, part)| part);
+    for message in hello.chain([vec![], vec![1, 2, 3]]) {
+        inbox.deliver(id(2), &message);
     }
     assert_eq!(
         (receive(&mut network), network.address(id(2))),
@@ -141,8 +179,7 @@ fn a_custom_transport_delivers_nothing_of_a_cluster_with_another_name() {
 #[test]
 fn the_inbox_is_bounded_in_bytes() {
     let (_directory, data) = data("cluster-shop");
-    let (mut network, _, inbox) = custom(&data);
-    let mut frame = fixture().remove(1);
+    let (mut network, _, inbox, mut frame) = in_session(&data);
     frame.resize((1 << 16) + 1, 0);
     inbox.deliver(id(2), &frame);
     assert!(receive(&mut network).is_empty(), "it is too long");
@@ -200,14 +237,13 @@ fn the_spare_buffers_for_long_frames_take_at_most_8_mib() {
 #[test]
 fn a_wait_keeps_earlier_frames_and_takes_out_address_lookups() {
     let (_directory, data) = data("cluster-shop");
-    let (mut network, _, inbox) = custom(&data);
+    let (mut network, _, inbox, tag) = in_session(&data);
     let mut inbound = Inbound::default();
-    let tag = &fixture()[1][..4];
     inbound.push(id(3), b"kept");
 
     // 14 and 15 are the message kinds of an address request and its response.
     for frame in [&[14][..], b"new", &[15]] {
-        inbox.deliver(id(2), &[tag, frame].concat());
+        inbox.deliver(id(2), &[&tag, frame].concat());
     }
     network.wait(FOREVER, &mut inbound).unwrap();
     assert!(inbound.iter().eq([(id(3), &b"kept"[..]), (id(2), b"new")]));
@@ -216,7 +252,7 @@ fn a_wait_keeps_earlier_frames_and_takes_out_address_lookups() {
 #[test]
 fn the_waker_ends_a_wait_of_each_transport_and_outlives_it() {
     let own = Protocol::Custom(Box::new(Recorder::default()));
-    for protocol in [Protocol::Tcp, Protocol::Udp, own] {
+    for protocol in [Protocol::Tcp, own] {
         let (_directory, data) = data("cluster-shop");
         let mut network = open(protocol, &data).unwrap();
         let wake = network.waker();
@@ -249,14 +285,12 @@ fn a_member_of_the_replicated_list_is_dialled_without_a_frame() {
         network.wait(step, &mut inbound).unwrap();
         member.accept().is_ok()
     }));
-    let peers = network.carrier.peers.as_ref().unwrap();
-    assert!(peers.settings().legacy.is_none());
 }
 
 #[test]
 fn all_addresses_of_a_member_are_tried_in_turn() {
     let (_directory, data) = data("cluster-shop");
-    let listed = [(id(2), ["listed:1".into()].into())].into();
+    let listed = [(id(2), "listed:1".into())].into();
     let (mut book, _) = Book::open(id(1), listed, data.folder.clone()).unwrap();
     let dials = |book: &mut Book| [(); 4].map(|()| book.next_address(id(2)).unwrap());
     book.set_replicated(&[(id(2), "replicated:1".into())].into());
@@ -329,46 +363,17 @@ fn the_old_group_stops_a_node_that_bootstraps_and_not_one_that_joins_another_gro
 }
 
 #[test]
-fn a_hello_of_release_2_may_arrive_in_pieces_and_needs_an_address() {
-    use node_io::peer::{Legacy as _, Parsed};
-
-    let hello = |address: &[u8]| {
-        let len = address.len() as u32;
-        [&7_u64.to_le_bytes()[..], &len.to_le_bytes(), address].concat()
-    };
-    let read = |bytes: &[u8]| legacy::Released.read_hello(bytes);
-    let mut bytes = hello(ANNOUNCE.as_bytes());
-    assert!((0..20).all(|len| matches!(read(&bytes[..len]), Parsed::Incomplete)));
-    bytes.extend(b"the first frame");
-    let Parsed::Done(greeting, 20) = read(&bytes) else {
-        panic!("{:?}", read(&bytes));
-    };
-    assert_eq!((greeting.node(), &*greeting.address), (id(7), ANNOUNCE));
-
-    assert!(matches!(
-        read(&hello(&[b'a'; 255])[..12]),
-        Parsed::Incomplete
-    ));
-    for wrong in [
-        &hello(&[b'a'; 256])[..12],
-        &hello(b"portless"),
-        &hello(b"\xff:1"),
-    ] {
-        assert!(matches!(read(wrong), Parsed::Invalid), "{wrong:?}");
-    }
-}
-
-#[test]
-fn the_queue_holds_16_mib_behind_unread_frames_and_a_closed_one_fails_the_wait() {
+fn the_queue_holds_16_mib_behind_unread_frames_and_a_closed_one_nothing() {
     let queue = inbound::Queue::default();
     let mut inbound = Inbound::default();
     inbound.push(id(0), b"unread");
     let frame = vec![0; 4 << 20];
     (1..=5).for_each(|from| queue.push(id(from), &frame));
-    queue.wait(FOREVER, &mut inbound).unwrap();
+    queue.wait(FOREVER, &mut inbound);
     assert!(inbound.iter().map(|(from, _)| from.value()).eq(0..=4));
 
     queue.close();
-    let error = queue.wait(FOREVER, &mut inbound).unwrap_err();
-    assert!(error.to_string().contains("has panicked"), "{error}");
+    queue.push(id(6), b"late");
+    queue.wait(time::Duration::ZERO, &mut inbound);
+    assert_eq!(inbound.len(), 5);
 }

@@ -5,12 +5,14 @@
 
 mod dry_run;
 mod start_thread;
+mod trust;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
+use std::time::Duration;
 use std::{fmt, str};
 
 use quorum::NodeId;
@@ -25,9 +27,12 @@ use super::storage::Storage;
 use super::{Handle, Intent, Settings, StateMachine, Transport, runtime};
 use crate::book::is_address;
 use crate::data::Data;
-use crate::network::{Choice, Errand, FRAME_BYTES_MIN, Protocol, Setup, TAG_BYTES, unlisted};
+use crate::network::{Choice, Errand, FRAME_BYTES_MIN, Protocol, Setup, TAG_BYTES};
 use crate::protocol::Server;
-use crate::tcp::Options;
+use trust::Trust;
+
+/// The shortest time after which a silent connection is replaced.
+const CONNECTION_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// Describes a node of the protocol `P`, and starts it. Programs name it
 /// [`server::Builder`](super::Builder), whose page has an overview of the methods.
@@ -38,9 +43,8 @@ pub struct Builder<P> {
     pub(super) directory: PathBuf,
     /// The address at which peers reach this node.
     pub(super) announce: Option<String>,
-    /// The listen address and the security of the TCP transport.
-    options: Options,
-    has_tls: bool,
+    listen: Option<String>,
+    trust: Trust,
     transport: Option<Box<dyn Transport>>,
     pub(super) settings: Settings,
     pub(super) succession: Choice,
@@ -58,8 +62,8 @@ impl<P: Server> Builder<P> {
             id: NodeId::new(id),
             directory: directory.as_ref().to_owned(),
             announce: None,
-            options: Options::new(),
-            has_tls: false,
+            listen: None,
+            trust: Trust::Loopback,
             transport: None,
             settings: Settings::new(),
             succession: Choice::default(),
@@ -75,7 +79,7 @@ impl<P: Server> Builder<P> {
     /// there, pass `"0.0.0.0:PORT"` or the machine's network address.
     #[doc(alias = "bind")]
     pub fn listen(mut self, address: impl ToString) -> Self {
-        self.options = self.options.listen(address);
+        self.listen = Some(address.to_string());
         self
     }
 
@@ -98,16 +102,18 @@ impl<P: Server> Builder<P> {
         key: impl Into<PathBuf>,
         authority: impl Into<PathBuf>,
     ) -> Self {
-        self.options = self.options.tls(certificate, key, authority);
-        self.has_tls = true;
+        self.trust = Trust::Tls {
+            certificate: certificate.into(),
+            key: key.into(),
+            authority: authority.into(),
+        };
         self
     }
 
     /// Allows any listen address without TLS. Every process that reaches the port can then act as a
     /// member. This replaces an earlier call of `tls`.
     pub fn insecure(mut self) -> Self {
-        self.options = self.options.insecure();
-        self.has_tls = false;
+        self.trust = Trust::Insecure;
         self
     }
 
@@ -362,10 +368,7 @@ impl<P: Server> Builder<P> {
     /// The address to give to peers. A wildcard such as `0.0.0.0` is refused, because peers cannot
     /// dial it.
     pub(super) fn announced(&self) -> io::Result<String> {
-        let address = self
-            .announce
-            .clone()
-            .or_else(|| self.options.listen.clone());
+        let address = self.announce.clone().or_else(|| self.listen.clone());
         let is_unspecified = |address: &str| {
             address
                 .parse()
@@ -397,22 +400,15 @@ impl<P: Server> Builder<P> {
                 .transport
                 .take()
                 .map_or(Protocol::Tcp, Protocol::Custom),
-            listen: self
-                .options
-                .listen
-                .clone()
-                .unwrap_or_else(|| announce.clone()),
-            security: self.options.security(self.id, program)?,
+            listen: self.listen.clone().unwrap_or_else(|| announce.clone()),
+            security: self.trust.security(self.id, program)?,
             announce,
-            listed: listed
-                .iter()
-                .map(|(id, address)| (*id, [address.clone()].into()))
-                .collect(),
+            listed: listed.clone(),
             frame_bytes_max: FRAME_BYTES_LIMIT,
             timeout: self
                 .settings
                 .election_timeout_max
-                .max(crate::network::TIMEOUT),
+                .max(CONNECTION_TIMEOUT_MIN),
             succession: self.succession,
             inbox: None,
             caller: None,
@@ -443,7 +439,7 @@ impl<P: Server> Builder<P> {
         let program = self.qualified_name(P::engine().prefix)?;
         let announce = self.announced()?;
         self.settings.check()?;
-        if self.has_tls && self.transport.is_some() {
+        if self.trust.is_tls() && self.transport.is_some() {
             return Err(invalid_input(
                 "a custom transport brings its own TLS; leave out `tls`",
             ));
@@ -487,6 +483,11 @@ impl<P: Server> Builder<P> {
             &self.settings,
         ))
     }
+}
+
+/// The error for an initial member that is not in its own list.
+pub(super) fn unlisted(id: u64) -> io::Error {
+    invalid_input(format!("the list of members has no address for node {id}"))
 }
 
 /// Refuses a list with more members than a cluster can begin with.

@@ -276,8 +276,7 @@ impl Replica {
         // so asking does no harm.
         let is_cut_off = env.silence(env.leader_heard) > env.election_max.saturating_mul(2)
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
-        self.admission.is_in_doubt =
-            env.format.has_envelopes && (is_cut_off || self.membership.is_in_doubt);
+        self.admission.is_in_doubt = is_cut_off || self.membership.is_in_doubt;
         // A read replica that hears its leader has no need to ask the other replicas.
         let asks_all = self.admission.is_in_doubt;
         let send = &mut |to, message: DriverMessage<'_>| {
@@ -327,9 +326,7 @@ impl Replica {
 
         // Send before comparing: the others must get this node's digest even if the comparison
         // stops this node.
-        if self.env.format.has_envelopes {
-            self.send_summary(link);
-        }
+        self.send_summary(link);
         if let Some(raft) = self.machine.raft() {
             self.verifier.compare(&self.env, raft)?;
         }
@@ -348,7 +345,7 @@ impl Replica {
         };
         self.membership.answer_callers(raft);
         self.verifier.answer_callers(&self.env, raft);
-        if self.env.format.has_envelopes && self.membership.is_removed {
+        if self.membership.is_removed {
             Err(Stop::Removed)
         } else {
             Ok(())

@@ -131,7 +131,7 @@ pub(crate) fn start(
     replica.limit_run_time();
 
     let is_address = match setup.protocol {
-        Protocol::Tcp | Protocol::Udp => is_address,
+        Protocol::Tcp => is_address,
         Protocol::Custom(_) | Protocol::Unplugged => |_: &str| true,
     };
     replica.shared().set_security(setup.security.clone());
@@ -336,8 +336,8 @@ impl Loop {
             if let Some(cluster) = self.network.running_cluster() {
                 self.replica.note_known(cluster)?;
             }
-            // Over a custom transport, members of earlier releases do not dial. The replica then
-            // keeps listening for their frames.
+            // Over a custom transport, the handshakes may reveal nothing. The replica then keeps
+            // listening for the members' frames.
             if self.network.is_dialled_by_all() {
                 self.replica.end_listening()?;
             }

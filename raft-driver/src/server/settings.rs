@@ -55,9 +55,6 @@ pub struct Settings {
     pub(crate) priority: u8,
     /// With lease reads: the drift of the clocks, in parts per million.
     pub(crate) lease_drift_ppm: Option<u32>,
-    /// Whether all members are assumed to support as many members as this node does. A voter that
-    /// is down then does not block a new node from joining.
-    pub(crate) are_members_alike: bool,
 }
 
 impl Default for Settings {
@@ -85,7 +82,6 @@ impl Settings {
             version_held: u8::MAX,
             priority: PRIORITY_DEFAULT,
             lease_drift_ppm: None,
-            are_members_alike: true,
         }
     }
 

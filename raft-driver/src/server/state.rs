@@ -482,3 +482,17 @@ impl fmt::Debug for SnapshotReader {
             .finish_non_exhaustive()
     }
 }
+
+#[test]
+fn a_snapshot_is_read_in_large_blocks_however_little_the_state_asks_for() {
+    struct Blocks;
+
+    impl Read for Blocks {
+        fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+            assert!(into.len() >= 64 << 10, "a read of {} bytes", into.len());
+            Ok(into.len())
+        }
+    }
+
+    SnapshotReader::new(Blocks).read_exact(&mut [0]).unwrap();
+}

@@ -132,24 +132,12 @@ fn a_directory_of_another_cluster_name_or_node_is_refused_and_stays_usable() {
     let other = Builder::new(NAME, 2, site.path(1)).transport(site.switch().port(2, "2"));
     assert_says(other.join(&site.all[..1], state()).unwrap_err(), "node 2");
     let members = [(1, "127.0.0.1:0")];
-    let refusals: &[std::io::Error] = by_protocol!(
-        &[
-            raft_driver::tcp::start::<crate::world::List>(1, &members, site.path(1))
-                .err()
-                .unwrap(),
-            paxos_driver::server::Builder::new(NAME, 1, site.path(1))
-                .bootstrap(&members, state())
-                .unwrap_err()
-        ],
-        &[
-            raft_driver::raft_driver::server::Builder::new(NAME, 1, site.path(1))
-                .bootstrap(&members, state())
-                .unwrap_err()
-        ]
+    let other_protocol = by_protocol!(
+        paxos_driver::server::Builder::new(NAME, 1, site.path(1)),
+        raft_driver::raft_driver::server::Builder::new(NAME, 1, site.path(1))
     );
-    for refusal in refusals {
-        assert_says(refusal, &format!("belongs to {PREFIX}-test"));
-    }
+    let refusal = other_protocol.bootstrap(&members, state()).unwrap_err();
+    assert_says(refusal, &format!("belongs to {PREFIX}-test"));
     cluster.start(1);
     cluster.assert_holds(1..=3);
 }

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::thread;
 use std::time::{Duration, SystemTime};
 
 use raft_driver::server::{Error, Stop, Waiting};
@@ -362,4 +363,15 @@ fn dropping_the_last_handle_stops_the_node_even_on_its_own_thread() {
     let (stopped, read) = (node.stopped(), node.read(move |_| drop(receiver.recv())));
     sender.send(node).unwrap();
     assert_eq!((read.wait(), ended(stopped)), (Ok(()), Ok(Stop::Shutdown)));
+}
+
+#[test]
+fn a_read_runs_on_a_thread_of_the_node_and_can_submit_a_command() {
+    let cluster = Cluster::holding(1..=1);
+    let node = cluster[1].clone();
+    let look = move |_: &Ledger| (node.execute(&Command::Push(2)), thread::current().id());
+    let (command, thread) = cluster[1].read(look).wait().unwrap();
+    assert_ne!(thread, thread::current().id());
+    command.wait().unwrap();
+    cluster.assert_holds(1..=2);
 }

@@ -111,17 +111,27 @@ fn an_old_majority_stops_beside_a_recovered_node_until_it_is_resumed() {
 
 #[test]
 fn a_backup_is_not_mixed_with_the_log_of_a_cluster_that_has_not_begun_with_it() {
-    // A handshake would stop the node before it gets that far. A held version makes it get the log.
-    let site = Site::switched().with(SETTINGS.hold_version(0));
-    site.switch().drop_handshakes();
-    let mut cluster: Cluster = Cluster::on(site, 3);
-    push(&cluster[1], 1..=3);
-    let backup = cluster.backup(1, "backup");
-    cluster.stop(1);
+    // A handshake would stop the node before it gets that far, and the simulation has none. A held
+    // version makes the node get the log.
+    let settings = SETTINGS.hold_version(0);
+    let mut cluster =
+        testing::Cluster::with_settings(3, settings.clone(), 0, |_| Ledger::default());
+    let directory = tempfile::tempdir().unwrap();
+    let backup = directory.path().join("backup");
+    let node = cluster.handle(1);
+    cluster.block_on(node.execute(&Command::Push(1))).unwrap();
+    cluster.block_on(node.backup(&backup)).unwrap();
+    cluster.kill(1);
     cluster.wipe(1);
-    restore(&mut cluster, 1, &backup);
+
+    let members = [1, 2, 3].map(|id| (id, format!("node-{id}")));
+    let origin = (Some(&*backup), None);
+    let _node = cluster
+        .start(1, &settings, &members, origin, Ledger::default())
+        .unwrap();
+    cluster.run_until(|it| it.stop_reason(1).is_some());
     assert_says(
-        stop_of(&cluster[1]),
+        cluster.stop_reason(1).unwrap(),
         "has not begun with this node's backup",
     );
 }

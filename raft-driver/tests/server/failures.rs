@@ -260,3 +260,19 @@ fn a_long_batch_shows_its_progress_after_each_command() {
         wait_for(|| (node.status().applied_index >= index).then_some(()));
     }
 }
+
+#[test]
+fn a_start_whose_replay_panics_says_so_and_loses_nothing() {
+    // No snapshot is due, so the start itself applies the commands that have left the window.
+    let mut cluster = Cluster::with(SETTINGS.snapshot_log_bytes_min(1 << 30), 1);
+    push(&cluster[1], 1..=3);
+    for _ in 0..30 {
+        cluster[1].execute(&padding()).wait().unwrap();
+    }
+    cluster.stop(1);
+    cluster.probe(1).set(Hook::Apply, Fault::Panic);
+    assert_says(cluster.try_start(1).unwrap_err(), "planted in Apply");
+    cluster.probe(1).clear();
+    cluster.start(1);
+    cluster.assert_holds(1..=3);
+}

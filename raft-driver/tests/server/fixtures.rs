@@ -5,14 +5,14 @@ use std::fs;
 use std::path::Path;
 
 use raft_driver::server::{Event, inspect};
-use raft_driver::{Files, Member, Origin, Outcome, tcp};
+use raft_driver::{Files, Origin, legacy};
 
 use super::cluster::{
     Cluster, SETTINGS, Site, copy_directory, event, files, lines, numbers, push, snapshot,
     status_when,
 };
 use super::ledger::{Command, Ledger, Line};
-use crate::common::{addresses, assert_says, new_fixtures};
+use crate::common::{assert_says, new_fixtures};
 use crate::stored::fixtures;
 use crate::world::List;
 
@@ -60,33 +60,15 @@ fn the_stored_backup_is_restored() {
     assert_eq!(numbers(&node), [1, 2, 3, 4]);
 }
 
-fn execute(member: &Member<List>, number: u32) {
-    let outcome = member.execute(&number.to_le_bytes());
-    assert_eq!(outcome, Outcome::Done(number as usize));
-}
-
 #[test]
-fn a_directory_of_tcp_start_with_cuts_is_opened_by_tcp_start_and_by_files() {
+fn a_directory_with_cuts_is_opened_and_written_to_by_files() {
     let root = tempfile::tempdir().unwrap();
-    let with_tcp = |path: &Path, last: u32| {
-        let member = tcp::start::<List>(1, &addresses(1), path).unwrap();
-        assert_eq!(member.read(List::clone), Some(List((1..=last).collect())));
-        execute(&member, last + 1);
-    };
-    let with_files = |path: &Path, last: u32| {
-        let mut cluster =
-            crate::cluster::Cluster::start(&[1], Origin::Before, |_| Files::open(path).unwrap());
+    copy_directory(&fixtures().join("member-cuts"), root.path());
+    for last in 8..=9 {
+        let files = |_| Files::open(root.path()).unwrap();
+        let mut cluster = crate::cluster::Cluster::start(&[1], Origin::Before, files);
         cluster.settle(last);
         cluster.execute(last + 1..=last + 1);
-    };
-    type Opener<'a> = &'a dyn Fn(&Path, u32);
-    let orders: [[Opener<'_>; 2]; 2] = [[&with_tcp, &with_files], [&with_files, &with_tcp]];
-    for (name, [first, second]) in ["a", "b"].into_iter().zip(orders) {
-        let path = root.path().join(name);
-        copy_directory(&fixtures().join("member-cuts"), &path);
-        first(&path, 8);
-        second(&path, 9);
-        first(&path, 10);
     }
 }
 
@@ -143,23 +125,6 @@ fn push_padding(cluster: &Cluster, pad: &Command) {
 }
 
 #[test]
-#[ignore = "writes the fixtures, which never change"]
-fn member_fixture_is_written() {
-    let directory = tempfile::tempdir().unwrap();
-    let member = tcp::start::<List>(1, &addresses(1), &directory).unwrap();
-    for number in 1..=8 {
-        execute(&member, number);
-        if [3, 6].contains(&number) {
-            // A cut is a compaction whose snapshot has this size.
-            let cut = member.operate(|raft, _| raft.compact(raft.delivered(), u64::MAX, 0));
-            cut.unwrap().unwrap();
-        }
-    }
-    drop(member);
-    keep(directory.path(), &new_fixtures().join("member-cuts"));
-}
-
-#[test]
 fn the_files_restored_and_diverged_keep_their_bytes() {
     let (site, backup) = (Site::switched(), fixtures().join("server/backup"));
     let node = site
@@ -177,4 +142,14 @@ fn the_files_restored_and_diverged_keep_their_bytes() {
     node_io::file::store(&mut folder, "diverged", b"contradicted").unwrap();
     let refused = site.builder(1).join(&site.all[..3], Ledger::default());
     assert_says(refused.unwrap_err(), "the others have lost");
+}
+
+#[test]
+fn the_directory_of_a_member_is_refused_and_can_still_be_read() {
+    let site = Site::switched();
+    copy_directory(&fixtures().join("member-cuts"), &site.path(1));
+    let refused = site.builder(1).start(Ledger::default());
+    assert_says(refused.unwrap_err(), "belongs to raft-driver node 1");
+    let (List(numbers), _) = legacy::read_cluster(&[site.path(1)]).unwrap();
+    assert_eq!(numbers, Vec::from_iter(1..=8));
 }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use raft_driver::NodeId;
-use raft_driver::server::{Call, Error, Event, Refusal, Status, Stop, Waiting};
+use raft_driver::server::{Builder, Call, Error, Event, Refusal, Status, Stop, Waiting};
 use raft_driver::testing::Cluster as Simulated;
 
 use super::cluster::{
-    Client, Cluster, ELECTION_TIMEOUT_MAX, SETTINGS, SHORT, Site, assert_says, ended, event, ids,
-    padding, push, seats, snapshot, status_when, stop_of, wait_for, waits,
+    Client, Cluster, ELECTION_TIMEOUT_MAX, NAME, SETTINGS, SHORT, Site, assert_says, ended, event,
+    ids, padding, push, seats, snapshot, status_when, stop_of, wait_for, waits,
 };
 use super::ledger::{Command, Ledger};
 
@@ -328,4 +328,33 @@ fn adding_a_member_again_changes_its_address() {
         status_when(&cluster[2], moved);
         cluster.assert_holds(1..=2);
     }
+}
+
+#[test]
+fn the_leader_takes_commands_from_nine_successive_followers() {
+    let mut cluster = Cluster::switched(1);
+    for id in 2..=10 {
+        let site = &cluster.site;
+        let address = format!("port {id}");
+        let builder = Builder::new(NAME, id, site.path(id)).settings(SETTINGS);
+        let builder = builder.transport(site.switch().port(id, &address));
+        let node = builder.announce(&address).start(Ledger::default());
+        cluster.adopt(node.unwrap());
+        cluster[1].add_learner(id, &address).wait().unwrap();
+        push(&cluster[id], id..=id);
+        cluster[1].remove(id).wait().unwrap();
+        cluster.stop(id);
+    }
+    cluster.assert_holds(2..=10);
+}
+
+#[test]
+fn a_voter_that_the_leader_has_never_heard_keeps_no_newcomer_out() {
+    let mut cluster = Cluster::switched(3);
+    cluster.stop_all(1..=3);
+    for id in [1, 2, 4] {
+        cluster.start(id);
+    }
+    cluster.add(1, 4);
+    cluster.settle(&[1, 2, 3, 4], &[]);
 }

@@ -269,3 +269,11 @@ raft_only! {
         keep(cluster, "restored");
     }
 }
+
+#[test]
+fn a_read_does_not_wait_behind_a_refused_command() {
+    let cluster = half_founded();
+    let command = cluster[1].execute(&Command::Push(1));
+    assert_eq!(numbers(&cluster[1]), [0; 0]);
+    assert!(!command.is_finished(), "it is still tried");
+}

@@ -48,11 +48,6 @@ impl Switch {
         }
     }
 
-    /// Leaves only the messages that earlier releases have.
-    pub(super) fn drop_handshakes(&self) {
-        self.filter(|_, _, frame| frame.get(4) != Some(&0xff));
-    }
-
     pub(super) fn heal(&self) {
         self.isolate(&[]);
     }

@@ -131,3 +131,21 @@ raft_only! {
         }
     }
 }
+
+#[test]
+fn commands_that_a_follower_forwards_together_are_stored_in_few_writes() {
+    let mut cluster = cluster::<Total>(Duration::from_millis(2));
+    let leader = cluster.leader();
+    let follower = cluster.handle(leader % 3 + 1);
+    cluster.block_on(follower.read(|_| ())).unwrap();
+    let writes = |it: &Cluster<Total>| it.handle(leader).status().counters.journal_writes;
+    let before = writes(&cluster);
+    let calls = Vec::from_iter((0..2000).map(|_| follower.execute(&"x".into())));
+    for call in calls {
+        cluster.block_on(call).unwrap();
+    }
+    cluster.run_for(Duration::from_secs(1));
+    let batches = writes(&cluster) - before;
+    assert!((1..2000 / 16).contains(&batches), "{batches} writes");
+    assert_eq!(cluster.block_on(follower.read(|total| total.0)), Ok(2000));
+}

@@ -245,7 +245,7 @@ impl Process for Plain {
             }
             Hazard::Overload => Response::CallersDuty(
                 "Retry refused proposals in order of arrival, or short commands crowd out long \
-                 ones. `raft_driver::server` and `Member` do so, forwarded ones included.",
+                 ones. `raft_driver::server` does so, forwarded ones included.",
             ),
             Hazard::HungDisk
             | Hazard::ForeignCluster

@@ -384,7 +384,6 @@ assert_all! { [Format]
     replication_driver::Runner<'static, Opaque, Opaque, Opaque, 4, 8, 2>,
     raft_driver::Files<raft_driver::files::Folder>,
     raft_driver::Flash<Opaque, Memory, 8>,
-    raft_driver::Member<Count>,
     raft_driver::Node<Count, raft_driver::Files>,
     raft_driver::Place<Opaque>,
     raft_driver::Sink<'static>,

@@ -149,38 +149,8 @@ mod changing_your_program {
     }
 }
 
-#[allow(deprecated, reason = "the second page shows how to move from `Member`")]
 mod event_loop {
     include!(concat!(env!("OUT_DIR"), "/event-loop.rs"));
-    // Its blocks on `Member` use the state of that page.
-    include!(concat!(env!("OUT_DIR"), "/superseded.rs"));
-
-    /// It needs certificates and hosts, so it is only compiled.
-    const _: fn() -> std::io::Result<Member<Counter>> = start_with_tls;
-
-    #[test]
-    fn state_of_a_member_is_copied_once() {
-        use raft_driver::Outcome;
-
-        let data = tempfile::tempdir().unwrap();
-        let old = tcp::start::<Counter>(1, &crate::ALONE, data.path().join("old")).unwrap();
-        let Outcome::Done(Some(session)) = old.execute(b"77") else {
-            panic!("the client is not registered");
-        };
-        let counted = old.execute(format!("77 {session} 0").as_bytes());
-        assert_eq!(counted, Outcome::Done(Some(1)));
-        assert!(remove(&old, 1).is_err(), "it is the last voter");
-
-        let builder = || Builder::new("new", 1, data.path().join("new")).listen("127.0.0.1:0");
-        let new = copy(&old, builder()).unwrap();
-        assert_eq!(new.read(|counter| counter.0).wait(), Ok(1));
-        drop(new);
-
-        let refusal = copy(&old, builder()).unwrap_err().to_string();
-        assert!(refusal.contains("is in cluster"), "{refusal}");
-        let new = builder().start(NewCounter::default()).unwrap();
-        assert_eq!(new.read(|counter| counter.0).wait(), Ok(1));
-    }
 }
 
 mod checking_a_protocol {

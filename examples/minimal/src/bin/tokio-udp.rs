@@ -6,10 +6,6 @@
 //! ```text
 //! cargo run --bin tokio-udp -- 1
 //! ```
-//!
-//! It sends bare datagrams, without the handshake of the superseded program `udp`. The two
-//! understand each other until all members of a cluster have run `udp` together; from then on that
-//! cluster refuses this program.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::{env, error::Error, sync::Arc, time::Duration};
@@ -20,7 +16,7 @@ use raft_driver::{Config, Files, Instant, Node, NodeId, Origin, Outcome, Output,
 use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
 use tokio::{net::UdpSocket, sync::Notify, time};
 
-/// As of `udp`.
+/// A frame with the id before it fits into one Ethernet packet.
 const FRAME_BYTES_MAX: usize = 1392;
 
 /// A client is its command, and waits in one of the places.

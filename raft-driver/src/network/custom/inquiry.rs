@@ -133,8 +133,8 @@ impl Inquiry for CustomInquiry {
             let began = Instant::now();
             while !open.is_empty()
                 && let Some(left) = ROUND_TIME.checked_sub(began.elapsed())
-                && self.inbox.0.queue.wait(left, &mut inbound).is_ok()
             {
+                self.inbox.0.queue.wait(left, &mut inbound);
                 for (from, input) in inbound.iter() {
                     answers.extend(self.receive(from, input, &mut open));
                 }

@@ -10,23 +10,21 @@
 //! part:            !tag | ff | mark 2 | its number 1 | the number of parts 1 | bytes
 //!                  of a session message
 //! session message: kind 1 | session 8 | length 1 | the sender's address | bytes of the connection
-//! legacy frame:    tag | the node's frame
+//! bare frame:      tag | the node's frame
 //! announcement:    !tag | the sender's address
 //! ```
 //!
 //! The *tag* is the 32-bit FNV-1a hash of the program's name. The *mark* has 16 bits, is never zero,
 //! and ties a frame to its session without making it longer.
 //!
-//! Releases up to 4 have only the last two messages. An announcement precedes their frames at most
-//! once a second, so that a node that joins or has moved can be answered. To those releases a part
-//! looks like an announcement that is not valid UTF-8, so they ignore it.
+//! A node sends neither of the last two messages, and drops them when they arrive. See
+//! `sessionless.rs` for their senders.
 
 use std::boxed::Box;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::string::String;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 use std::vec::Vec;
 
 use node_io::peer::sessions::Port;
@@ -35,16 +33,14 @@ use quorum::NodeId;
 use super::{TAG_BYTES, Transport};
 use crate::book::{ADDRESS_BYTES_MAX, Book};
 use crate::disk::low_half;
-use crate::network::lock;
 
 /// The first byte of a part. No UTF-8 text has it.
 const PART: u8 = 0xff;
 /// The bytes of a session message in one part. With its header of five bytes, a part is as long as
-/// the longest announcement. Earlier releases would log a warning for a longer one.
+/// the longest announcement. Release 8 drops a longer one.
 const PART_BYTES: usize = ADDRESS_BYTES_MAX - 5;
-const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
-/// The most nodes for which an announcement or an unfinished message is remembered.
-const NODES_MAX: usize = 256;
+/// The most nodes for which a bare or an unfinished message is remembered.
+pub(super) const NODES_MAX: usize = 256;
 
 /// The destination of a message.
 #[derive(Clone, PartialEq)]
@@ -61,10 +57,8 @@ pub(super) enum Message<'a> {
     Frame(u32),
     /// A part of a session message, from its mark on.
     Part(&'a [u8]),
-    /// A frame from an earlier release, which has no sessions.
-    LegacyFrame,
-    /// The address of a sender that runs an earlier release.
-    Announcement(&'a str),
+    /// A bare frame or an announcement.
+    Bare,
 }
 
 /// The hash of the program's name, which tells this cluster's messages from those of others.
@@ -84,11 +78,11 @@ impl Tag {
         // XOR with the own tag leaves zero for `tag`, the mark for `tag ^ mark`, and all ones for
         // `!tag`.
         match (u32::from_le_bytes(*tag) ^ self.0, rest) {
-            (0, _) => Some(Message::LegacyFrame),
+            (0, _) => Some(Message::Bare),
             (mark @ ..=0xffff, _) => Some(Message::Frame(mark)),
             _ if rest.len() > ADDRESS_BYTES_MAX => None,
             (u32::MAX, [PART, part @ ..]) => Some(Message::Part(part)),
-            (u32::MAX, _) => str::from_utf8(rest).ok().map(Message::Announcement),
+            (u32::MAX, _) => Some(Message::Bare),
             _ => None,
         }
     }
@@ -144,8 +138,6 @@ pub(super) struct Wire {
     tag: u32,
     /// This node's address.
     announce: String,
-    /// When the address was last announced to each node of an earlier release.
-    announced: BTreeMap<NodeId, Instant>,
     /// A reused buffer for the message with its tag.
     message: Vec<u8>,
 }
@@ -162,7 +154,6 @@ impl Wire {
             book,
             tag: tag.0,
             announce,
-            announced: BTreeMap::new(),
             message: Vec::new(),
         }
     }
@@ -179,21 +170,6 @@ impl Wire {
             }
             Remote::Address(address) => self.transport.probe(address, &self.message),
         }
-    }
-
-    /// Whether to announce this node's address to `to` now. If so, it counts as announced.
-    fn is_announcement_due(&mut self, to: NodeId) -> bool {
-        let now = Instant::now();
-        let is_recent = |at: &Instant| now.saturating_duration_since(*at) < ANNOUNCE_INTERVAL;
-        if self.announce.is_empty() || self.announced.get(&to).is_some_and(is_recent) {
-            return false;
-        }
-
-        if self.announced.len() >= NODES_MAX {
-            self.announced.clear();
-        }
-        self.announced.insert(to, now);
-        true
     }
 }
 
@@ -237,18 +213,7 @@ impl Port for Wire {
         self.send(remote, self.tag ^ mark(number), &[], frame);
     }
 
-    fn send_legacy(&mut self, remote: &Remote, frame: &[u8]) {
-        let &Remote::Node(to, _) = remote else {
-            return;
-        };
-        // No answer shows which address works, so the most likely one is used.
-        let remote = Remote::Node(to, lock(&self.book).address(to).cloned());
-        if self.is_announcement_due(to) {
-            let announce = self.announce.clone();
-            self.send(&remote, !self.tag, &[], announce.as_bytes());
-        }
-        self.send(&remote, self.tag, &[], frame);
-    }
+    fn send_legacy(&mut self, _: &Remote, _: &[u8]) {}
 }
 
 #[test]

@@ -28,7 +28,7 @@ use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::storage::backup::{Backup, Unapplied};
-use crate::server::{Error, Position, SnapshotReader, Stop};
+use crate::server::{Position, SnapshotReader, Stop};
 
 /// A type-erased state machine, so that the rest of the node is compiled once.
 pub(crate) trait App: Send {
@@ -39,14 +39,10 @@ pub(crate) trait App: Send {
     fn applied_index(&self) -> Option<u64>;
 
     /// For a state with its own storage: the cluster that it belongs to.
-    fn owner(&self) -> Option<GroupId> {
-        None
-    }
+    fn owner(&self) -> Option<GroupId>;
 
     /// Records in the state that it belongs to this cluster, now and after each later `restore`.
-    fn bind(&mut self, _cluster: GroupId) -> Result<(), Stop> {
-        Ok(())
-    }
+    fn bind(&mut self, cluster: GroupId) -> Result<(), Stop>;
 
     /// Applies and answers one *run* of commands: the first entry, and any number of those after
     /// it. It advances `entries` past the run.
@@ -54,25 +50,16 @@ pub(crate) trait App: Send {
 
     /// Answers a retry with the original answer for its idempotency key. If the key is unknown, the
     /// call fails because the state is full.
-    fn answer_retry(&self, _key: &[u8], reply: &Reply) {
-        reply.fail(Error::StateFull);
-    }
+    fn answer_retry(&self, key: &[u8], reply: &Reply);
 
     /// The size of the state, if it reports one.
-    fn size_bytes(&self) -> Option<u64> {
-        None
-    }
+    fn size_bytes(&self) -> Option<u64>;
 
     /// The fields of commands and snapshots that the program has ignored. The list only grows.
-    fn ignored(&self) -> &[Ignored] {
-        &[]
-    }
+    fn ignored(&self) -> &[Ignored];
 
-    /// Freezes the state in order to compute its digest. Returns `None` if digests are not
-    /// supported.
-    fn digest(&self) -> Option<Hasher> {
-        None
-    }
+    /// Freezes the state in order to compute its digest.
+    fn digest(&self) -> Hasher;
 
     /// Freezes the state for a snapshot or a backup.
     fn freeze(&mut self, content: Content) -> Result<Export, Stop>;
@@ -99,7 +86,7 @@ pub(crate) type Hasher = Box<dyn FnOnce(&Storage) -> io::Result<u64> + Send>;
 
 /// The decoded contents of a snapshot or a backup.
 pub(crate) struct Loaded {
-    /// The last command in the snapshot, if the format records it.
+    /// The last command in the snapshot.
     pub(crate) last: EntryId,
     /// The replicated list of members, as of the snapshot.
     pub(crate) roster: Roster,
@@ -114,18 +101,12 @@ pub(crate) struct Loaded {
 /// The operations on an [`App`]'s data that need no instance of it.
 #[derive(Clone, Copy)]
 pub(crate) struct Format {
-    /// Whether entries are [envelopes](crate::server::format::envelope), or bare commands as in
-    /// release 2.
-    pub(crate) has_envelopes: bool,
     /// The version of the user's state machine.
     pub(crate) version: u8,
     /// Whether the state defines its digest, so that a difference proves a divergence.
     pub(crate) has_exact_digest: bool,
-    /// Continues a checksum with more bytes, as [`State::checksum`](crate::State::checksum) does.
-    pub(crate) checksum: fn(Option<u64>, &[u8]) -> u64,
-    /// Reads a snapshot. The second argument is the checksum from the snapshot's descriptor, if
-    /// there is one.
-    pub(crate) load: fn(SnapshotReader, Option<u32>, Extent) -> io::Result<Loaded>,
+    /// Reads a snapshot.
+    pub(crate) load: fn(SnapshotReader, Extent) -> io::Result<Loaded>,
 }
 
 /// How much of a snapshot is to be read.
@@ -410,11 +391,7 @@ impl Applier {
                 }
                 Item::Bind(cluster) => self.app.bind(cluster)?,
                 Item::Digest(index) => {
-                    let frozen = self
-                        .app
-                        .digest()
-                        .map(|hasher| Output::Digest(hasher, index));
-                    self.outputs.extend(frozen);
+                    self.outputs.push(Output::Digest(self.app.digest(), index));
                 }
                 Item::Restore(value) => {
                     self.app.restore(value)?;

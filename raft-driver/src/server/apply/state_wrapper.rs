@@ -23,7 +23,6 @@ use super::digest;
 use super::entries::{self, Run};
 use super::idempotency::{Keys, Seen};
 use super::ignored::{self, Ignored, Source};
-use crate::disk::low_half;
 use crate::server::calls::call::Reply;
 use crate::server::format::codec::{self, Field};
 use crate::server::format::roster::Roster;
@@ -109,10 +108,8 @@ pub(crate) struct Typed<S> {
 impl<S: StateMachine> Typed<S> {
     /// How entries and snapshots of this state machine are encoded.
     pub(crate) const FORMAT: Format = Format {
-        has_envelopes: true,
         version: S::VERSION,
         has_exact_digest: S::DIGEST.is_some(),
-        checksum,
         load: load::<S>,
     };
 
@@ -190,11 +187,9 @@ impl<S: StateMachine> App for Typed<S> {
         &self.ignored
     }
 
-    fn digest(&self) -> Option<Hasher> {
+    fn digest(&self) -> Hasher {
         let state = self.state.freeze();
-        Some(Box::new(move |storage| {
-            digest::of(state, S::DIGEST, storage)
-        }))
+        Box::new(move |storage| digest::of(state, S::DIGEST, storage))
     }
 
     fn freeze(&mut self, content: Content) -> Result<Export, Stop> {
@@ -289,22 +284,11 @@ impl Write for ChecksumWriter<'_> {
     }
 }
 
-/// Continues the CRC-32 `before` over more bytes.
-fn checksum(before: Option<u64>, bytes: &[u8]) -> u64 {
-    let mut hasher = crc32fast::Hasher::new_with_initial(low_half(before.unwrap_or(0)));
-    hasher.update(bytes);
-    hasher.finalize().into()
-}
-
 /// Reads a snapshot or a backup, as far as `extent` asks for.
 ///
 /// The blocks of the file have checksums of their own, so the checksum in the snapshot's name is
 /// not verified again.
-fn load<S: StateMachine>(
-    mut reader: SnapshotReader,
-    _checksum: Option<u32>,
-    extent: Extent,
-) -> io::Result<Loaded> {
+fn load<S: StateMachine>(mut reader: SnapshotReader, extent: Extent) -> io::Result<Loaded> {
     let unsupported = |why: String| Err(io::Error::new(ErrorKind::Unsupported, why));
     let [mut format] = read_array(&mut reader)?;
     let mut tail = Vec::new();

@@ -9,8 +9,8 @@ use quorum::NodeId;
 use raft_core::GroupId;
 
 use super::Builder;
+use super::unlisted;
 use crate::data::Data;
-use crate::network::unlisted;
 use crate::protocol::Server;
 use crate::server::StateMachine;
 use crate::server::apply::state_wrapper::Typed;

@@ -9,7 +9,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{mem, slice};
 
-use clocks::Instant;
 use node_io::health::SmallGroups;
 use node_io::peer::Security;
 use quorum::NodeId;
@@ -23,15 +22,12 @@ use crate::server::apply::applier::{Deferred, StateAccess};
 use crate::server::jobs::Job;
 use crate::server::prelude::*;
 use crate::server::report::reason::Findings;
-use crate::server::{Error, Event, Machine, Stop};
+use crate::server::{Error, Event, Stop};
 
 /// The accounted overhead of a call, in bytes.
 pub(crate) const OVERHEAD_BYTES: usize = 256;
 /// The group name under which the catalog of a host of many groups appears in log messages.
 pub(crate) const CATALOG_NAME: &str = "(catalog)";
-
-/// A function that the event loop runs on the protocol.
-pub(crate) type Operation = Box<dyn FnOnce(&mut Machine, Instant) + Send>;
 
 /// A caller's request.
 pub(crate) enum Request {
@@ -45,8 +41,6 @@ pub(crate) enum Request {
     LocalRead(StateAccess),
     /// A local read that waits for a log position, or a watch.
     Deferred(Box<Deferred>),
-    /// Direct access to the protocol, for the superseded `Member` API.
-    Operate(Operation),
     Snapshot,
     Verify,
     /// Makes this node the only member of a new cluster.

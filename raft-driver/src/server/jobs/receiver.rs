@@ -9,7 +9,6 @@ use node_io::Directory as _;
 use node_io::snapshot::Writer;
 use raft_core::Snapshot;
 
-use crate::disk::low_half;
 use crate::files::snapshots::{RECEIVED, file_of};
 use crate::server::apply::applier::{Content, Extent, Format, Loaded};
 use crate::server::prelude::*;
@@ -28,7 +27,7 @@ pub(crate) struct Receiver {
     storage: Storage,
     format: Format,
     /// The file that is being received, and the checksum of its bytes so far.
-    writer: Option<(Writer, u64)>,
+    writer: Option<(Writer, crc32fast::Hasher)>,
     /// The chunks to store, in order. A chunk at offset zero begins a new snapshot.
     pub(crate) chunks: Vec<Chunk>,
     /// The loaded snapshot once it is complete, or why its chunks were rejected. An unused snapshot
@@ -71,23 +70,22 @@ impl Receiver {
     /// loaded contents. Before that it returns `None`.
     pub(crate) fn store(&mut self, chunk: &Chunk) -> io::Result<Option<Loaded>> {
         let name = chunk.of;
-        let update_checksum = self.format.checksum;
         let previous = self.writer.take();
         let current = match chunk.offset {
-            0 => Some((Writer::new(RECEIVED), update_checksum(None, &[]))),
+            0 => Some((Writer::new(RECEIVED), crc32fast::Hasher::new())),
             offset => previous.filter(|(writer, _)| writer.size() == offset),
         };
-        let (mut writer, checksum) =
+        let (mut writer, mut checksum) =
             current.ok_or_else(|| invalid_data("a chunk came out of order"))?;
 
         writer.write(&mut self.storage, &chunk.bytes)?;
-        let checksum = update_checksum(Some(checksum), &chunk.bytes);
+        checksum.update(&chunk.bytes);
         if writer.size() < name.size {
             self.writer = Some((writer, checksum));
             return Ok(None);
         }
 
-        if low_half(checksum) != name.checksum {
+        if checksum.finalize() != name.checksum {
             return Err(invalid_data("its checksum is wrong"));
         }
         // The file can get its final name before it is loaded. No journal record refers to it yet,
@@ -99,9 +97,7 @@ impl Receiver {
         let loaded = self
             .storage
             .open_snapshot(&file)
-            .and_then(|(reader, _)| {
-                (self.format.load)(reader, None, Extent::State { applied: None })
-            })
+            .and_then(|(reader, _)| (self.format.load)(reader, Extent::State { applied: None }))
             .and_then(|loaded| match loaded.content {
                 Content::Full => Ok(Some(loaded)),
                 Content::Checkpoint => Err(invalid_data("it holds no state")),

@@ -149,7 +149,7 @@ impl Saver {
 
         check_blocks(&self.storage, CHECKED)?;
         if size <= self.read_back_bytes_max {
-            self.read_back(&self.storage, CHECKED, checksum)?;
+            self.read_back(&self.storage, CHECKED)?;
         }
 
         let name = Snapshot {
@@ -162,10 +162,10 @@ impl Saver {
     }
 
     /// Checks that the state machine can load a file.
-    fn read_back(&self, storage: &Storage, file: &str, checksum: u32) -> io::Result<()> {
+    fn read_back(&self, storage: &Storage, file: &str) -> io::Result<()> {
         let (mut reader, _) = storage.open_snapshot(file)?;
         reader.is_own = true;
-        let loaded = (self.format.load)(reader, Some(checksum), Extent::State { applied: None });
+        let loaded = (self.format.load)(reader, Extent::State { applied: None });
         let Err(error) = loaded else {
             return Ok(());
         };
@@ -185,10 +185,10 @@ impl Saver {
             let mut writer = Writer::new(&temporary);
             backup.write_tail(&mut writer.stream(&mut storage))?;
             let roster = backup.roster.clone().unwrap_or_default();
-            let checksum = export(EntryId::ZERO, &roster, &mut writer.stream(&mut storage))?;
+            export(EntryId::ZERO, &roster, &mut writer.stream(&mut storage))?;
             writer.finish(&mut storage, &unchecked)?;
             check_blocks(&storage, &unchecked)?;
-            self.read_back(&storage, &unchecked, checksum)?;
+            self.read_back(&storage, &unchecked)?;
             Ok(file::publish(&mut storage, &unchecked, file)?)
         };
         let written = write();

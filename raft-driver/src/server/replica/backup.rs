@@ -9,7 +9,6 @@ use std::path::Path;
 use node_io::snapshot::Writer;
 use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
-use crate::disk::low_half;
 use crate::files::snapshots::{RECEIVED, file_of};
 use crate::server::apply::applier::{Content, Extent, Format, Loaded};
 use crate::server::jobs::saver;
@@ -37,7 +36,7 @@ pub(crate) fn inspect(path: &Path, format: Format) -> io::Result<Loaded> {
         return Err(io::Error::new(ErrorKind::NotFound, "there is no such file"));
     }
     let (reader, _) = Storage::new(folder).open_snapshot(file)?;
-    (format.load)(reader, None, Extent::Header)
+    (format.load)(reader, Extent::Header)
 }
 
 /// Passes all bytes of a backup to `on_block`, block by block. Returns the description that the
@@ -57,11 +56,11 @@ pub(crate) fn read(
 
     let (folder, file) = saver::split(path)?;
     let (mut reader, size) = Storage::new(folder).open_snapshot(file)?;
-    let mut checksum = None;
+    let mut checksum = crc32fast::Hasher::new();
     let mut block = vec![0; 1 << 20];
     while let len @ 1.. = reader.read(&mut block)? {
         let bytes = block.get(..len).unwrap_or_default();
-        checksum = Some((format.checksum)(checksum, bytes));
+        checksum.update(bytes);
         on_block(bytes)?;
     }
 
@@ -75,7 +74,7 @@ pub(crate) fn read(
     Ok(Snapshot {
         last,
         size,
-        checksum: low_half(checksum.unwrap_or(0)),
+        checksum: checksum.finalize(),
     })
 }
 

@@ -41,9 +41,8 @@ impl Replica {
             match raft.poll_committed() {
                 Some(Committed::Command(entry)) => {
                     // This is `Some` if the command was submitted at this node.
-                    let mut proposal = self.proposals.decide(env, &entry);
-                    let is_internal =
-                        env.format.has_envelopes && envelope::is_internal(entry.payload);
+                    let mut proposal = self.proposals.decide(&entry);
+                    let is_internal = envelope::is_internal(entry.payload);
                     if is_internal && let Some(note) = envelope::note_in(entry.payload) {
                         let batch = &mut self.applying.batch;
                         let reply = proposal.map(|proposal| proposal.reply);
@@ -90,7 +89,7 @@ impl Replica {
 
         if raft.delivered() > delivered_before {
             // Retry or fail the proposals that the delivered entries have displaced.
-            self.proposals.settle(env, raft);
+            self.proposals.settle(raft);
 
             // Record where each term begins, for the next snapshot. The protocol delivers only
             // commands, and a term may begin with another entry, so read the log.

@@ -172,19 +172,13 @@ impl Env {
         // A follower has to forward the payload in one frame, behind a header and the group id.
         let header_bytes = COMMAND_HEADER_BYTES + size_of::<u64>();
         let frame_limit = self.frame.len().saturating_sub(header_bytes);
-        // A witness holds no commands, so its own window says nothing about the group's limit.
-        if raft.is_witness() {
-            frame_limit
-        } else {
-            frame_limit.min(raft.payload_bytes_max())
-        }
+        frame_limit.min(raft.payload_bytes_max())
     }
 
     /// The error for a payload that exceeds `payload_bytes_max`.
     pub(super) fn too_large(&self, raft: &Machine, payload: &[u8]) -> Error {
         // The caller knows nothing of the envelope, so the limit is reported without it.
-        let envelope = Envelope::read(payload).filter(|_| self.format.has_envelopes);
-        let header_bytes = match envelope.map(|envelope| envelope.body) {
+        let header_bytes = match Envelope::read(payload).map(|envelope| envelope.body) {
             Some(Body::Command { bytes, .. }) => payload.len() - bytes.len(),
             Some(Body::Change { .. } | Body::Note(_)) | None => 0,
         };

@@ -136,12 +136,11 @@ pub(super) fn deliver(
     let count_max = proposals.first_awaited().since(first.index);
     // The state machine's batch is full once only this many bytes of the run are left.
     let left_min = run.len().saturating_sub(applying.room_bytes());
-    let has_envelopes = env.format.has_envelopes;
     let mut count = 0;
     let mut rest = run;
     while let Some((entry_term, payload, after)) = split_command(rest)
         && entry_term == term
-        && !(has_envelopes && envelope::is_internal(payload))
+        && !envelope::is_internal(payload)
         && count < count_max
         && rest.len() > left_min
     {

@@ -17,7 +17,6 @@ use super::{Replica, peers};
 use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::apply::applier::{Item, Output, StateAccess};
-use crate::server::calls::call::{Phase, answer};
 use crate::server::channels::mailbox::{Mail, Request};
 use crate::server::jobs::{Job, Work};
 use crate::server::prelude::*;
@@ -82,15 +81,6 @@ impl Replica {
                 self.stop_checks
                     .push(StopCheck::new(node, small_groups, reply));
                 self.report.next_review = now;
-            }
-            Request::Operate(operate) => {
-                self.pacing.is_urgent = true;
-                if let Some(raft) = self.machine.raft_mut()
-                    && reply.enter(Phase::Sent)
-                {
-                    operate(raft, now);
-                }
-                answer(&reply, ());
             }
         }
         Ok(())

@@ -5,9 +5,6 @@
 //! changes the configuration one step at a time until the two agree. A [`Change`] edits the list,
 //! and a `Step` edits the configuration, in which a [`Seat`] is a member and a [`Standing`] its
 //! role.
-//!
-//! A cluster of the superseded `Member` API has bare commands, without the [`envelope`] that a
-//! change needs. Such a cluster has no list, and admits every node.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -252,7 +249,7 @@ impl Membership {
         // The first list waits for the initial members, which are added and promoted only when they
         // ask. They normally ask by themselves, so only a slow bootstrap needs invitations.
         let is_slow = env.silence(env.leader_heard) > env.election_max.saturating_mul(2);
-        if is_slow && env.format.has_envelopes && raft.is_leader() && self.list(raft).is_none() {
+        if is_slow && raft.is_leader() && self.list(raft).is_none() {
             for &node in admission.founders() {
                 if !raft.voters().any(|voter| voter == node) {
                     env.send(link, node, admission.invitation(raft.group(), env.now));
@@ -292,11 +289,9 @@ impl Membership {
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && raft.voters().count() == 1;
         let changed = match (self.current_list(raft), raft.member(node)) {
-            _ if !env.format.has_envelopes || is_bootstrapping => {
-                admission::admit::<_, INITIAL_MEMBERS_MAX>(
-                    raft, env.now, newcomer, founders, caught_up,
-                )
-            }
+            _ if is_bootstrapping => admission::admit::<_, INITIAL_MEMBERS_MAX>(
+                raft, env.now, newcomer, founders, caught_up,
+            ),
             // The list may be incomplete. The newcomer will ask again.
             (None, _) => Ok(()),
             (Some(list), _) if list.get(node).is_none() => {
@@ -365,15 +360,11 @@ impl Membership {
         proposals: &mut Proposals,
     ) {
         let me = raft.identity();
-        if raft.is_seated() {
-            // This node is in the configuration. A removed incarnation can be added again only by
-            // an operator, in a cluster without a list.
-            self.is_removed &= env.format.has_envelopes || raft.leader().is_none();
-        } else if admission.was_admitted() && is_settled(raft) && !raft.is_leader() {
+        if !raft.is_seated() && admission.was_admitted() && is_settled(raft) && !raft.is_leader() {
             let is_unlisted = self
                 .list(raft)
                 .is_some_and(|list| list.get(me.node).is_none());
-            self.is_removed |= is_unlisted || !env.format.has_envelopes;
+            self.is_removed |= is_unlisted;
         }
 
         for (_, proposal) in self.postponed.extract_if(.., |(due, _)| *due <= env.now) {
@@ -389,10 +380,7 @@ impl Membership {
             let _ = raft.transfer(env.now, to);
         }
 
-        if !env.format.has_envelopes
-            || !raft.is_established()
-            || self.is_bootstrapping(raft, admission)
-        {
+        if !raft.is_established() || self.is_bootstrapping(raft, admission) {
             return;
         }
         // Propose the first list, at most once in each term. It has the current voters.

@@ -13,7 +13,7 @@
 //! before it admits any node. A newcomer's request for the log then reaches
 //! [`Outgoing`](super::outgoing::Outgoing).
 //!
-//! The groups of a host and the clusters of the superseded `Member` API always begin empty.
+//! The groups of a host always begin empty.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -111,7 +111,7 @@ impl Replica {
     pub(super) fn guard_first_entry(&mut self) {
         // Once the log has been dropped for a snapshot, every newcomer needs a snapshot anyway.
         let has_first_entry = self.store.index.start().index == LogIndex::ZERO;
-        let applies = has_first_entry && self.env.format.has_envelopes && !self.env.is_hosted();
+        let applies = has_first_entry && !self.env.is_hosted();
         let formed = self
             .machine
             .raft()

@@ -251,10 +251,8 @@ impl Replica {
         if is_hosted {
             config = config.quiet_after(settings.election_timeout_max.into());
         }
-        if settings.are_members_alike {
-            config = config.members_alike();
-        }
-        let config = config.build().map_err(invalid_input)?;
+        // A voter that is down then does not keep a new node from joining.
+        let config = config.members_alike().build().map_err(invalid_input)?;
 
         let mut state = StateRebuilder {
             app: parts.app,
@@ -360,7 +358,7 @@ impl Replica {
         let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)
             .with_election_timeout(settings.election_timeout_min.into());
         if let Some(raft) = machine.raft() {
-            origin.recall(raft, &mut admission, format)?;
+            origin.recall(raft, &mut admission)?;
             // Not every journal names its cluster before the protocol is restarted.
             origin.check_owner(&*state.app)?;
         }

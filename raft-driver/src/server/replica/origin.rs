@@ -433,7 +433,6 @@ impl Origin {
         &mut self,
         raft: &Machine,
         admission: &mut Admission<INITIAL_MEMBERS_MAX>,
-        format: Format,
     ) -> io::Result<()> {
         self.select(raft.group());
         let is_bootstrapping = admission.is_bootstrapping() && raft.is_voter();
@@ -445,11 +444,9 @@ impl Origin {
                     self.addresses.entry(node).or_insert(address);
                 }
             }
-            // An earlier release has stored nothing, so `admission` has guessed from the log. With
-            // lists of members the guess is reliable, because a formed cluster has one in its log.
-            // Without them, the cluster may as well have shrunk before its first command, and the
-            // guess must not become permanent.
-            Some(Began::Unknown) if is_bootstrapping && format.has_envelopes => {
+            // An earlier release has stored nothing, so `admission` has guessed from the log. The
+            // guess is reliable, because a formed cluster has a list of members in its log.
+            Some(Began::Unknown) if is_bootstrapping => {
                 let founders = admission.founders().to_vec();
                 admission.resume_founding(&founders);
                 self.replace(raft.group(), self.founding(admission))?;

@@ -17,7 +17,7 @@
 //! Calls with a longer timeout than all that have expired are left alone.
 //!
 //! These times hold for the default settings. Changes of members and the node's own entries never
-//! wait here, nor do the bare commands of the superseded `Member` API.
+//! wait here.
 
 use std::mem;
 use std::sync::atomic::Ordering;
@@ -135,7 +135,7 @@ impl Replica {
             let entries = self.unapplied(raft);
             pace.time_for(entries) >= time && entries >= pace.entries_in(time).max(FORWARDED_MIN)
         };
-        self.env.format.has_envelopes && self.raft().is_some_and(is_behind)
+        self.raft().is_some_and(is_behind)
     }
 
     /// Begins an overload if a command is about to expire while others wait outside the log.

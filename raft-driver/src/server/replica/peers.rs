@@ -170,12 +170,10 @@ impl Replica {
         })
     }
 
-    /// Whether a node has no vote, and is not known to be getting one. A host and the superseded
-    /// `Member` API have no read replicas.
+    /// Whether a node has no vote, and is not known to be getting one. A host has no read replicas.
     fn is_read_replica(&self, raft: &Machine, node: NodeId) -> bool {
         let listing = self.membership.list(raft).and_then(|list| list.get(node));
-        self.env.format.has_envelopes
-            && !self.env.is_hosted()
+        !self.env.is_hosted()
             && listing.is_none_or(|listing| !listing.is_voter)
             && raft
                 .member(node)

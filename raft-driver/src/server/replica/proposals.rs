@@ -9,12 +9,11 @@
 //! - An entry of a later term was committed, and the command was not among the entries before it.
 //!
 //! For the last rule, a node must recognise its own entries, which it does by the tag in their
-//! envelope. Bare commands have no envelope, and end as unknown instead.
+//! envelope.
 //!
 //! The replica calls [`Proposals::dispatch`] in each turn, and [`Proposals::decide`] when the
 //! protocol *delivers* a committed command. A *bundle* holds several commands that are proposed
-//! together. The [`envelope`] is the header of a command's payload. Only the superseded `Member`
-//! API writes bare commands.
+//! together. The [`envelope`] is the header of a command's payload.
 
 mod admitting;
 mod memory;
@@ -215,12 +214,10 @@ impl Proposals {
 
             // The leader's clocks and verdict go into the entry, so that all members apply it
             // alike.
-            if env.format.has_envelopes {
-                envelope::set_clocks(&mut bytes, wall, monotonic);
-                if envelope::is_change(&bytes) {
-                    let verdict = membership::check_change(env, raft, &bytes);
-                    envelope::set_verdict(&mut bytes, raft.group(), verdict);
-                }
+            envelope::set_clocks(&mut bytes, wall, monotonic);
+            if envelope::is_change(&bytes) {
+                let verdict = membership::check_change(env, raft, &bytes);
+                envelope::set_verdict(&mut bytes, raft.group(), verdict);
             }
 
             let fits = bytes.len() <= env.payload_bytes_max(raft);
@@ -283,9 +280,7 @@ impl Proposals {
         else {
             return;
         };
-        // Only a cluster of bare commands sends messages without a group id.
-        let is_ours = group.map_or(!env.format.has_envelopes, |group| group == raft.group());
-        if !is_ours || raft.member(from).is_none() {
+        if group != Some(raft.group()) || raft.member(from).is_none() {
             return;
         }
 
@@ -301,7 +296,7 @@ impl Proposals {
             return;
         }
 
-        let is_valid = !env.format.has_envelopes || Envelope::read(command).is_some();
+        let is_valid = Envelope::read(command).is_some();
         let has_room = self.queued_bytes < QUEUED_BYTES_MAX.min(env.queued_bytes_max);
         let index = match self.forwarded.status(from, number) {
             None => FORGOTTEN,
@@ -370,7 +365,7 @@ impl Proposals {
     }
 
     /// Handles a committed command. Returns its proposal, if its caller is on this node.
-    pub(super) fn decide(&mut self, env: &Env, entry: &Entry<'_>) -> Option<Proposal> {
+    pub(super) fn decide(&mut self, entry: &Entry<'_>) -> Option<Proposal> {
         self.split_due(entry.id);
 
         let mut own = None;
@@ -385,7 +380,7 @@ impl Proposals {
         }
 
         // The entry can arrive before the leader's answer does. Its tag then identifies it.
-        if own.is_none() && env.format.has_envelopes && !self.sent.is_empty() {
+        if own.is_none() && !self.sent.is_empty() {
             let tag = Envelope::read(entry.payload)?.tag;
             own = self.take_sent(tag.wrapping_sub(self.nonce));
         }
@@ -394,17 +389,12 @@ impl Proposals {
 
     /// Retries or fails the proposals that can no longer be committed. Call it once all delivered
     /// commands have been [decided](Self::decide).
-    pub(super) fn settle(&mut self, env: &Env, raft: &Machine) {
+    pub(super) fn settle(&mut self, raft: &Machine) {
         let delivered = raft.delivered();
         self.split_due(EntryId::new(delivered, raft.term()));
         while let Some((_, proposal)) = self.proposed.take_front_if(|(id, _)| id.index <= delivered)
         {
-            // A witness stores no payloads, so it cannot see whether its command was committed.
-            if raft.is_witness() {
-                proposal.reply.fail(Error::Unknown);
-            } else {
-                self.retry(Some(proposal));
-            }
+            self.retry(Some(proposal));
         }
 
         // The rest is needed only until an entry of the current term has been delivered.
@@ -424,12 +414,7 @@ impl Proposals {
             }
         }
         for proposal in self.take_all_sent(|sent_in, _| sent_in < term) {
-            if env.format.has_envelopes {
-                self.retry(Some(proposal));
-            } else {
-                // Without a tag, it may have been delivered unnoticed.
-                proposal.reply.fail(Error::Unknown);
-            }
+            self.retry(Some(proposal));
         }
     }
 

@@ -7,8 +7,7 @@
 //! time out. A member whose state lags would then ask for ever later indexes, and never answer.
 //!
 //! A follower also *probes*: it takes a ticket without any read, to learn whether it is [up to
-//! date](super::health). Clusters of the superseded `Member` API, whose entries have no envelopes,
-//! do not probe.
+//! date](super::health).
 
 use std::collections::VecDeque;
 use std::mem;
@@ -84,7 +83,7 @@ impl Reads {
     /// Whether no recent read has shown that this node has all committed entries.
     pub(super) fn is_behind(&self, env: &Env) -> bool {
         let age_max = self.probe_interval(env).saturating_add(env.stall_timeout());
-        env.format.has_envelopes && self.confirmed.is_none_or(|at| env.since(at) > age_max)
+        self.confirmed.is_none_or(|at| env.since(at) > age_max)
     }
 
     /// Takes a ticket for the waiting reads, or for a probe that is due.
@@ -98,7 +97,6 @@ impl Reads {
         let needs_probe = self.asked.is_empty()
             && self.undelivered.is_empty()
             && self.confirmed.is_none_or(is_due)
-            && env.format.has_envelopes
             && raft.is_seated();
         if (needs_probe || !self.waiting.is_empty())
             && self.asked.len() < TICKETS_MAX

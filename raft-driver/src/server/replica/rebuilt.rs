@@ -109,7 +109,7 @@ pub(super) fn stored_roster(
     let mut roster = Roster::default();
     if let Some(file) = name.as_ref().map(file_of) {
         let opened = storage.open_snapshot(&file);
-        let header = opened.and_then(|(reader, _)| (format.load)(reader, None, Extent::Header));
+        let header = opened.and_then(|(reader, _)| (format.load)(reader, Extent::Header));
         roster = header
             .map_err(|error| unusable_snapshot(&file, error))?
             .roster;
@@ -174,7 +174,7 @@ impl StateRebuilder {
             checksum,
         };
         let (reader, size) = self.storage.open_snapshot(&file_of(&name))?;
-        let loaded = (self.format.load)(reader, Some(checksum), Extent::State { applied })?;
+        let loaded = (self.format.load)(reader, Extent::State { applied })?;
         if loaded.content == Content::Checkpoint && applied.is_none() {
             let why = "it is for a state on disk, and this state has no `applied_index`";
             return Err(invalid_data(why));
@@ -207,8 +207,7 @@ impl StateRebuilder {
                 continue;
             }
 
-            let envelope = Envelope::read(entry.payload).filter(|_| self.format.has_envelopes);
-            match envelope.map(|envelope| envelope.body) {
+            match Envelope::read(entry.payload).map(|envelope| envelope.body) {
                 Some(Body::Change {
                     group,
                     verdict,

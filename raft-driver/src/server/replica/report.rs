@@ -247,11 +247,7 @@ impl Replica {
             _ if self.vitals.is_commit_stalled(env, raft) => Waiting::Backlog,
             // This node is in Raft's configuration, but the entry that puts it on the list of
             // members has not been delivered yet.
-            Role::Follower
-                if !raft.is_voter() && env.format.has_envelopes && listing().is_none() =>
-            {
-                Waiting::CatchingUp
-            }
+            Role::Follower if !raft.is_voter() && listing().is_none() => Waiting::CatchingUp,
             Role::Follower if !raft.is_voter() && is_listed_as_voter() => Waiting::Promotion,
             Role::Follower if raft.members().any(is_being_promoted) => Waiting::Promotion,
             Role::Follower if self.reads.is_behind(env) => Waiting::CatchingUp,

@@ -3,7 +3,7 @@
 //!
 //! As in TCP's slow start, the window doubles in each round trip, up to a limit. A timeout sets the
 //! limit to half of the window, and the limit then grows slowly. So a receiver that takes only one
-//! chunk at a time, as release 2 does, is still served well.
+//! chunk at a time is still served well.
 
 use clocks::{Duration, Instant};
 use raft_core::Snapshot;

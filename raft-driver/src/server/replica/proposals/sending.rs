@@ -14,13 +14,13 @@ use super::{Proposal, Proposals, Queued};
 use crate::disk::low_half;
 use crate::message::{DriverMessage, Number};
 use crate::network::Link;
+use crate::server::Machine;
 use crate::server::calls::call::Phase;
 use crate::server::format::envelope;
 use crate::server::prelude::*;
 use crate::server::replica::env::Env;
 use crate::server::replica::forwarded::{FORGOTTEN, REFUSED, SPAN, repeat_time};
 use crate::server::replica::pacing::is_congested;
-use crate::server::{Error, Machine};
 
 /// How long a follower forwards nothing after the leader has refused a command.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -62,10 +62,8 @@ impl Proposals {
             if proposal.bytes.len() > env.payload_bytes_max(raft) {
                 proposal.reply.fail(env.too_large(raft, &proposal.bytes));
             } else if proposal.reply.enter(Phase::Sent) {
-                if env.format.has_envelopes {
-                    envelope::set_tag(&mut proposal.bytes, self.nonce.wrapping_add(self.next));
-                }
-                let message = self.message(env, raft, self.next, &proposal.bytes);
+                envelope::set_tag(&mut proposal.bytes, self.nonce.wrapping_add(self.next));
+                let message = self.message(raft, self.next, &proposal.bytes);
                 env.send(link, leader, message);
                 env.counters.commands_forwarded += 1;
 
@@ -78,17 +76,9 @@ impl Proposals {
     }
 
     /// The message that forwards a command under the sequence number `count`.
-    fn message<'a>(
-        &self,
-        env: &Env,
-        raft: &Machine,
-        count: u64,
-        command: &'a [u8],
-    ) -> DriverMessage<'a> {
+    fn message<'a>(&self, raft: &Machine, count: u64, command: &'a [u8]) -> DriverMessage<'a> {
         DriverMessage::Command {
-            // Clusters of bare commands may have nodes of release 2, which cannot read a message
-            // with a group id.
-            group: env.format.has_envelopes.then(|| raft.group()),
+            group: Some(raft.group()),
             term: raft.term(),
             number: Number {
                 start: low_half(self.nonce),
@@ -115,9 +105,9 @@ impl Proposals {
             // A command of an earlier term may still be committed, so the new leader must not get
             // it yet.
             if *term == raft.term() && !link.is_busy(leader) {
-                let is_long = env.format.has_envelopes && proposal.bytes.len() > REPEATED_BYTES_MAX;
+                let is_long = proposal.bytes.len() > REPEATED_BYTES_MAX;
                 let command = if is_long { &[][..] } else { &proposal.bytes };
-                env.send(link, leader, self.message(env, raft, *count, command));
+                env.send(link, leader, self.message(raft, *count, command));
             }
         }
     }
@@ -176,7 +166,7 @@ impl Proposals {
         self.repeat = Some((repeat_time(env, 0), 0));
         if id.index == REFUSED {
             self.paused_until = Some(env.now.saturating_add(PAUSE));
-            self.throttle = env.format.has_envelopes.then_some((id.term, 1));
+            self.throttle = Some((id.term, 1));
             let proposal = self.take_sent(count);
             self.retry(proposal);
         } else if id.index > delivered && id.index != FORGOTTEN {
@@ -186,12 +176,8 @@ impl Proposals {
             if let Some(proposal) = self.take_sent(count) {
                 self.wait_for(id, proposal);
             }
-        } else if !env.format.has_envelopes
-            && let Some(proposal) = self.take_sent(count)
-        {
-            // The index was delivered already, or the leader has forgotten it. A command with a tag
-            // can keep waiting for the log, but a bare one cannot be recognised there.
-            proposal.reply.fail(Error::Unknown);
         }
+        // Otherwise the index was delivered already, or the leader has forgotten it. The command
+        // keeps waiting for the log, where its tag identifies it.
     }
 }

@@ -119,7 +119,7 @@ impl Store {
         let delivered = raft.delivered();
         if self.planned.is_none() && delivered >= base.index {
             let due = self.due_snapshot(env, raft);
-            if let Some(content) = due.filter(|_| !raft.is_witness()) {
+            if let Some(content) = due {
                 let last = raft.last_delivered();
                 explain!(env, index = %last.index, "saving a snapshot, because {}", self.motive());
                 self.saving = Saving::Freezing(last, content, roster.clone());
