@@ -12,7 +12,7 @@ use axum::routing::{get, post, put};
 use axum::{Json, Router};
 use node_io::{Directory as _, Folder};
 use raft_driver::server::host::{Builder, Group, Host, Peer, Placement};
-use raft_driver::server::{Error, NetworkAlarm};
+use raft_driver::server::{Alarm, Error, NetworkAlarm};
 use serde_json::{Value, json};
 
 use crate::admin::backup_path;
@@ -139,7 +139,7 @@ async fn ready(host: State<Host>) -> Reply<&'static str> {
     let loopback = status
         .alarms
         .iter()
-        .find(|it| matches!(it, NetworkAlarm::Loopback(_)));
+        .find(|it| matches!(it, Alarm::Network(NetworkAlarm::Loopback(_))));
     let alarm = loopback.map(|it| it.to_string());
     let why = if status.is_expired {
         "the host's thread is blocked; check that its log can be written"

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use harness::certificates::Authority;
 use raft_driver::server::host::{Builder, Host, Placement};
-use raft_driver::server::{self, Context, Error, InMemory, Settings, SmallGroups, Waiting};
+use raft_driver::server::{self, Alarm, Context, Error, InMemory, Settings, SmallGroups, Waiting};
 
 use super::world::{Ledger, SETTINGS, names, push, with_kinds};
 use crate::common::{addresses, assert_says, wait_for};
@@ -404,6 +404,7 @@ fn no_host_may_stop_while_two_refuse_each_others_certificates() {
     for (id, other) in [(1, 2), (2, 1)] {
         let host = &hosts[id as usize - 1];
         let status = wait_for(|| Some(host.status()).filter(|it| !it.alarms.is_empty()));
+        assert!(matches!(status.alarms[..], [Alarm::Network(_)]));
         assert_says(status.to_prometheus(), "\"certificate_refused\"} 1\n");
         assert!(!status.health.is_ok_to_stop);
         assert_says(ask(id).unwrap_err(), &format!("node {other} do not accept"));

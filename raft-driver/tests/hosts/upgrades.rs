@@ -223,10 +223,10 @@ fn a_replica_that_drops_a_field_raises_the_alarm_keeps_its_snapshot_and_sleeps()
     assert_eq!(group.status().alarms, [Alarm::FieldIgnored]);
     let status = hosts.host(2).status();
     assert_eq!(status.alarmed, 1);
-    assert_eq!(status.group_alarms, [Alarm::FieldIgnored]);
+    assert_eq!(status.alarms, [Alarm::FieldIgnored]);
     let sample = "\nraft_alarm{alarm=\"field_ignored\"} 1\n";
     assert!(status.to_prometheus().contains(sample));
-    assert_eq!(hosts.host(1).status().group_alarms, []);
+    assert_eq!(hosts.host(1).status().alarms, []);
     let files = hosts.directory(2).files();
     let kept = files.keys().find_map(|name| name.strip_suffix(".keep"));
     assert!(files.contains_key(kept.unwrap()));

@@ -25,7 +25,7 @@ use crate::server::channels::published::Freshness;
 use crate::server::handle::failed;
 use crate::server::prelude::*;
 use crate::server::runtime::Running;
-use crate::server::{Call, Error, Handle, Reason, SmallGroups, StateMachine, Stop};
+use crate::server::{Alarm, Call, Error, Handle, Reason, SmallGroups, StateMachine, Stop};
 
 /// A running host. Any host takes any change, and clones can be shared by tasks and threads.
 ///
@@ -254,8 +254,11 @@ impl Host {
         status.restore = restore.outcome;
         status.missing_groups = restore.completeness.missing_groups();
         drop(restore);
-        status.alarms = self.channels.lifecycle.findings.alarms();
-        status.health = status.health.with_alarms(&status.alarms);
+        let network = self.channels.lifecycle.findings.alarms();
+        status.health = status.health.with_alarms(&network);
+        status
+            .alarms
+            .extend(network.into_iter().map(Alarm::Network));
         if self.channels.lifecycle.freshness() == Freshness::Expired {
             status.expire();
         }

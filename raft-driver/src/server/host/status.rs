@@ -9,7 +9,7 @@ use raft_core::GroupId;
 
 use crate::server::prelude::*;
 use crate::server::report::status::{describe_metric, write_alarms, write_metric};
-use crate::server::{self, Alarm, NetworkAlarm, RestoreOutcome, Stop, Succession};
+use crate::server::{self, Alarm, RestoreOutcome, Stop, Succession};
 
 /// The status of a host at one moment. Its size does not depend on the number of groups, unless
 /// some are [missing](Self::missing_groups).
@@ -63,12 +63,10 @@ pub struct Status {
     /// host leads is reported there, and counts here only if its member has stopped or knows no
     /// leader. `failure_tolerance` leaves out groups of one or two members.
     pub health: Gauges,
-    /// The mistakes in this host's address or in the certificates that keep peers from connecting.
-    /// All other alarms are in [`group_alarms`](Self::group_alarms).
-    pub alarms: Vec<NetworkAlarm>,
-    /// The alarms of the members on this host, the catalog's included. Each is listed once, and
-    /// [`groups`](super::Host::groups) says which members have it.
-    pub group_alarms: Vec<Alarm>,
+    /// The conditions that need an operator, each listed once: those of the members on this host,
+    /// the catalog's included, and an [`Alarm::Network`] for each mistake in the host's address or
+    /// certificates. [`groups`](super::Host::groups) says which members have an alarm.
+    pub alarms: Vec<Alarm>,
     /// All hosts, by id.
     pub hosts: Vec<Peer>,
     /// The number of groups in the cluster.
@@ -282,7 +280,7 @@ impl Status {
             write_metric(&mut text, &format!("host_{name}"), help, value);
         }
 
-        write_alarms(&mut text, self.succession, &self.alarms, &self.group_alarms);
+        write_alarms(&mut text, self.succession, &self.alarms);
         describe_metric(&mut text, "host_up", "Whether a host is up.");
         for Peer { id, is_up, .. } in &self.hosts {
             let _ = writeln!(text, "raft_host_up{{host=\"{id}\"}} {}", u8::from(*is_up));

@@ -494,7 +494,7 @@ impl Status {
             write_metric(&mut text, &format!("{name}_total"), help, value);
         }
 
-        write_alarms(&mut text, self.succession, &network, &self.alarms);
+        write_alarms(&mut text, self.succession, &self.alarms);
 
         // One sample for each member for which the value is known.
         let mut by_member = |name, help, value: fn(&MemberStatus) -> Option<u64>| {
@@ -526,17 +526,13 @@ impl Status {
 }
 
 /// Writes the metric `raft_alarm`, of a node or of a host.
-pub(crate) fn write_alarms(
-    text: &mut String,
-    succession: Option<Succession>,
-    network: &[NetworkAlarm],
-    alarms: &[Alarm],
-) {
+pub(crate) fn write_alarms(text: &mut String, succession: Option<Succession>, alarms: &[Alarm]) {
     describe_metric(text, "alarm", "Whether a condition needs an operator.");
     let value = u8::from(succession.is_some_and(|succession| succession.conflict.is_some()));
     let _ = writeln!(text, "raft_alarm{{alarm=\"succession_conflict\"}} {value}");
     let others = Alarm::NAMES.map(|name| (name, alarms.iter().any(|alarm| alarm.name() == name)));
-    for (name, is_raised) in NetworkAlarm::samples(network).chain(others) {
+    let network = Vec::from_iter(alarms.iter().filter_map(Alarm::network));
+    for (name, is_raised) in NetworkAlarm::samples(&network).chain(others) {
         let value = u8::from(is_raised);
         let _ = writeln!(text, "raft_alarm{{alarm=\"{name}\"}} {value}");
     }

@@ -462,8 +462,7 @@ impl Node {
         let counts = &self.table.counts;
         let replica = self.table.of_group(CATALOG);
         *lock(&self.channels.status) = Status {
-            // The handle adds these four.
-            alarms: Vec::new(),
+            // The handle adds these three, and the network's alarms.
             succession: None,
             restore: None,
             missing_groups: None,
@@ -476,7 +475,7 @@ impl Node {
             catalog: replica.map(|entry| entry.shared.status()),
             stop: self.channels.lifecycle.stop(),
             is_expired: false,
-            group_alarms: self.table.alarms(),
+            alarms: self.table.alarms(),
             is_cut_off: self.reach.is_cut_off,
             hosts: hosts.collect(),
             groups: catalog.map_or(0, |catalog| catalog.groups.len().saturating_sub(1)),
