@@ -99,11 +99,8 @@ fn the_error_of_a_call_says_whether_it_may_be_repeated() {
 }
 
 #[test]
-fn a_stop_keeps_its_kind_and_its_cause() {
+fn a_stop_keeps_its_kind() {
     let full = Stop::Storage(ErrorKind::StorageFull, "full; free space; restart".into());
-    assert_eq!(full.cause(), "full");
-    assert_eq!(Stop::Shutdown.cause(), "it was shut down");
-    assert_eq!(Stop::Internal("a; b".into()).cause(), "a; b");
     let (foreign, damaged) = (HandleError::ForeignTicket, RestoreError::DamagedRecord);
     assert_eq!(Stop::Internal(foreign.to_string()), foreign.into());
     assert_eq!(Stop::Internal(damaged.to_string()), damaged.into());

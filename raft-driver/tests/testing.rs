@@ -243,7 +243,7 @@ fn a_view_that_panics_is_not_tried_again() {
 #[test]
 fn by_default_no_command_frees_space() {
     let mut cluster = Cluster::with_settings(1, Settings::new().state_bytes_max(1), 0, Sum);
-    let node = cluster.handle(1).with_detailed_errors();
+    let node = cluster.handle(1);
     cluster.block_on(node.snapshot()).unwrap();
     assert_eq!(cluster.block_on(node.execute(&0)), Err(Error::StateFull));
 }

@@ -36,6 +36,7 @@ impl From<Error> for Failure {
             Error::AnswerLost => StatusCode::GONE,
             Error::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Error::Busy => StatusCode::TOO_MANY_REQUESTS,
+            Error::StateFull => StatusCode::INSUFFICIENT_STORAGE,
             Error::Unavailable(_) | Error::Stopped(_) | Error::NotOkToStop(_) => {
                 StatusCode::SERVICE_UNAVAILABLE
             }

@@ -189,11 +189,6 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         self.shared.is_current.get()
     }
 
-    /// Does nothing. Feature `reads`.
-    #[cfg(feature = "reads")]
-    #[deprecated(note = "`is_current` ends by itself")]
-    pub fn expire_current(&self) {}
-
     /// The role, term, leader and commit index, while the node runs and knows its group.
     #[must_use]
     pub fn status(&self) -> Option<Status> {

@@ -44,8 +44,6 @@ pub struct Handle<S> {
     timeout: Duration,
     key_retention: Duration,
     command_bytes_max: usize,
-    /// Set by `with_detailed_errors`.
-    has_details: bool,
     state: PhantomData<fn() -> S>,
 }
 
@@ -57,7 +55,6 @@ impl<S> Handle<S> {
             timeout: self.timeout,
             key_retention: self.key_retention,
             command_bytes_max: self.command_bytes_max,
-            has_details: self.has_details,
             state: PhantomData,
         }
     }
@@ -104,7 +101,6 @@ impl<S: StateMachine> Handle<S> {
             timeout: settings.call_timeout,
             key_retention: settings.key_retention,
             command_bytes_max: settings.command_bytes_max,
-            has_details: false,
             state: PhantomData,
         }
     }
@@ -115,15 +111,6 @@ impl<S: StateMachine> Handle<S> {
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         let mut handle = self.clone();
         handle.timeout = timeout;
-        handle
-    }
-
-    /// A handle to the same node whose calls tell more causes apart: [`Error::StateFull`] in place
-    /// of `Busy`, and [`Error::NotReached`] in place of `Unavailable`. Prefer it in new programs.
-    #[must_use]
-    pub fn with_detailed_errors(&self) -> Self {
-        let mut handle = self.clone();
-        handle.has_details = true;
         handle
     }
 
@@ -190,7 +177,8 @@ impl<S: StateMachine> Handle<S> {
     /// commands of others may be missing.
     ///
     /// It fails with [`Error::Invalid`] if the position is of another cluster, or from before a
-    /// restore or a recovery. If this node does not reach it, the call ends at its deadline.
+    /// restore or a recovery. If this node is ready and does not reach it by the deadline, the
+    /// call fails with [`Error::NotReached`].
     #[doc(alias("read_your_writes", "session_read"))]
     pub fn read_after<R: Send + 'static>(
         &self,
@@ -457,7 +445,7 @@ impl<S: StateMachine> Handle<S> {
         let Some(charge) = shared.charge(draft.payload_len()) else {
             return failed(Error::Busy);
         };
-        let slot = Slot::with_details(Some(charge), self.has_details);
+        let slot = Slot::new(Some(charge));
         let call = slot.call();
         // While the state may be full, a command that frees no space has to pass the node's quota
         // check.
@@ -509,7 +497,7 @@ impl<S: StateMachine> Handle<S> {
         let Some(charge) = shared.charge_reserve() else {
             return failed(Error::Busy);
         };
-        let slot = Slot::with_details(Some(charge), self.has_details);
+        let slot = Slot::new(Some(charge));
         let call = slot.call();
         shared.post(Mail::Call(request(&slot), slot, self.timeout));
         call

@@ -86,7 +86,7 @@ fn grow_to_the_limit<const IS_SIZED: bool>() {
     let mut cluster = Simulated::with_settings(3, settings, 0, |_| Map::<IS_SIZED>::default());
     // Overwriting a small state is never refused, however long the log gets.
     (0..150).for_each(|_| put(&mut cluster, 0).unwrap());
-    let refused = (0..200).find(|key| put(&mut cluster, *key) == Err(Error::Busy));
+    let refused = (0..200).find(|key| put(&mut cluster, *key) == Err(Error::StateFull));
     let bytes = refused.unwrap() * VALUE_BYTES;
     assert!(
         (LIMIT - VALUE_BYTES..LIMIT * 3 / 2).contains(&bytes),
@@ -95,7 +95,7 @@ fn grow_to_the_limit<const IS_SIZED: bool>() {
 
     cluster.restart(1);
     cluster.run_for(3 * SECOND);
-    assert_eq!(put(&mut cluster, 0), Err(Error::Busy));
+    assert_eq!(put(&mut cluster, 0), Err(Error::StateFull));
     assert_eq!(cluster.handle(1).status().alarms, [Alarm::StateTooLarge]);
     cluster.block_on(cluster.handle(1).execute(&None)).unwrap();
     cluster.run_until(|it| it.handle(1).status().alarms.is_empty());
@@ -119,10 +119,7 @@ fn a_full_state_gives_a_known_key_its_first_answer_and_says_that_it_is_full() {
     put(&mut cluster, 1).unwrap();
     cluster.run_for(SECOND);
     for id in 1..=3 {
-        let (node, detailed) = (
-            cluster.handle(id),
-            cluster.handle(id).with_detailed_errors(),
-        );
+        let node = cluster.handle(id);
         assert_eq!(
             cluster.block_on(node.execute_once("paid", &command)),
             Ok(())
@@ -131,14 +128,21 @@ fn a_full_state_gives_a_known_key_its_first_answer_and_says_that_it_is_full() {
             .block_on(node.execute_once_indexed("paid", &command))
             .unwrap();
         assert!(again.cluster == first.cluster && again.index >= first.index);
-        for (node, error) in [(node, Error::Busy), (detailed, Error::StateFull)] {
-            assert_eq!(cluster.block_on(node.execute(&command)), Err(error.clone()));
-            assert_eq!(
-                cluster.block_on(node.execute_once("new", &command)),
-                Err(error)
-            );
+        for call in [node.execute(&command), node.execute_once("new", &command)] {
+            assert_eq!(cluster.block_on(call), Err(Error::StateFull));
         }
     }
+}
+
+#[test]
+fn the_error_of_a_full_state_is_not_temporary() {
+    let settings = SETTINGS.state_bytes_max(VALUE_BYTES);
+    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<true>::default());
+    let error = (0..9).find_map(|key| put(&mut cluster, key).err()).unwrap();
+    assert!(
+        !error.is_temporary() && !error.may_have_applied(),
+        "{error}"
+    );
 }
 
 #[slow]
@@ -178,7 +182,7 @@ fn idempotency_keys_above_the_limit_expire() {
     let mut cluster = maps(1, settings);
     let (node, command) = (cluster.handle(1), Some((0, String::new())));
     let mut keyed = |key| cluster.block_on(node.execute_once([key; 200], &command));
-    assert!((0..=255).any(|key| keyed(key) == Err(Error::Busy)));
+    assert!((0..=255).any(|key| keyed(key) == Err(Error::StateFull)));
     cluster.run_for(12 * SECOND);
     cluster.block_on(node.execute(&command)).unwrap();
 }

@@ -218,7 +218,10 @@ impl Clients {
                 world.coverage.add("answer lost", 1);
             }
             Err(Error::Unknown) => self.unknown.push(id),
-            Err(error @ (Error::Busy | Error::Unavailable(_) | Error::Stopped(_))) => {
+            Err(
+                error
+                @ (Error::Busy | Error::StateFull | Error::Unavailable(_) | Error::Stopped(_)),
+            ) => {
                 self.refused.push((id, error));
             }
             // The leader may have a lower limit.

@@ -99,6 +99,7 @@ impl Sessions {
             match (call.poll(world), *least) {
                 (None, _) => return true,
                 (Some(Err(Error::Busy | Error::Unavailable(_) | Error::Stopped(_))), _) => {}
+                (Some(Err(Error::NotReached { .. })), _) => {}
                 (Some(Err(Error::Invalid(_))), None) => world.coverage.add("lost position", 1),
                 (Some(Ok(tally)), Some(least)) if tally.count >= least => {
                     check_read(world, call.node, tally, 0);

@@ -44,15 +44,10 @@ fn a_position_beyond_the_log_is_named_in_the_error() {
     let node = cluster.handle(1).with_timeout(5 * SECOND);
     let (_, mut position) = cluster.block_on(node.execute_indexed(&5)).unwrap();
     position.index += 100;
-    let plain = cluster.block_on(node.read_after(position, |_| ()));
-    assert_eq!(
-        plain,
-        Err(Error::Unavailable(raft_driver::server::Waiting::CatchingUp))
-    );
-    let detailed = cluster.block_on(node.with_detailed_errors().read_after(position, |_| ()));
+    let result = cluster.block_on(node.read_after(position, |_| ()));
     let applied_index = node.status().applied_index;
     assert_eq!(
-        detailed,
+        result,
         Err(Error::NotReached {
             position,
             applied_index

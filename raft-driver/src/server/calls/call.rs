@@ -160,9 +160,6 @@ pub(crate) struct Slot<T> {
     /// stored.
     phase: AtomicU64,
     inner: Mutex<Inner<T>>,
-    /// Whether the caller has asked for [detailed
-    /// errors](crate::server::Handle::with_detailed_errors).
-    has_details: bool,
 }
 
 impl Phase {
@@ -179,29 +176,14 @@ impl Phase {
 }
 
 impl<T> Slot<T> {
+    /// Creates a slot in the phase `Queued`.
     #[inline]
     pub(crate) fn new(charge: Option<Charge>) -> Arc<Self> {
-        Self::with_details(charge, false)
-    }
-
-    /// Creates a slot in the phase `Queued`. `has_details` keeps the details in its errors.
-    #[inline]
-    pub(crate) fn with_details(charge: Option<Charge>, has_details: bool) -> Arc<Self> {
         let receiver = Receiver::None;
         Arc::new(Slot {
             phase: AtomicU64::new(Phase::Queued as u64),
             inner: Mutex::new(Inner { receiver, charge }),
-            has_details,
         })
-    }
-
-    /// Removes the details from an error, unless the caller has asked for them.
-    fn for_caller(&self, error: Error) -> Error {
-        if self.has_details {
-            error
-        } else {
-            error.without_details()
-        }
     }
 
     fn phase(&self) -> Phase {
@@ -300,12 +282,12 @@ impl<T: Send + 'static> Pending for Slot<T> {
     }
 
     fn fail(&self, error: Error) {
-        self.finish(Err(self.for_caller(error)));
+        self.finish(Err(error));
     }
 
     fn give_up(&self, error: Error) {
         self.finish_with(|phase| match phase {
-            Phase::Queued | Phase::Done => Err(self.for_caller(error)),
+            Phase::Queued | Phase::Done => Err(error),
             Phase::Sent => Err(Error::Unknown),
             Phase::Recorded => Err(Error::Incomplete),
         });

@@ -21,9 +21,7 @@ use crate::server::{Position, Reason, Waiting};
 #[non_exhaustive]
 pub enum Error {
     /// Commands arrive faster than they are applied, or the node's queue or the cluster's table of
-    /// idempotency keys is full. Slow down, and try again. Without [detailed
-    /// errors](crate::server::Handle::with_detailed_errors) it also stands for
-    /// [`StateFull`](Self::StateFull).
+    /// idempotency keys is full. Slow down, and try again.
     #[doc(alias("backpressure", "overload", "load_shedding"))]
     Busy,
     /// The deadline passed while the node was waiting, for the given reason. Try again, here or at
@@ -57,11 +55,9 @@ pub enum Error {
     /// members goes on until it is done or undone, and the same call waits for it again.
     Incomplete,
     /// The state exceeds [`state_bytes_max`](crate::server::Settings::state_bytes_max), which lasts
-    /// until data is deleted. Only with [detailed
-    /// errors](crate::server::Handle::with_detailed_errors).
+    /// until data is deleted.
     StateFull,
-    /// The node is ready, and had not reached the position of a `read_after` at the deadline. Only
-    /// with [detailed errors](crate::server::Handle::with_detailed_errors).
+    /// The node is ready, and had not reached the position of a `read_after` at the deadline.
     NotReached {
         /// The position that was asked for.
         position: Position,
@@ -74,15 +70,6 @@ pub enum Error {
 }
 
 impl Error {
-    /// Maps a detailed error to the general one, for a caller that has not asked for details.
-    pub(crate) fn without_details(self) -> Self {
-        match self {
-            Error::StateFull => Error::Busy,
-            Error::NotReached { .. } => Error::Unavailable(Waiting::CatchingUp),
-            other => other,
-        }
-    }
-
     /// Whether the command or change has taken effect, or may have.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
@@ -102,8 +89,7 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Error::Busy => f.write_str("too many calls are in flight, or the state is at its size limit; slow down, and \
-                 try again"),
+            Error::Busy => f.write_str("too many calls are in flight; slow down, and try again"),
             Error::Unavailable(waiting) => write!(f, "timed out without effect: {waiting}"),
             Error::TooLarge { bytes_max } => {
                 write!(f, "an encoded command has at most {bytes_max} bytes; split it")
@@ -244,31 +230,6 @@ pub enum Stop {
 }
 
 impl Stop {
-    /// The text without its advice, for a program that has to give its own. For example, an empty
-    /// directory is no cure where the directory also holds other data.
-    ///
-    /// ```
-    /// # #![allow(deprecated)]
-    /// use raft_driver::server::Stop;
-    /// assert_eq!(Stop::Removed.cause(), "it was removed from the cluster");
-    /// assert!(Stop::Panicked("a; b".into()).cause().ends_with(r#""a; b""#));
-    /// ```
-    #[must_use]
-    #[deprecated(
-        note = "it cuts at a semicolon, which a path may contain; use `Handle::stop_reason`"
-    )]
-    pub fn cause(&self) -> String {
-        // The advice follows a semicolon. The message of a panic may have its own.
-        let mut text = self.to_string();
-        let end = if matches!(self, Stop::Panicked(_) | Stop::Internal(_)) {
-            text.rfind("; ")
-        } else {
-            text.find("; ")
-        };
-        text.truncate(end.unwrap_or(text.len()));
-        text
-    }
-
     /// Converts the payload of a caught panic. A payload that is already a `Stop` is returned as it
     /// is.
     fn panicked(panic: &(dyn Any + Send)) -> Self {
