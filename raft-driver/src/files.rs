@@ -20,7 +20,7 @@ use std::io;
 use std::path::PathBuf;
 use std::string::ToString as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use node_io::journal::{BATCH_BYTES_MAX, Batch, Options, Position, Record, Recovery};
 use node_io::snapshot::{Reader, Writer};
@@ -58,7 +58,7 @@ pub struct Files<D = Folder> {
     received: Option<Writer>,
     /// The snapshot that was read last, and [`Shared::snapshot_changes`] when it was opened.
     reader: Option<(Snapshot, u64, Reader)>,
-    lazy: LazyShared,
+    shared: Arc<Shared>,
 }
 
 /// The state that the clones of one [`Files`] share.
@@ -75,23 +75,6 @@ struct Shared {
     is_short_of_space: AtomicBool,
     /// Incremented when a snapshot file is replaced or removed, so that open readers are renewed.
     snapshot_changes: AtomicU64,
-}
-
-/// The pointer to the shared state. It allocates at its first use, because [`Files::within`] is
-/// `const`.
-#[derive(Debug)]
-struct LazyShared(OnceLock<Arc<Shared>>);
-
-impl LazyShared {
-    fn shared(&self) -> &Arc<Shared> {
-        self.0.get_or_init(Arc::default)
-    }
-}
-
-impl Clone for LazyShared {
-    fn clone(&self) -> Self {
-        LazyShared(Arc::clone(self.shared()).into())
-    }
 }
 
 /// Converts an error, and keeps its message in it, because [`Failure`](crate::Failure) prints it
@@ -143,13 +126,13 @@ impl Files {
 
 impl<D: Directory> Files<D> {
     /// Creates the storage on any implementation of a directory.
-    pub const fn within(directory: D) -> Self {
+    pub fn within(directory: D) -> Self {
         Self::with_options(directory, Options::new())
     }
 
     /// Like `within`, with other sizes for the journal. A snapshot is due when the journal is
     /// larger than four segments and than the last snapshot.
-    pub const fn with_options(directory: D, options: Options) -> Self {
+    pub fn with_options(directory: D, options: Options) -> Self {
         Files {
             journal: Journal::new(directory, options),
             options,
@@ -157,7 +140,7 @@ impl<D: Directory> Files<D> {
             record_bytes: 0,
             received: None,
             reader: None,
-            lazy: LazyShared(OnceLock::new()),
+            shared: Arc::default(),
         }
     }
 
@@ -188,7 +171,7 @@ impl<D: Directory> Files<D> {
     /// Appends a batch to the journal, or replaces the journal with it. On a full disk it releases
     /// the reserve and tries once more.
     fn write(&mut self, batch: &mut Batch, replaces: bool) -> Result<(), Error> {
-        let shared = self.lazy.shared();
+        let shared = &self.shared;
         let mut last_rewrite = lock(&shared.segments);
         let mut write = |journal: &mut Journal<D>| {
             if replaces {
@@ -222,21 +205,21 @@ impl<D: Directory> Files<D> {
 
     /// Whether the journal is so much larger than its records that they should be rewritten as one
     /// batch. That bounds the journal of a caller that never asks [`Disk::wants_snapshot`], such as
-    /// a wrapper that is older than that method.
+    /// a wrapper that does not pass the call on.
     fn is_mostly_padding(&self) -> bool {
         let bytes = self.journal.bytes();
         // The journal is twice the size at which a snapshot is due, and three quarters of it are
         // padding. The rewrite also needs free space, and the records must fit into one batch.
         bytes / 2 > self.journal_bytes_max()
             && bytes / 4 > self.record_bytes
-            && !self.lazy.shared().is_short_of_space.load(Ordering::SeqCst)
+            && !self.shared.is_short_of_space.load(Ordering::SeqCst)
             && self.record_bytes < BATCH_BYTES_MAX as u64 / 4
     }
 
     /// The size of the journal above which a snapshot is due.
     fn journal_bytes_max(&self) -> u64 {
         let segments = SEGMENTS_PER_SNAPSHOT.saturating_mul(self.options.segment_bytes);
-        segments.max(self.lazy.shared().snapshot_bytes.load(Ordering::SeqCst))
+        segments.max(self.shared.snapshot_bytes.load(Ordering::SeqCst))
     }
 
     /// Frees the journal's reserve and spare segments, to make room for a snapshot.
@@ -245,7 +228,7 @@ impl<D: Directory> Files<D> {
             warn,
             "the disk is full, so a snapshot uses the reserve; free some space"
         );
-        let segments = &self.lazy.shared().segments;
+        let segments = &self.shared.segments;
         let last_rewrite = lock(segments);
         // Another clone may have rewritten the journal, so this one has to learn which segments are
         // obsolete.
@@ -257,7 +240,7 @@ impl<D: Directory> Files<D> {
 
     /// Records that the snapshot files have changed, and the size of the newest snapshot.
     fn note_snapshot(&self, newest: &Snapshot) {
-        let shared = self.lazy.shared();
+        let shared = &self.shared;
         shared.snapshot_bytes.store(newest.size, Ordering::SeqCst);
         shared.snapshot_changes.fetch_add(1, Ordering::SeqCst);
     }
@@ -290,7 +273,7 @@ impl<D: Directory> Files<D> {
         offset: u64,
         into: &mut [u8],
     ) -> Result<bool, Error> {
-        let shared = self.lazy.shared();
+        let shared = &self.shared;
         let directory = self.journal.directory();
 
         // The open reader can be reused only if no clone has changed a snapshot file since.
@@ -320,13 +303,13 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), Self::Error> {
         self.received = None;
         self.reader = None;
-        *lock(&self.lazy.shared().segments) = None;
+        *lock(&self.shared.segments) = None;
 
         let (recovery, record_bytes) = self.open_journal(each).map_err(to_disk_error)?;
         self.recovery = Some(recovery);
         self.record_bytes = record_bytes;
         snapshots::remove_leftovers(self.directory());
-        let bytes = &self.lazy.shared().journal_bytes;
+        let bytes = &self.shared.journal_bytes;
         bytes.store(self.journal.bytes(), Ordering::SeqCst);
         Ok(())
     }
@@ -398,13 +381,13 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     }
 
     fn wants_snapshot(&self) -> bool {
-        let shared = self.lazy.shared();
+        let shared = &self.shared;
         shared.journal_bytes.load(Ordering::SeqCst) > self.journal_bytes_max()
             || shared.is_short_of_space.load(Ordering::SeqCst)
     }
 
     fn can_defer_compaction(&self) -> bool {
-        let shared = self.lazy.shared();
+        let shared = &self.shared;
         // The journal may outgrow the size at which a snapshot is due by a quarter.
         let due_bytes = self.journal_bytes_max();
         shared.journal_bytes.load(Ordering::SeqCst) <= due_bytes.saturating_add(due_bytes / 4)
@@ -419,10 +402,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         self.reader = None;
         // If the removal fails, the file is removed together with the next obsolete snapshot.
         let _ = self.directory().remove_gradually(&snapshots::file_of(of));
-        self.lazy
-            .shared()
-            .snapshot_changes
-            .fetch_add(1, Ordering::SeqCst);
+        self.shared.snapshot_changes.fetch_add(1, Ordering::SeqCst);
     }
 
     fn close(&mut self) -> Result<(), Self::Error> {
@@ -433,7 +413,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
 #[cfg(feature = "defmt")]
 impl<D: defmt::Format> defmt::Format for Files<D> {
     fn format(&self, f: defmt::Formatter<'_>) {
-        let bytes = self.lazy.shared().journal_bytes.load(Ordering::SeqCst);
+        let bytes = self.shared.journal_bytes.load(Ordering::SeqCst);
         defmt::write!(f, "Files {{ journal_bytes: {=u64}, .. }}", bytes);
     }
 }
