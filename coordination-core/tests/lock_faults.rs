@@ -53,18 +53,17 @@ fn a_client_that_polls_gets_its_lease_from_renew() {
 }
 
 #[test]
-#[allow(deprecated, reason = "released calls keep working")]
-fn standing_reports_the_time_that_is_left() {
+fn stop_waiting_removes_a_waiting_claim_and_keeps_a_granted_one() {
     let mut table = handed_over();
-    let full = table.next_grant(None).unwrap();
-    assert_eq!((full.owner, full.time), (Owner(2), TIME));
-    let time = ms(6_000);
-    let left = Standing::Granted(Grant { time, ..full });
-    assert_eq!(table.standing(0, Owner(2)), Some(left));
-    assert_eq!(table.standing(0, Owner(3)), Some(Standing::Waits));
-    assert_eq!(table.withdraw(0, Owner(2)), Some(full));
-    assert_eq!(table.withdraw(0, Owner(3)), None);
-    assert_eq!(table.standing(0, Owner(3)), None);
+    let holder = table.next_holder(None).unwrap();
+    assert_eq!(holder.owner, Owner(2));
+    assert_eq!(table.stop_waiting(0, Owner(2)), Some(holder.token));
+    assert_eq!(
+        table.status(0, Owner(2)),
+        Some(Status::Holding(holder.token))
+    );
+    assert_eq!(table.stop_waiting(0, Owner(3)), None);
+    assert_eq!(table.status(0, Owner(3)), None);
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! the time of its latest command, so it cannot tell a caller how long a grant still lasts. These
 //! answers therefore have no duration, and cannot be turned into a [`Lease`](super::Lease).
 
-use super::{Claim, Grant, Owner, Standing, Table};
+use super::{Owner, Table};
 use crate::fence::Token;
 
 /// An owner that has been granted a lock. It calls [`Table::renew`] to get a lease.
@@ -45,7 +45,9 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
     /// The holder with the smallest token above `after`, which is the next one to notify.
     #[must_use]
     pub fn next_holder(&self, after: Option<Token>) -> Option<Holder<K>> {
-        let claim = self.next_granted(after)?;
+        // `None` sorts before every token, so this also skips the waiting claims.
+        let later = self.claims.iter().filter(|claim| claim.token > after);
+        let claim = later.min_by_key(|claim| claim.token)?;
         Some(Holder {
             lock: claim.lock,
             owner: claim.owner,
@@ -61,45 +63,5 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
             self.remove(lock, owner);
         }
         token
-    }
-
-    /// Like [`status`](Self::status). A grant's `time` is the time that remained at the latest
-    /// command.
-    #[deprecated(
-        since = "0.1.1",
-        note = "a lease made of this grant can outlast it: use `status`, then `renew`"
-    )]
-    #[must_use]
-    pub fn standing(&self, lock: K, owner: Owner) -> Option<Standing<K>> {
-        let claim = self.claim(lock, owner)?;
-        let time = claim.until.saturating_sub(self.elapsed);
-        Some(Claim { time, ..*claim }.standing())
-    }
-
-    /// Like [`next_holder`](Self::next_holder). The time of the grant is its full duration.
-    #[deprecated(
-        since = "0.1.1",
-        note = "a lease made of this grant can outlast it: use `next_holder`, then `renew`"
-    )]
-    #[must_use]
-    pub fn next_grant(&self, after: Option<Token>) -> Option<Grant<K>> {
-        self.next_granted(after)?.grant()
-    }
-
-    /// Like [`stop_waiting`](Self::stop_waiting). The time of the grant is its full duration.
-    #[deprecated(
-        since = "0.1.1",
-        note = "a lease made of this grant can outlast it: use `stop_waiting`"
-    )]
-    pub fn withdraw(&mut self, lock: K, owner: Owner) -> Option<Grant<K>> {
-        self.stop_waiting(lock, owner)?;
-        self.claim(lock, owner)?.grant()
-    }
-
-    /// The granted claim with the smallest token above `after`.
-    fn next_granted(&self, after: Option<Token>) -> Option<&Claim<K>> {
-        // `None` sorts before every token, so this also skips the waiting claims.
-        let later = self.claims.iter().filter(|claim| claim.token > after);
-        later.min_by_key(|claim| claim.token)
     }
 }

@@ -32,12 +32,6 @@ pub(super) const PIECES: &[Piece] = &[
     .rest(),
     piece(
         PACKAGE,
-        "lock::Table<u32, 8>",
-        &["next_grant", "withdraw", "standing"],
-    )
-    .noted(", deprecated"),
-    piece(
-        PACKAGE,
         "lock::Stamper",
         &[
             "new",
