@@ -50,9 +50,6 @@ pub struct Tree<const LEAVES: usize> {
     /// The summaries of the inner nodes, in heap order. Index 0 is unused, and the root is node 1.
     /// The children of node `n` are `2n` and `2n + 1`, and node `LEAVES + i` is leaf `i`.
     inner: [Summary; LEAVES],
-    /// Whether a leaf's digest depends on both sums of each key's [`Summary`], or only on the
-    /// first.
-    is_weighted: bool,
 }
 
 impl<const LEAVES: usize> Tree<LEAVES> {
@@ -62,48 +59,29 @@ impl<const LEAVES: usize> Tree<LEAVES> {
         64 - LEAVES.ilog2()
     };
 
-    /// The tree of an empty store, for any keys and digests.
-    ///
-    /// Its leaves differ from those of [`new`](Self::new), so a session between the two kinds
-    /// reports every leaf that has keys. Switch all replicas together, or keep both trees until
-    /// every peer has this one.
+    /// The tree of an empty store, for any keys and digests. `default` is the same.
     #[must_use]
     pub const fn weighted() -> Self {
-        Self::empty(true)
-    }
-
-    /// The tree of an empty store, whose leaves keep only the first sum of a [`Summary`]. That sum
-    /// does not change if a key of up to 7 bytes and a small digest trade places, so different
-    /// stores can have equal roots. It is sound if the digests are hashes. `default` is the same.
-    #[deprecated(note = "use `Tree::weighted`, on all replicas together")]
-    #[must_use]
-    pub const fn new() -> Self {
-        Self::empty(false)
-    }
-
-    const fn empty(is_weighted: bool) -> Self {
         // Using the constant checks `LEAVES` at compile time.
         let _: u32 = Self::SHIFT;
         Self {
             leaves: [0; LEAVES],
             inner: [Summary::EMPTY; LEAVES],
-            is_weighted,
         }
     }
 
     /// Adds a key with this digest. When a value changes, [`remove`](Self::remove) the old digest
     /// too.
     pub fn insert(&mut self, position: u64, key: &[u8], digest: u64) {
-        self.add(position, self.amount(key, digest));
+        self.add(position, Self::amount(key, digest));
     }
 
     /// Removes a key that was inserted with this position and digest.
     pub fn remove(&mut self, position: u64, key: &[u8], digest: u64) {
-        self.add(position, self.amount(key, digest).wrapping_neg());
+        self.add(position, Self::amount(key, digest).wrapping_neg());
     }
 
-    /// The summary of everything. Different stores have equal roots with a chance near 2^-64, if
-    /// the trees are [`weighted`](Self::weighted) or the digests are hashes.
+    /// The summary of everything. Different stores have equal roots with a chance near 2^-64.
     #[must_use]
     pub fn root(&self) -> Summary {
         self.node(1)
@@ -117,13 +95,12 @@ impl<const LEAVES: usize> Tree<LEAVES> {
     }
 
     /// The amount that a key adds to the digest of its leaf.
-    fn amount(&self, key: &[u8], digest: u64) -> u64 {
+    ///
+    /// It depends on both sums of the key's [`Summary`]. The first alone does not change if a key
+    /// of up to 7 bytes and a small digest trade places.
+    fn amount(key: &[u8], digest: u64) -> u64 {
         let Summary { sum, weighted } = Summary::of(key, digest);
-        if self.is_weighted {
-            Summary::from_weight(sum, weighted).sum
-        } else {
-            sum
-        }
+        Summary::from_weight(sum, weighted).sum
     }
 
     /// Adds `amount` to the leaf of `position`, and updates the leaf's ancestors.
@@ -193,7 +170,7 @@ impl<const LEAVES: usize> Tree<LEAVES> {
 
 impl<const LEAVES: usize> Default for Tree<LEAVES> {
     fn default() -> Self {
-        Self::empty(false)
+        Self::weighted()
     }
 }
 

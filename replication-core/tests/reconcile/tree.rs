@@ -63,22 +63,13 @@ proptest! {
 }
 
 #[test]
-fn short_key_and_small_version_that_trade_places_give_different_roots() {
+fn default_tree_gives_stores_with_one_key_different_roots() {
+    assert_eq!(Tree::<2>::default(), Tree::weighted());
     let mut roots = std::collections::HashSet::new();
+    // Among these are short keys and small versions that trade places.
     for (key, version) in (0..64_u8).flat_map(|key| (1..=400).map(move |it| (key, it))) {
-        let mut tree = Tree::<2>::weighted();
+        let mut tree = Tree::<2>::default();
         tree.insert(0, &[key], version);
         assert!(roots.insert(tree.root()), "key {key}, version {version}");
-    }
-}
-
-#[test]
-#[expect(deprecated, reason = "released peers have no other tree")]
-fn unweighted_tree_keeps_the_leaves_that_released_peers_send() {
-    for mut tree in [Tree::<2>::new(), Tree::default()] {
-        tree.insert(0, b"key", 7);
-        let (sum, _): (u64, u64) =
-            proof_kit::read(&proof_kit::write(&Summary::of(b"key", 7))).unwrap();
-        assert_eq!(tree.root(), Summary::of(&[0; 8], sum));
     }
 }
