@@ -25,7 +25,7 @@ pub use resources::Resources;
 use worker::Worker;
 
 /// Stores the settings and syncs them with the peers, while [`run_sealed`](Self::run_sealed) or
-/// [`run`](Self::run) is polled.
+/// [`run_insecure`](Self::run_insecure) is polled.
 pub struct Runner<'a, Flash, Net, Time, const KEYS: usize, const VALUE: usize, const PEERS: usize> {
     worker: Worker<'a, Flash, Time, KEYS, VALUE, PEERS>,
     link: Net,
@@ -115,18 +115,13 @@ where
         &mut self.link
     }
 
-    /// Runs over the plain link, without encryption or authentication, until the flash or the link
-    /// fails. It sleeps while there is nothing to do. After an error of the flash driver it repeats
-    /// the write, with growing pauses, for about 32 retry intervals.
+    /// Runs until the flash or the link fails. It encrypts and authenticates all messages with a
+    /// [sealed link](links::sealed) on top of the runner's link.
     ///
-    /// The future can be dropped at any point, which loses at most one message. The next call goes
-    /// on from there, also after an error.
-    pub fn run(&mut self) -> impl Future<Output = Error<Flash::Error, Net::DriverError>> {
-        self.worker.run(&mut self.link)
-    }
-
-    /// Like [`run`](Self::run), but encrypts and authenticates all messages with a [sealed
-    /// link](links::sealed) on top of the runner's link.
+    /// It sleeps while there is nothing to do. After an error of the flash driver it repeats the
+    /// write, with growing pauses, for about 32 retry intervals. The future can be dropped at any
+    /// point, which loses at most one message. The next call goes on from there, also after an
+    /// error.
     ///
     /// All devices of the group share `key`, which is random and used for nothing else. `entropy`
     /// is new at each call, from a random number generator: it keeps nonces apart after the flash
@@ -141,6 +136,13 @@ where
         entropy: u64,
     ) -> impl Future<Output = Error<Flash::Error, Net::DriverError>> {
         sealed::run(&mut self.worker, &mut self.link, key, entropy)
+    }
+
+    /// Like [`run_sealed`](Self::run_sealed), but without encryption or authentication. **Any
+    /// device that can send on the link can change every setting**, so use it only on a wire that
+    /// others cannot reach.
+    pub fn run_insecure(&mut self) -> impl Future<Output = Error<Flash::Error, Net::DriverError>> {
+        self.worker.run(&mut self.link)
     }
 }
 

@@ -54,7 +54,7 @@ pub(crate) fn open(board: Board, flash: &Flash) -> Node {
 
 fn spawn(world: &World, mut runner: Node) -> Settings {
     let handle = runner.handle();
-    world.spawn(async move { panic!("{}", runner.run().await) });
+    world.spawn(async move { panic!("{}", runner.run_insecure().await) });
     handle
 }
 
@@ -82,10 +82,10 @@ fn thirty_two_settings_on_five_devices_take_at_most_4_kb() {
     let starting = fixed + size_of_val(&opening);
     let mut runner = poll_times(usize::MAX, opening).unwrap().unwrap();
     let writing = size_of_val(&runner.handle().set(0, &[]));
-    let running = fixed + size_of_val(&runner) + size_of_val(&runner.run()) + writing;
+    let running = fixed + size_of_val(&runner) + size_of_val(&runner.run_insecure()) + writing;
     println!("{fixed} bytes of memory; {starting} when starting, {running} when running");
     let sealed = size_of_val(&runner.run_sealed(&[0; 32], 0));
-    let seal = sealed - size_of_val(&runner.run());
+    let seal = sealed - size_of_val(&runner.run_insecure());
     println!("{seal} more for a sealed link");
     assert!(starting.max(running) <= 4096);
 }
@@ -108,7 +108,7 @@ fn a_power_cut_at_any_flash_operation_loses_no_acknowledged_write() {
                 acknowledged[attempt.0] = Some(round);
             }
         };
-        let Err(error) = world.finish(beside(runner.run(), writes)) else {
+        let Err(error) = world.finish(beside(runner.run_insecure(), writes)) else {
             let is_compacted = chip.cells().erases.iter().sum::<u32>() > erases;
             return assert!(is_compacted && steps > 250, "{steps}");
         };
@@ -139,7 +139,7 @@ fn a_runner_that_is_cancelled_at_any_await_goes_on_and_loses_nothing() {
                 result.unwrap();
                 break;
             }
-            assert_eq!(poll_times(polls, runner.run()), None);
+            assert_eq!(poll_times(polls, runner.run_insecure()), None);
             cancellations += 1;
         }
         let copy = Flash::with_image(Kind::Ecc, &chip.cells().bytes);
@@ -157,7 +157,7 @@ fn the_end_of_an_abandoned_write_does_not_acknowledge_the_next_one() {
         let world = Rc::new(World::default());
         let mut runner = open(board(&world, 1), &flash());
         let settings = runner.handle();
-        let mut run = pin!(runner.run());
+        let mut run = pin!(runner.run_insecure());
         let mut first = Box::pin(settings.set(0, b"first"));
         assert_eq!(poll_times(1, first.as_mut()), None);
         assert_eq!(poll_times(polls, run.as_mut()), None);
@@ -196,7 +196,7 @@ fn a_failed_flash_stops_the_runner_and_the_next_run_repeats_the_write() {
     let settings = runner.handle();
     let mut write = pin!(settings.set(0, b"a"));
     chip.cells().fault = Some((1, Tear::Partial));
-    let stop = world.finish(beside(runner.run(), write.as_mut()));
+    let stop = world.finish(beside(runner.run_insecure(), write.as_mut()));
     assert!(matches!(stop, Err(Error::Flash(_))));
     assert_eq!(world.finish(write), Err(WriteError::Stopped));
     assert!(settings.get(0).is_none());
@@ -282,11 +282,14 @@ fn link_errors_are_counted_and_only_a_fatal_one_stops_the_runner() {
         board(&world, 0).sleep(5).await;
         settings.set(0, b"a").await
     };
-    assert_eq!(world.finish(beside(runner.run(), work)), Ok(Ok(())));
+    assert_eq!(
+        world.finish(beside(runner.run_insecure(), work)),
+        Ok(Ok(()))
+    );
     assert!((1..200).contains(&settings.status().link_errors));
     world.link_error.set(Some(links::Error::Closed));
     assert_eq!(
-        world.finish(runner.run()),
+        world.finish(runner.run_insecure()),
         Error::Link(links::Error::Closed)
     );
 }

@@ -215,7 +215,7 @@ fn the_start_record_is_that_of_the_fixture_and_outlives_firmware_that_does_not_s
             settings.set(0, &[round; 16]).await.unwrap();
         }
     };
-    world.finish(beside(runner.run(), writes)).unwrap();
+    world.finish(beside(runner.run_insecure(), writes)).unwrap();
 
     let (mut runner, first) = (open(board(&world, 1), &chip), world.sent.borrow().len());
     let second = board(&world, 0).sleep(1);
@@ -311,7 +311,7 @@ fn a_busy_flash_driver_does_not_stop_the_runner() {
         let run = async {
             match is_sealed {
                 true => runner.run_sealed(KEY, 0).await,
-                false => runner.run().await,
+                false => runner.run_insecure().await,
             }
         };
         // Together these failures exceed the retry limit for a single one.
