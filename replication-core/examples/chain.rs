@@ -142,8 +142,8 @@ impl World {
                 drift: 200,
                 life: 1,
             };
-            let mut chain = Node::found(config, view.clone(), now);
-            chain.require_copies(2);
+            let copies_min = 2;
+            let chain = Node::found(config, copies_min, view.clone(), now);
             Host {
                 raft,
                 view: view.clone(),

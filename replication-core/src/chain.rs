@@ -20,7 +20,9 @@
 //! let (now, members) = (Instant::ZERO, [0, 1].map(|index| Member::new(index).unwrap()));
 //! let view = View::new(&members)?;
 //! let config = |me| Config { me, lease: Duration::from_secs(1), drift: 200, life: 1 };
-//! let mut nodes = members.map(|me| Node::<char, 2, 16>::found(config(me), view.clone(), now));
+//! let copies_min = 2;
+//! let found = |me| Node::<char, 2, 16>::found(config(me), copies_min, view.clone(), now);
+//! let mut nodes = members.map(found);
 //! let mut texts = [String::new(), String::new()];
 //!
 //! nodes[0].propose('a')?;
@@ -65,9 +67,9 @@
 //!
 //! A member proposes the removal of another that has been silent for one lease, or has answered no
 //! ping for three. A member that reaches none of several others is probably the faulty one, so it
-//! waits five leases. Removals can still leave one member: [`Node::require_copies`] makes a chain
-//! that is too short stop committing. A member whose storage was lost or has stalled withdraws,
-//! proposes its own removal, and reports the reason in [`Node::health`].
+//! waits five leases. Removals can still leave one member, so the constructors take `copies_min`:
+//! a chain with fewer members commits nothing. A member whose storage was lost or has stalled
+//! withdraws, proposes its own removal, and reports the reason in [`Node::health`].
 //!
 //! # What the caller must ensure
 //!

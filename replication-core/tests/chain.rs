@@ -50,7 +50,7 @@ fn settle(nodes: &mut [Chain; 3], among: &[usize], millis: u64) {
 /// Three members with leases from time 0.
 fn three() -> ([Chain; 3], View<3>) {
     let view = View::new(&[0, 1, 2].map(member)).unwrap();
-    let mut nodes = [0, 1, 2].map(|me| Chain::found(config(me), view.clone(), at(0)));
+    let mut nodes = [0, 1, 2].map(|me| Chain::found(config(me), 1, view.clone(), at(0)));
     settle(&mut nodes, &[0, 1, 2], 0);
     (nodes, view)
 }
@@ -117,7 +117,7 @@ fn a_new_view_commits_nothing_while_a_removed_member_may_still_read() {
 #[test]
 fn a_restarted_member_keeps_the_promises_that_it_has_forgotten() {
     let mut view = View::<3>::new(&[0, 1].map(member)).unwrap();
-    let mut node = Chain::restore(config(0), 0, at(0));
+    let mut node = Chain::restore(config(0), 1, 0, at(0));
     let record = Record {
         view: view.clone(),
         after: 0,
@@ -169,7 +169,7 @@ fn a_write_from_before_a_change_of_view_proves_nothing() {
 #[test]
 fn a_lease_of_an_earlier_incarnation_does_not_count() {
     let view = View::new(&[0, 1].map(member)).unwrap();
-    let mut node = Chain::found(config(0), view, at(0));
+    let mut node = Chain::found(config(0), 1, view, at(0));
     work(&mut node, 0);
     for (life, read) in [(0, Err(ReadError::NoLease)), (1, Ok(0))] {
         let body = Body::Pong(life, at(0));
@@ -195,7 +195,7 @@ fn a_lease_of_an_earlier_incarnation_does_not_count() {
 #[test]
 fn a_member_without_its_storage_refuses_a_view_that_counts_on_it() {
     let (_, view) = three();
-    let mut blank = Chain::join(config(1), at(0));
+    let mut blank = Chain::join(config(1), 1, at(0));
     assert_eq!(blank.handle_view(at(0), &view), Err(ViewError::Forgotten));
     assert_eq!(work(&mut blank, 0), []);
 }
@@ -236,7 +236,7 @@ fn records_that_do_not_fit_are_refused() {
         after,
         commands,
     };
-    let mut node = Chain::restore(config(0), 2, at(0));
+    let mut node = Chain::restore(config(0), 1, 2, at(0));
     assert_eq!(node.recover(&record(3, &['d'])), Err(RecoverError::Gap));
     assert_eq!(node.recover(&record(2, &['c'; 5])), Err(RecoverError::Full));
     assert_eq!(node.recover(&record(0, &['a', 'b', 'c', 'x'])), Ok(()));

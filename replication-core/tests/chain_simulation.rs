@@ -247,6 +247,13 @@ impl Peer {
     }
 }
 
+fn copies_min(seat: &Seat<'_, Plan>) -> usize {
+    match seat.fault {
+        ANY_LENGTH => 1,
+        _ => seat.plan.copies_min,
+    }
+}
+
 /// The node and the state that a disk holds, or why they do not fit together.
 fn recover(config: Config, seat: &Seat<'_, Plan>) -> Result<(Chain, Vec<u32>), String> {
     let state: Vec<u32> = seat
@@ -254,7 +261,7 @@ fn recover(config: Config, seat: &Seat<'_, Plan>) -> Result<(Chain, Vec<u32>), S
         .last(STATE)
         .filter(|_| seat.me > 0)
         .unwrap_or_default();
-    let mut node = Chain::restore(config, state.len() as u64, seat.now);
+    let mut node = Chain::restore(config, copies_min(seat), state.len() as u64, seat.now);
     for record in seat.disk.records(LOG) {
         let record: Record<Vec<u32>, MEMBERS> = read(record).ok_or("a record is unreadable")?;
         node.recover(&record).map_err(|error| error.to_string())?;
@@ -320,18 +327,19 @@ impl Process for Peer {
             drift: 50_000,
             life: seat.seed,
         };
-        let (mut node, state, refusal) = match recover(config, &seat) {
+        let (node, state, refusal) = match recover(config, &seat) {
             Ok((node, state)) if node.view().epoch() > 0 => (node, state, None),
             Ok(_) if first.is_confirmed(config.me) => (
-                Chain::found(config, first.clone(), seat.now),
+                Chain::found(config, copies_min(&seat), first.clone(), seat.now),
                 Vec::new(),
                 None,
             ),
-            blank => (Chain::join(config, seat.now), Vec::new(), blank.err()),
+            blank => (
+                Chain::join(config, copies_min(&seat), seat.now),
+                Vec::new(),
+                blank.err(),
+            ),
         };
-        if seat.fault != ANY_LENGTH {
-            node.require_copies(seat.plan.copies_min);
-        }
         let views = match seat.me {
             0 => seat.disk.last(STATE).unwrap_or(vec![first]),
             _ => Vec::new(),

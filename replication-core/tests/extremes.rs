@@ -122,7 +122,7 @@ fn chain_takes_two_messages_per_command_and_link() {
                 drift: 200,
                 life: 1,
             };
-            chain::Node::<usize, 64, WINDOW>::found(config, view.clone(), at(0))
+            chain::Node::<usize, 64, WINDOW>::found(config, 1, view.clone(), at(0))
         };
         let mut nodes: Vec<_> = members.iter().map(start).collect();
         for command in 0..WINDOW {

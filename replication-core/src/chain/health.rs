@@ -21,7 +21,7 @@ pub enum Health {
     /// more arrived. The member is silent and proposes its own removal. Do not append it again
     /// before a write has completed or the window was compacted.
     StorageStalled,
-    /// The chain is shorter than [`Node::require_copies`](super::Node::require_copies) allows, so
+    /// The chain has fewer members than the `copies_min` of [`Node::found`](super::Node::found), so
     /// it commits nothing. Append a member.
     TooFewCopies,
 }

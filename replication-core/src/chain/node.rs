@@ -70,18 +70,22 @@ pub struct Node<C, const MEMBERS: usize, const WINDOW: usize> {
 impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDOW> {
     /// Bootstraps a member of the first view, which has not stored anything yet. Use it only at the
     /// first start, and [`join`](Self::join) after a loss of storage.
-    #[doc(alias = "bootstrap")]
+    ///
+    /// The chain commits nothing while it has fewer than `copies_min` members, a joining one
+    /// included. With 1, removals can leave a single member, whose disk then has the only copy of
+    /// new commands. Pass the same number to all members.
+    #[doc(alias("bootstrap", "min.insync.replicas"))]
     #[must_use]
-    pub fn found(config: Config, view: View<MEMBERS>, now: Instant) -> Self {
-        let mut node = Self::join(config, now);
+    pub fn found(config: Config, copies_min: usize, view: View<MEMBERS>, now: Instant) -> Self {
+        let mut node = Self::join(config, copies_min, now);
         node.enter_view(view);
         node
     }
 
     /// Creates a member with empty storage. It waits for a view in which it
-    /// [was appended](Step::Append).
+    /// [was appended](Step::Append). `copies_min` is as for [`found`](Self::found).
     #[must_use]
-    pub fn join(config: Config, now: Instant) -> Self {
+    pub fn join(config: Config, copies_min: usize, now: Instant) -> Self {
         Self {
             me: config.me,
             view: View::UNKNOWN,
@@ -95,19 +99,19 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
             is_change_due: false,
             is_snapshot_due: false,
             storage: Storage::default(),
-            copies_min: 1,
+            copies_min,
             heartbeat: Timer::new(now, Duration::from_micros(config.lease.as_micros() / 4)),
         }
     }
 
     /// Creates a member after a restart. The application's state holds the commands up to
     /// `applied`, which is at least what was [compacted](Self::compact). Hand the stored records to
-    /// [`recover`](Self::recover) next.
+    /// [`recover`](Self::recover) next. `copies_min` is as for [`found`](Self::found).
     ///
     /// It forwards no command for one lease, because it has forgotten which leases it granted.
     #[must_use]
-    pub fn restore(config: Config, applied: u64, now: Instant) -> Self {
-        let mut node = Self::join(config, now);
+    pub fn restore(config: Config, copies_min: usize, applied: u64, now: Instant) -> Self {
+        let mut node = Self::join(config, copies_min, now);
         node.log = Log::new(applied);
         node.leases.assume_granted(now);
         node
@@ -146,14 +150,6 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         self.is_view_stored = true;
         self.storage.is_view_recovered = true;
         Ok(())
-    }
-
-    /// As the tail, commits nothing while the chain has fewer than `copies_min` members, a joining
-    /// one included. The default is 1. Set the same number on all members, after each start.
-    #[doc(alias = "min.insync.replicas")]
-    pub fn require_copies(&mut self, copies_min: usize) {
-        self.copies_min = copies_min;
-        self.maybe_commit();
     }
 
     /// Puts a command at the end of the log and returns its index.

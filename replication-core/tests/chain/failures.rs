@@ -22,12 +22,16 @@ struct Cluster {
 
 impl Cluster {
     fn new(first: &[usize]) -> Self {
+        Self::with_copies_min(first, 1)
+    }
+
+    fn with_copies_min(first: &[usize], copies_min: usize) -> Self {
         let members: Vec<_> = first.iter().copied().map(member).collect();
         let view = View::new(&members).unwrap();
         Self {
             nodes: [0, 1, 2].map(|me| match first.contains(&me) {
-                true => Chain::found(config(me), view.clone(), at(0)),
-                false => Chain::join(config(me), at(0)),
+                true => Chain::found(config(me), copies_min, view.clone(), at(0)),
+                false => Chain::join(config(me), copies_min, at(0)),
             }),
             texts: Default::default(),
             views: vec![view],
@@ -127,7 +131,7 @@ fn second_start(me: usize) -> Config {
 }
 
 fn restored(me: usize, view: View<3>, millis: u64) -> Chain {
-    let mut node = Chain::restore(second_start(me), 0, at(millis));
+    let mut node = Chain::restore(second_start(me), 1, 0, at(millis));
     let (after, commands) = (0, []);
     let record = Record {
         view,
@@ -146,7 +150,7 @@ fn wiped_member_that_replays_the_views_refuses_its_old_confirmation() {
     assert_eq!(cluster.read(2), Some("abc"));
 
     let now = at(cluster.millis);
-    (cluster.nodes[2], cluster.texts[2]) = (Chain::join(second_start(2), now), String::new());
+    (cluster.nodes[2], cluster.texts[2]) = (Chain::join(second_start(2), 1, now), String::new());
     let replay = cluster
         .views
         .iter()
@@ -322,8 +326,7 @@ fn last_survivor_removes_the_others_after_five_leases() {
 
 #[test]
 fn chain_with_too_few_copies_commits_nothing_until_a_member_is_appended() {
-    let mut cluster = Cluster::new(&[0, 1]);
-    cluster.nodes.iter_mut().for_each(|it| it.require_copies(2));
+    let mut cluster = Cluster::with_copies_min(&[0, 1], 2);
     cluster.write("a");
     assert_eq!(
         cluster.nodes.each_ref().map(Chain::health),
@@ -338,6 +341,40 @@ fn chain_with_too_few_copies_commits_nothing_until_a_member_is_appended() {
     );
     cluster.append(2);
     assert_eq!([cluster.read(0), cluster.read(2)], [Some("ab"); 2]);
+}
+
+#[test]
+fn member_that_has_joined_does_not_commit_alone() {
+    let mut cluster = Cluster::with_copies_min(&[0, 1], 2);
+    cluster.append(2);
+    cluster.write("a");
+    for gone in [0, 1] {
+        cluster.decide(cluster.view().change(Step::Remove(member(gone))));
+    }
+    cluster.run(2 * LEASE_MILLIS);
+    assert_eq!(cluster.members(), [2]);
+    cluster.write("b");
+    cluster.run(2 * LEASE_MILLIS);
+    assert_eq!(
+        (&*cluster.texts[2], cluster.nodes[2].health()),
+        ("a", Health::TooFewCopies)
+    );
+}
+
+#[test]
+fn restarted_member_commits_alone_only_if_one_copy_is_enough() {
+    for (copies_min, text) in [(1, "a"), (2, "")] {
+        let mut cluster = Cluster::with_copies_min(&[0], copies_min);
+        let record = Record {
+            view: cluster.view(),
+            after: 0,
+            commands: ['a'],
+        };
+        cluster.nodes[0] = Chain::restore(second_start(0), copies_min, 0, at(0));
+        cluster.nodes[0].recover(&record).unwrap();
+        cluster.run(2 * LEASE_MILLIS);
+        assert_eq!(cluster.texts[0], text);
+    }
 }
 
 #[test]
@@ -376,7 +413,7 @@ fn reading_far_ahead_ends_no_promise() {
 #[test]
 fn pong_to_a_ping_from_the_wrong_future_grants_no_lease_when_that_time_comes() {
     let view = View::new(&[0, 1].map(member)).unwrap();
-    let mut nodes = [0, 1].map(|me| Chain::found(config(me), view.clone(), at(0)));
+    let mut nodes = [0, 1].map(|me| Chain::found(config(me), 1, view.clone(), at(0)));
     let ping = work(&mut nodes[0], 11_000).remove(0);
     nodes[1].handle_message(at(0), member(0), &ping.message);
     let pong = work(&mut nodes[1], 0).pop().unwrap();

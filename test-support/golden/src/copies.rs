@@ -102,6 +102,7 @@ fn chain(world: &mut World) -> Option<()> {
                 drift,
                 life,
             },
+            2,
             view.clone(),
             at(0),
         )

@@ -178,7 +178,12 @@ impl Machine for chain::Node<u8, 4, 4> {
             life: 0,
         };
         let members: Vec<_> = MemberSet::first(3).iter().collect();
-        Self::found(config, chain::View::new(&members).unwrap(), Instant::ZERO)
+        Self::found(
+            config,
+            2,
+            chain::View::new(&members).unwrap(),
+            Instant::ZERO,
+        )
     }
 
     fn call(&mut self, now: Instant, choice: u8, bytes: &[u8]) -> Option<bool> {
@@ -195,7 +200,6 @@ impl Machine for chain::Node<u8, 4, 4> {
                 let record: chain::Record<&[u8], 4> = postcard::from_bytes(bytes).ok()?;
                 return Some(self.recover(&record).is_ok());
             }
-            6 if choice >= 240 => self.require_copies(take(bytes)?),
             6 => self.compact(take(bytes)?),
             7 => self.handle_installed(take(bytes)?),
             _ => {

@@ -39,7 +39,7 @@ pub(super) const PIECES: &[Piece] = &[
             "(|node, now, key| node.read(now, |it| *it == key)) as fn(&State, Instant, u32) -> Result<u64, chain::ReadError>",
             "compact", "handle_view", "handle_message", "handle_timeout", "handle_persisted", "handle_installed",
             "poll_persist", "poll_transmit", "poll_committed", "poll_change", "poll_snapshot", "poll_timeout",
-            "require_copies", "health", "view", "snapshot", "can_install", "chain::Record::<&[u32], 4>::ticket",
+            "health", "view", "snapshot", "can_install", "chain::Record::<&[u32], 4>::ticket",
         ],
     )
     .with("type Stored<'a> = chain::Record<&'a [u32], 4>;"),
