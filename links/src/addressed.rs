@@ -1,8 +1,7 @@
 //! Turns hardware that only carries frames, such as a radio or a serial line, into a [`Link`].
 //!
-//! Each frame begins with the ids of its sender and its receiver, one byte each, as the frames of
-//! `transports::station` do. A node ignores the frames for other nodes. The UDP links use the same
-//! header, through `encode` and `decode`.
+//! Each frame begins with the ids of its sender and its receiver, one byte each. A node ignores the
+//! frames for other nodes. The UDP links use the same header, through `encode` and `decode`.
 
 use quorum::NodeId;
 

@@ -1,8 +1,7 @@
 //! Frames over an SX127x LoRa radio, within a duty cycle.
 //!
-//! It uses the radio driver, the airtime formula and the duty cycle account of [`transports`]. That
-//! crate's `Station` schedules the answers of a Raft group, which a link knows nothing of. So this
-//! transceiver waits a random time before each frame and then listens before it talks (CSMA).
+//! It uses the radio driver, the airtime formula and the duty cycle account of [`transports`]. The
+//! transceiver waits a random time before each frame, and then listens before it talks (CSMA).
 //!
 //! The *duty cycle* is the share of each hour for which a radio may legally transmit. Wrap the
 //! transceiver in [`Addressed`](crate::Addressed) to get a link.

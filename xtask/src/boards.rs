@@ -3,6 +3,7 @@
 //! The QEMU command for each target is in that workspace's `.cargo/config.toml`, so a manual
 //! `cargo run` does the same.
 
+mod counter;
 pub(crate) mod emulator;
 mod journals;
 pub(crate) mod lamps;
@@ -14,10 +15,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
+use crate::c_api;
 use crate::size_report::{self, Size};
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context};
-use crate::{c_api, cluster, live};
 
 /// The workspace of the programs for boards.
 pub(crate) const FIRMWARE: &str = "examples/firmware";
@@ -96,9 +97,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     on_target::run(context, &sysroot)?;
     journals::run(context, &sysroot)?;
     size_report::compare_rest(context, &sysroot)?;
-    cluster::run(context, &sysroot)?;
     lamps::run(context, &sysroot)?;
-    live::run(context, &sysroot)?;
+    counter::run(context, &sysroot)?;
     c_api::in_qemu(context)
 }
 

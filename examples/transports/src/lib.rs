@@ -19,11 +19,10 @@
         clippy::unwrap_used
     )
 )]
-//! Serial and LoRa transports for [`raft_core`].
+//! Serial framing, a LoRa driver and a duty cycle for microcontrollers.
 //!
-//! They run on microcontrollers, over [`embedded_hal`] and [`embedded_io`], without an allocator.
-//! The crate `links` runs this LoRa driver and this serial framing. It supersedes the blocking
-//! parts, [`station`], [`signal`] and [`serial::send`], which keep working and get only fixes.
+//! They run over [`embedded_hal`] and [`embedded_io`], without an allocator. The crate `links`
+//! builds its async, encrypted links on them.
 //!
 //! ```
 //! use transports::serial::{Receiver, encode, line_bytes_max};
@@ -44,11 +43,9 @@
 //!
 //! - [`serial::send`] and [`serial::Receiver`] frame a byte stream with COBS and a CRC-32.
 //! - [`radio::Radio`] drives an SX1276, SX1277 or SX1278 over SPI.
-//! - [`station::Station`] decides when a Raft node may transmit on a shared channel. It uses
-//!   [`airtime::Modulation`] and [`duty_cycle::DutyCycle`].
+//! - [`airtime::Modulation`] gives a frame's time on air, and [`duty_cycle::DutyCycle`] says when
+//!   the next frame may be sent.
 //! - [`signal::Signal`] lets an interrupt handler wake the main loop.
-//!
-//! The README has the whole loop of a Raft node on LoRa, and its throughput under a duty cycle.
 //!
 //! # Features
 //!
@@ -57,18 +54,16 @@
 //!
 //! # Limits
 //!
-//! Frames are neither authenticated nor encrypted. A `Station` drives a [`raft_core::Raft`]
-//! directly, so it does not work with `raft-driver`, and node ids must not exceed 254. The radio
-//! driver is tested against a model of the chip, and has not run on real hardware.
+//! Frames are neither authenticated nor encrypted. The radio driver is tested against a model of
+//! the chip, and has not run on real hardware.
 
 pub mod airtime;
 pub mod duty_cycle;
 pub mod radio;
 pub mod serial;
 pub mod signal;
-pub mod station;
 
-pub use {clocks, embedded_hal, embedded_io, heapless, quorum, raft_core};
+pub use {clocks, embedded_hal, embedded_io, heapless};
 
 /// The README's examples are tests.
 #[cfg(doctest)]

@@ -58,7 +58,7 @@ impl<E: fmt::Debug> core::error::Error for Error<E> {}
 /// Sends a frame, given in parts, over any port, such as a HAL's UART. `LINE` is the maximum
 /// encoded length.
 ///
-/// Superseded by `links::serial`, which sends the same frames without blocking.
+/// This call blocks. `links::serial` sends the same frames from an async task.
 ///
 /// # Errors
 ///

@@ -1,8 +1,5 @@
 //! A wake-up flag from an interrupt handler to the main loop, without compare-and-swap.
 //!
-//! Superseded by the async links of the crate `links`. This module keeps working, and gets only
-//! fixes.
-//!
 //! The CPU must not miss an event that arrives while it is going to sleep. The handler first
 //! publishes its data in a queue or buffer, then [sets](Signal::set) the signal. The main loop
 //! first [takes](Signal::take) the signal, then reads the data. It sleeps only if the signal has

@@ -6,5 +6,4 @@ extern crate test_tiers;
 mod airtime;
 mod duty_cycle;
 mod radio;
-mod readme;
 mod serial;

@@ -1,5 +1,5 @@
-//! Converts the journal of a [`Node`](crate::Node) on [`Flash`](crate::Flash), or of the `device`
-//! crate, to that of a runner.
+//! Converts the journal of a [`Node`](crate::Node) on [`Flash`](crate::Flash), or of the former
+//! crate `device`, to that of a runner.
 //!
 //! Both have the same Raft records as a runner, but no start number (the counter of restarts that
 //! keeps the link's nonces unique). Their snapshots and commands are the application's own bytes,
@@ -66,8 +66,8 @@ impl<
     const MEMBERS: usize,
 > Runner<'_, S, D, L, T, WINDOW, SNAPSHOT, FRAME, MEMBERS>
 {
-    /// Converts the journal of a [`Node`](crate::Node) on [`Flash`](crate::Flash), or of the
-    /// `device` crate, and returns whether there was one. Call it before every [`run`](Self::run).
+    /// Converts the journal of a [`Node`](crate::Node) on [`Flash`](crate::Flash), or of the former
+    /// crate `device`, and returns whether there was one. Call it before every [`run`](Self::run).
     /// After a power cut the journal is either the old one or the new one.
     ///
     /// `state` converts the bytes that the old `save` wrote, and `command` converts the bytes of an

@@ -1,4 +1,6 @@
-//! Moves the fixtures of `Node` on flash and of `device` to the runner.
+//! Moves the fixtures of `Node` on flash to the runner.
+
+mod devices;
 
 use std::path::Path;
 
@@ -13,8 +15,8 @@ use crate::cluster::Cluster;
 use crate::stored::LOGGED;
 
 type Memory = Chip<1, 4, 2048>;
-type Runner<S> =
-    runner::Runner<'static, S, BlockingFlash<Memory>, Hardware, Hardware, 1280, 128, 256, 5>;
+type Runner<S, F> =
+    runner::Runner<'static, S, BlockingFlash<F>, Hardware, Hardware, 1280, 128, 256, 5>;
 
 const SEEDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(4)];
 
@@ -43,7 +45,7 @@ fn numbers(bytes: &[u8]) -> Option<Numbers> {
         .map(Numbers)
 }
 
-fn fixture(path: &str) -> Memory {
+fn fixture<const WORD: usize, const PAGE: usize>(path: &str) -> Chip<1, WORD, PAGE> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     Chip::with_image(Kind::Plain, &std::fs::read(path).unwrap())
 }
@@ -58,13 +60,14 @@ fn simulation() -> Sim {
     sim
 }
 
-fn build<S: StateMachine>(
+fn build<S: StateMachine, const WORD: usize, const PAGE: usize>(
     sim: &mut Sim,
     board: usize,
-    chip: &Memory,
-) -> (Handle<'static, S>, Runner<S>) {
+    chip: &Chip<1, WORD, PAGE>,
+) -> (Handle<'static, S>, Runner<S, Chip<1, WORD, PAGE>>) {
     sim.cut_power(board);
-    let (flash, hardware) = (BlockingFlash(chip.clone(), 0..6144), sim.hardware(board));
+    let flash = BlockingFlash(chip.clone(), 0..3 * PAGE as u32);
+    let hardware = sim.hardware(board);
     let resources = Box::leak(Box::new(Resources::new()));
     runner::new(
         sim.settings(board),
@@ -188,43 +191,4 @@ fn refused_migration_leaves_a_journal_that_the_old_firmware_runs_on() {
         "another id: {refused:?}"
     );
     run_nodes([(0, &one), (1, &two)], LOGGED + 1);
-}
-
-/// The state of `device::member`.
-#[derive(Default, Serialize, Deserialize)]
-struct Readings([u32; 5]);
-
-impl StateMachine for Readings {
-    type Command = (u8, u32);
-    type Answer = ();
-
-    fn apply(&mut self, (address, value): (u8, u32)) {
-        let reading = &mut self.0[usize::from(address) - 1];
-        *reading = value.max(*reading);
-    }
-}
-
-#[test]
-fn devices_of_the_first_release_keep_their_readings() {
-    let mut sim = simulation();
-    sim.seeds = &SEEDS[..2];
-    let nodes = [0, 1].map(|board| {
-        let path = format!(
-            "../examples/device/tests/specimens/device-{}.bin",
-            id(board)
-        );
-        let (node, mut runner) = build::<Readings>(&mut sim, board, &fixture(&path));
-        sim.spawn(board, async move {
-            let state = |bytes: &[u8]| Some(Readings(numbers(bytes)?.0.into_array().ok()?));
-            let command = |bytes: &[u8]| Some((*bytes.first()?, number(&bytes[1..])?));
-            assert_eq!(runner.migrate(state, command).await, Ok(true));
-            panic!("{}", runner.run().await);
-        });
-        node
-    });
-    let readings = sim.finish(async move {
-        nodes[0].execute(&(3, 7)).await.unwrap();
-        nodes[1].read(|state| state.0).await
-    });
-    assert_eq!(readings, Ok([60, 60_000, 7, 0, 0]));
 }

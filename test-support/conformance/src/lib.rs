@@ -187,8 +187,6 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     raft_driver::runner::Error<u8, u8>,
     raft_driver::runner::Event,
     pbft_driver::Failure<u8>,
-    device::Failure<u8>,
-    device::Origin,
     transports::radio::Error<u8>,
     transports::radio::Settings,
     transports::serial::Error<u8>,
@@ -223,8 +221,6 @@ assert_all! { [Format + Serialize + Deserialize<'static>]
     pbft_core::ViewChange<'static>,
     raft_driver::Part<'static>,
     pbft_driver::Output<'static>,
-    device::agent::Order<'static>,
-    device::agent::Report<'static>,
 }
 
 // These refer to values other than bytes, or are results that only their library may compute.
@@ -240,7 +236,6 @@ assert_all! { [Format + Serialize]
     paxos_core::register::Outcome<'static, u32>,
     raft_driver::Origin<'static>,
     raft_driver::Output<'static, Count, u32>,
-    device::Output<'static, device::agent::Tally>,
 }
 
 // Holding one of these proves that something happened, so none may come from bytes.
@@ -402,12 +397,8 @@ assert_all! { [Format]
     paxos_driver::Recovered<Memory, paxos_driver::Inline<256>, 3, 8>,
     pbft_driver::Node<Opaque, Opaque, SecretKeys, Memory, 1, 8, 2, 8>,
     pbft_driver::Saved<u32, 2, 8>,
-    device::Node<Memory, Opaque, Opaque, 3, 8>,
-    device::agent::Agent<Memory, Opaque>,
-    device::member::Member<Memory, Opaque>,
     transports::radio::Radio<Opaque>,
     transports::serial::Receiver<8>,
-    transports::station::Station<8>,
 }
 
 /// Fails to compile unless the CAN link has `Format` with every controller.

@@ -20,8 +20,6 @@
 
 #[cfg(target_arch = "arm")]
 mod counter;
-#[cfg(all(mps2, feature = "ethernet"))]
-pub mod ethernet;
 #[cfg(target_arch = "arm")]
 mod fault;
 pub mod flash;

@@ -52,9 +52,7 @@ fn the_types_of_14c6d6c0_keep_their_forms() {
     check_types!(fixture;
         flashlog::Error<u8>, flashlog::OpenError<u8>, flashlog::Misfit,
     );
-    check_types!(fixture;
-        device::Failure<u8>, device::Origin, device::agent::Tally, device::member::Readings,
-    );
+    fixture.skip_removed("device::");
     check_types!(fixture;
         transports::radio::Error<u8>, transports::serial::Error<u8>,
         transports::airtime::Bandwidth, transports::airtime::CodingRate,

@@ -108,6 +108,11 @@ impl Fixture {
         }
     }
 
+    /// Skips the lines of types that no longer exist, by the beginning of their names.
+    fn skip_removed(&mut self, prefix: &str) {
+        self.unchecked.retain(|name, _| !name.starts_with(prefix));
+    }
+
     fn finish(self) {
         match self.rewritten.zip(env::var_os("SPECIMENS")) {
             Some((text, to)) => fs::write(Path::new(&to).join(self.file), text).unwrap(),

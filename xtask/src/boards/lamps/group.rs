@@ -14,7 +14,7 @@ use loopback::Process;
 use super::ALL;
 use super::checker::Checker;
 use super::hub::Hub;
-use crate::live;
+use crate::boards::emulator;
 use crate::tools::Scratch;
 
 /// The number of console lines that explain a failure.
@@ -119,7 +119,7 @@ impl Group {
         let (id, version) = (board as u8 + 1, self.boards[board].firmware as u8);
         let program = self.programs.join(format!("firmware-{version}"));
         let (reader, writer) = io::pipe()?;
-        let mut command = live::board(self.scratch.path(), &program, id, "")?;
+        let mut command = emulator::board(self.scratch.path(), &program, id)?;
         command
             .args(["-serial", "stdio", "-serial", "chardev:line", "-chardev"])
             // A multiplexer buffers input, which saves two context switches for most bytes. No byte

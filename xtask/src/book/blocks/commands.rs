@@ -187,7 +187,7 @@ mod tests {
         let mut context = Context::for_tests();
         context.target = scratch.path().into();
         let known = Known::new(&context).unwrap();
-        let sound = "kv serve --help\ncargo xtask soak --hours 2\ncargo run -p meter\nexit 1";
+        let sound = "kv serve --help\ncargo xtask soak --hours 2\ncargo run -p suite\nexit 1";
         known.check(sound).unwrap();
         for wrong in [
             "for n in 1 2; do",
