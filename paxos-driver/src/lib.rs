@@ -156,9 +156,9 @@ pub mod testing {
 pub use raft_driver::protocol::{self, Protocol};
 pub use raft_driver::{
     Change, Config, ConfigBuilder, Disk, Duration, Entry, EntryId, EntryKind, Event, Failure,
-    Forwarding, GroupId, Identity, Incarnation, Instant, LogIndex, NodeId, Notice, Origin, Outcome,
-    Output, Part, Place, ReadBack, Ready, Role, Seat, Sink, Snapshot, Source, Standing, State,
-    Stored, Term, Why, error, load, save, session,
+    GroupId, Identity, Incarnation, Instant, LogIndex, NodeId, Notice, Origin, Outcome, Output,
+    Part, Place, ReadBack, Ready, Role, Seat, Sink, Snapshot, Source, Standing, State, Stored,
+    Term, Why, error, load, save, session,
 };
 #[cfg(feature = "std")]
 pub use raft_driver::{Files, Threaded, files, node_io, serde};

@@ -150,7 +150,7 @@ pub use clients::Place;
 pub use disk::{Disk, Part, ReadBack, Stored, load, save};
 #[cfg(feature = "flash")]
 pub use flash::Flash;
-pub use node::{Forwarding, Node, Origin};
+pub use node::{Node, Origin};
 pub use output::{Failure, Notice, Outcome, Output, Why};
 pub use state::{Sink, Source, State};
 #[cfg(feature = "std")]

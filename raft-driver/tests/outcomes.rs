@@ -183,7 +183,7 @@ fn applied_command_is_done_despite_a_lost_answer_of_the_leader() {
 /// The kind of message in which a leader tells the index of a forwarded command.
 const TAKEN: u8 = 4;
 /// The kind of a forwarded command.
-const COMMAND: u8 = 3;
+const COMMAND: u8 = 7;
 
 #[test]
 fn follower_that_never_learns_an_index_applies_the_command_after_the_timeout() {

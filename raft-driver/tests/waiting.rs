@@ -7,7 +7,7 @@ use crate::world::{Frame, World};
 const BUSY: Option<Outcome<usize>> = Some(Outcome::Not(Why::Busy));
 
 fn is_command(frame: &&Frame) -> bool {
-    frame.bytes.first() == Some(&3)
+    frame.bytes.first() == Some(&7)
 }
 
 /// Serves one node only at its deadlines, until the condition holds. Returns how long that took.

@@ -14,7 +14,7 @@ use crate::world::List;
 const BLANK: &[u8] = &[0];
 const MEMBER: &[u8] = &[1];
 const NEWCOMER: &[u8] = &[2];
-const COMMAND: &[u8] = &[3];
+const COMMAND: &[u8] = &[7];
 const TAKEN: &[u8] = &[4];
 const BLANK_TOO: &[u8] = &[5];
 
@@ -117,11 +117,13 @@ fn leader_takes_a_forwarded_command_with_the_released_messages() {
     let follower = cluster.nodes[(leader + 1) % 3].0;
     let node = &mut cluster.nodes[leader].1;
     let raft = node.raft().unwrap();
+    let group = &raft.group().value().to_le_bytes();
     let term = &raft.term().value().to_le_bytes();
     let index = &(raft.last().index.value() + 1).to_le_bytes();
     let (start, count) = (&[0x31, 0x32, 0x33, 0x34], &[0x41, 0x42, 0x43, 0x44]);
     let command = &(LOGGED + 1).to_le_bytes();
-    let answer = tell(node, now, follower, &[COMMAND, term, start, count, command]).only();
+    let request: [&[u8]; 6] = [COMMAND, group, term, start, count, command];
+    let answer = tell(node, now, follower, &request).only();
     assert_eq!(answer, [TAKEN, start, count, index, term].concat());
     cluster.settle(LOGGED + 1);
 }
@@ -134,6 +136,7 @@ fn follower_forwards_commands_with_the_released_messages() {
     let leader_id = cluster.nodes[leader].0;
     let node = &mut cluster.nodes[(leader + 1) % 3].1;
     let raft = node.raft().unwrap();
+    let group = &raft.group().value().to_le_bytes();
     let (term, next) = (
         &raft.term().value().to_le_bytes(),
         raft.last().index.value() + 1,
@@ -148,8 +151,9 @@ fn follower_forwards_commands_with_the_released_messages() {
         let mut said = Said::default();
         node.execute(now, command, &mut |output| said.note(output));
         let request = said.only();
-        let (start, count) = (&request[5..9], &[count, 0, 0, 0]);
-        assert_eq!(request, [COMMAND, term, start, count, &command].concat());
+        let (start, count) = (&request[13..17], &[count, 0, 0, 0]);
+        let expected: [&[u8]; 6] = [COMMAND, group, term, start, count, &command];
+        assert_eq!(request, expected.concat());
         let taken = [TAKEN, start, count, &index.to_le_bytes(), term];
         assert_eq!(tell(node, now, leader_id, &taken).outcomes.pop(), outcome);
     }

@@ -9,6 +9,9 @@
 //! member, and the log indexes of their commands. A member can therefore retry, and a duplicate
 //! that arrives up to ten seconds late is never mistaken for a new command.
 //!
+//! A forwarded command also names its group, and the leader drops any other. Otherwise a node of
+//! another cluster with a member's id could get its commands committed.
+//!
 //! When the term ends, commands in flight have an unknown outcome: the old leader may have
 //! replicated them.
 
@@ -32,31 +35,9 @@ const FORGOTTEN: LogIndex = LogIndex::new(u64::MAX);
 /// it has heard a leader. This is its lower bound, since a group without one also needs time.
 const STICKINESS_MIN: Duration = Duration::from_millis(200);
 
-/// Whether commands that a follower forwards to its leader name the group. Without that, a node of
-/// another cluster that has a member's id and the leader's address can get commands committed.
-///
-/// Release 2 neither sends nor reads the group. So start a new cluster with
-/// [`RequireGroup`](Self::RequireGroup). In a running one, upgrade all nodes, then set
-/// [`SendGroup`](Self::SendGroup) on all, then `RequireGroup`. A command that names another group
-/// is dropped in every mode.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "defmt", derive(defmt::Format))]
-#[non_exhaustive]
-pub enum Forwarding {
-    /// Sends commands without the group, and accepts both kinds.
-    #[default]
-    Compatible,
-    /// Sends commands with the group, and accepts both kinds.
-    SendGroup,
-    /// Sends commands with the group, and drops those without it.
-    RequireGroup,
-}
-
 /// The forwarding state of a node, both as a sender and as the leader.
 #[derive(Clone, Debug)]
 pub(super) struct Forward<const N: usize> {
-    mode: Forwarding,
     /// The number of the next command to forward.
     next: Number,
     /// The term in which the fields below are valid.
@@ -74,7 +55,6 @@ impl<const N: usize> Forward<N> {
     /// `start` distinguishes this run's sequence numbers from those before a restart.
     pub(super) const fn new(start: u32) -> Self {
         Forward {
-            mode: Forwarding::Compatible,
             next: Number { start, count: 0 },
             term: Term::ZERO,
             retransmit_at: None,
@@ -204,17 +184,9 @@ where
         }
     }
 
-    /// Chooses whether forwarded commands name the group. It is not stored: call it after each
-    /// start, before the first call of [`handle`](Node::handle).
-    pub const fn set_forwarding(&mut self, mode: Forwarding) {
-        self.forward.mode = mode;
-    }
-
     /// The group and the term that a forwarded command names.
     fn addressee(&self) -> (Option<GroupId>, Term) {
-        let group = self.raft().map(P::group);
-        let is_named = self.forward.mode != Forwarding::Compatible;
-        (group.filter(|_| is_named), self.forward.term)
+        (self.raft().map(P::group), self.forward.term)
     }
 
     /// How long to wait for the leader's answer before retransmitting: a quarter of the stickiness.
@@ -239,8 +211,7 @@ where
                 raft.payload_bytes_max()
             }
         });
-        let group_bytes = self.addressee().0.map_or(0, |_| size_of::<u64>());
-        log_limit.min(F.saturating_sub(COMMAND_HEADER_BYTES + group_bytes))
+        log_limit.min(F.saturating_sub(COMMAND_HEADER_BYTES + size_of::<u64>()))
     }
 
     fn too_large(&self) -> Why {
@@ -333,10 +304,7 @@ where
 
         // Duplicates are detected only within one term, so a command for another term is dropped.
         let is_member = |node| raft.members().any(|seat| seat.identity.node == node);
-        let is_our_group = match group {
-            Some(group) => group == raft.group(),
-            None => self.forward.mode != Forwarding::RequireGroup,
-        };
+        let is_our_group = group == Some(raft.group());
         if term != raft.term() || !raft.is_leader() || !is_member(from) || !is_our_group {
             return;
         }

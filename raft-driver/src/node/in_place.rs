@@ -13,7 +13,7 @@ use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
 use super::forward::send;
 use super::serve::Frames;
-use super::{Forward, Forwarding, Loaded, Node, Origin, Out, sizes, with_driver_settings};
+use super::{Forward, Loaded, Node, Origin, Out, sizes, with_driver_settings};
 use crate::admission::{Admission, Backoff, Machine, newcomer};
 use crate::disk::low_half;
 use crate::{Disk, Failure, Place, State};
@@ -66,7 +66,6 @@ where
         self.admission.resume_founding(founders);
         self.admission.back_off(backoff);
         self.forward = Forward::new(low_half(seed));
-        self.set_forwarding(Forwarding::RequireGroup);
         self.latest = Latest::new(now);
         Ok(())
     }

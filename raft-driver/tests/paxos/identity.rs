@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use paxos_driver::{Failure, Forwarding};
+use paxos_driver::Failure;
 
 use super::fixtures::Image;
 use super::{EPOCH, GROUP, INCARNATION, STATUS, VOTES, trio};
@@ -97,9 +97,6 @@ fn a_node_stops_if_an_older_copy_has_made_the_logs_differ() {
 #[test]
 fn frames_of_another_group_change_nothing() {
     let (mut world, [leader, ..]) = trio();
-    for node in world.nodes.iter_mut().flatten() {
-        node.set_forwarding(Forwarding::RequireGroup);
-    }
     let mut other = World::with_entropy(3, 3, 1, 8);
     other.settle();
     other.run(20);

@@ -291,8 +291,8 @@ impl<S: Asked, P: Drivable> Process for Driven<S, P> {
                  second process in one directory.",
             ),
             Hazard::ForeignCluster => Response::CallersDuty(
-                "Set `Forwarding::RequireGroup`, or keep other clusters off the transport. An empty \
-                 node with seeds joins the first cluster that answers; `Origin::Join` names one.",
+                "An empty node with seeds joins the first cluster that answers. Keep other \
+                 clusters off its transport, or name its cluster with `Origin::Join`.",
             ),
             Hazard::Overload => Response::CallersDuty(
                 "Keep the load within the client slots and the log window. Beyond that, commands \

@@ -178,7 +178,6 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     replication_driver::Value<8>,
     replication_driver::WriteError,
     raft_driver::Failure<u8>,
-    raft_driver::Forwarding,
     raft_driver::Notice,
     raft_driver::Outcome<u32>,
     raft_driver::Stored<u32>,

@@ -34,9 +34,10 @@ fn the_types_of_14c6d6c0_keep_their_forms() {
     );
     check_types!(fixture;
         raft_driver::Outcome<u32>, raft_driver::runner::Error<u8, u16>, raft_driver::Failure<u8>,
-        raft_driver::Stored<u32>, raft_driver::Forwarding, raft_driver::Notice, raft_driver::Why,
+        raft_driver::Stored<u32>, raft_driver::Notice, raft_driver::Why,
         raft_driver::runner::CallError, raft_driver::runner::Event,
     );
+    fixture.skip_removed("raft_driver::Forwarding");
     check_types!(fixture;
         pbft_driver::Failure<u8>, pbft_driver::Event,
     );

@@ -22,7 +22,6 @@ const NODE: &[&str] = &[
      as fn(&mut State, Instant, &[raft_core::Change]) -> bool",
     "state",
     "disk",
-    "set_forwarding",
     "close",
 ];
 
@@ -45,7 +44,6 @@ const PAXOS_NODE: &[&str] = &[
      as fn(&mut State, Instant, NodeId) -> bool",
     "state",
     "disk",
-    "set_forwarding",
     "close",
 ];
 
