@@ -298,8 +298,6 @@ int quorate_status(quorate_node *node, quorate_info *info, size_t info_bytes);
 /* Returns 1 and the oldest event, or 0 if there is none. Take them after each poll: newer events
  * displace older ones, except QUORATE_EVENT_REMOVED and QUORATE_EVENT_NOT_CURRENT. */
 int quorate_next_any_event(quorate_node *node, quorate_event *event);
-/* The same without QUORATE_EVENT_NOT_CURRENT. */
-int quorate_next_event(quorate_node *node, quorate_event *event);
 
 /* Ends the trial. Call it once the bootloader can no longer revert this firmware. */
 int quorate_confirm_update(quorate_node *node);

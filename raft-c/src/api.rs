@@ -203,29 +203,12 @@ pub(crate) unsafe extern "C" fn quorate_status(
 
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn quorate_next_any_event(node: *mut Node, out: *mut Event) -> c_int {
-    // SAFETY: the caller keeps the header's rules.
-    unsafe { take_event(node, out, Node::next_any_event) }
-}
-
-#[unsafe(no_mangle)]
-pub(crate) unsafe extern "C" fn quorate_next_event(node: *mut Node, out: *mut Event) -> c_int {
-    // SAFETY: the caller keeps the header's rules.
-    unsafe { take_event(node, out, Node::next_event) }
-}
-
-/// Writes the event that `next` returns to `out`. Returns 1, or 0 if there is no event, or an error
-/// code.
-unsafe fn take_event(
-    node: *mut Node,
-    out: *mut Event,
-    next: impl FnOnce(&'static Node) -> Option<Event>,
-) -> c_int {
     let mut count = 0;
     let error = code(|| {
         // SAFETY: the memory is zeroed or was left by this library.
         let node = unsafe { Node::at(node, Phase::Outside) }?;
         let out = checked(out)?;
-        if let Some(event) = next(node) {
+        if let Some(event) = node.next_any_event() {
             // SAFETY: `out` is checked, and so valid for its type.
             unsafe { out.write(event) };
             count = 1;

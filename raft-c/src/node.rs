@@ -444,22 +444,11 @@ impl Node {
         calls.find(|(slot, _)| slot.get() == token)
     }
 
-    /// Like `next_event`, but also returns `EVENT_NOT_CURRENT`, which the runner keeps separately.
+    /// The runner's oldest event, or else one that is derived from the node's state.
     pub(crate) fn next_any_event(&'static self) -> Option<Event> {
         let waker = self.host.waker();
         let context = &mut Context::from_waker(&waker);
-        self.next_event()
-            .or_else(|| match pin!(self.handle.next_any_event()).poll(context) {
-                Poll::Ready(event) => Event::of(event),
-                Poll::Pending => None,
-            })
-    }
-
-    /// The runner's oldest event, or else one that is derived from the node's state.
-    pub(crate) fn next_event(&'static self) -> Option<Event> {
-        let waker = self.host.waker();
-        let context = &mut Context::from_waker(&waker);
-        while let Poll::Ready(event) = pin!(self.handle.next_event()).poll(context) {
+        while let Poll::Ready(event) = pin!(self.handle.next_any_event()).poll(context) {
             if let Some(event) = Event::of(event) {
                 return Some(event);
             }

@@ -41,7 +41,7 @@ static void reenter(uint32_t first) {
     case 7: result = quorate_remove_member(node, 0, 1); break;
     case 8: result = quorate_transfer_leadership(node, 0); break;
     case 9: result = quorate_cancel(node, polled->calls[0].token); break;
-    case 10: result = quorate_next_event(node, &out.event); break;
+    case 10: result = quorate_next_any_event(node, &out.event); break;
     case 11: result = quorate_forget(node); break;
     case 12: result = quorate_confirm_update(node); break;
     case 13: result = quorate_retire_old_key(node); break;

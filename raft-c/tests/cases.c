@@ -54,7 +54,7 @@ static void all_return(quorate_node *it, int error) {
     CHECK(quorate_peek(it, &out, 1) == error && quorate_status(it, &out.info, sizeof(quorate_info)) == error);
     CHECK(quorate_confirm_update(it) == error && quorate_retire_old_key(it) == error);
     if (error <= QUORATE_ERR_FLASH) return;
-    CHECK(quorate_cancel(it, 1) == error && quorate_next_event(it, &out.event) == error);
+    CHECK(quorate_cancel(it, 1) == error && quorate_next_any_event(it, &out.event) == error);
     CHECK(quorate_forget(it) == error && quorate_deinit(it) == error);
 }
 
@@ -82,7 +82,7 @@ static void wrong_arguments_are_refused(void) {
     for (int round = 0; round < 2; round++, odd = NULL) {
         CHECK(quorate_poll(node, now_us, odd) == QUORATE_ERR_ARGUMENT);
         CHECK(quorate_status(node, odd, sizeof(quorate_info)) == QUORATE_ERR_ARGUMENT);
-        CHECK(quorate_next_event(node, odd) == QUORATE_ERR_ARGUMENT);
+        CHECK(quorate_next_any_event(node, odd) == QUORATE_ERR_ARGUMENT);
         CHECK(quorate_preset(odd, 0, 0, 3) == QUORATE_ERR_ARGUMENT);
     }
     CHECK(quorate_status(node, (quorate_info *)out, 8) == QUORATE_ERR_SIZES);
@@ -271,8 +271,8 @@ static void board_that_is_not_heard_stops_being_current(void) {
     board *it = &boards[status(first).leader % BOARDS];
     it->is_mute = it->ignores_events = true, run(3000);
     CHECK(!status(it).is_current && status(it).leader != QUORATE_NOBODY);
-    while (quorate_next_event(&it->node, &event) == 1) CHECK(event.kind != QUORATE_EVENT_NOT_CURRENT);
-    CHECK(quorate_next_any_event(&it->node, &event) == 1 && event.kind == QUORATE_EVENT_NOT_CURRENT);
+    do CHECK(quorate_next_any_event(&it->node, &event) == 1);
+    while (event.kind != QUORATE_EVENT_NOT_CURRENT);
     CHECK(*quorate_event_text(event.kind) == 't');
     it->is_mute = false, run(5000);
     CHECK(status(it).is_current);

@@ -64,8 +64,8 @@ pub(super) struct Shared<S> {
     /// Whether the state is known to be up to date: a read or a command has succeeded since the
     /// start, and since the last call of `expire`.
     pub(super) is_current: Cell<bool>,
-    /// Whether [`Event::NotCurrent`] is due. That event is not queued in `events`, because
-    /// `next_event` must not return it.
+    /// Whether [`Event::NotCurrent`] is due. That event is not queued in `events`, so that later
+    /// events cannot displace it.
     pub(super) has_expired: Cell<bool>,
     /// Whether all members run this version of the firmware, or a later one.
     pub(super) is_group_updated: Cell<bool>,

@@ -250,8 +250,7 @@ pub enum Event {
     /// previous firmware cannot read: the leader sent that snapshot, or `downgrade` would lose a
     /// field. Confirm the update, or erase the journal after a revert.
     CannotRevert,
-    /// `is_current` has become false, though it may be true again by now. Only
-    /// [`next_any_event`](super::Handle::next_any_event) returns this event.
+    /// `is_current` has become false, though it may be true again by now.
     NotCurrent,
 }
 

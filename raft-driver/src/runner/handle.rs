@@ -249,11 +249,6 @@ impl<'a, S: StateMachine> Handle<'a, S> {
             .await
     }
 
-    /// Like [`next_any_event`](Self::next_any_event), without [`Event::NotCurrent`].
-    pub async fn next_event(&self) -> Event {
-        self.until(|| self.shared.take_event()).await
-    }
-
     /// Calls `check` now and whenever the callers are woken, until it returns a value.
     fn until<R>(&self, mut check: impl FnMut() -> Option<R>) -> impl Future<Output = R> {
         poll_fn(move |context| match check() {

@@ -24,7 +24,7 @@ fn pair() -> (Sim, Handle<'static, Old>, Events) {
     sim.commit(node, 1);
     sim.spawn(0, async move {
         loop {
-            if let event @ (Event::FlashWorn(_) | Event::FlashFailed) = node.next_event().await {
+            if let event @ (Event::FlashWorn(_) | Event::FlashFailed) = node.next_any_event().await {
                 seen.borrow_mut().push(event);
             }
         }
@@ -45,7 +45,7 @@ fn worn_page_is_reported_and_the_board_goes_on() {
         assert!(matches!(events.take()[..], [Event::FlashWorn(wear)] if wear.bad_pages == 1));
 
         let node = sim.start::<Old>(0);
-        let event = sim.finish(async move { node.next_event().await });
+        let event = sim.finish(async move { node.next_any_event().await });
         assert_eq!(Some(event), node.wear().map(Event::FlashWorn));
         sim.commit(node, 1);
         let most = sim.chips[0].cells().erases.iter().copied().max().unwrap();

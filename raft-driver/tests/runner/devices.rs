@@ -236,7 +236,7 @@ fn board_that_waits_on_lora_keeps_to_one_percent_and_then_joins() {
         let flag = was_held_back.clone();
         executor.spawn(async move {
             let is_refusal = |event| matches!(event, Event::Link(Error::DutyCycle { .. }));
-            while !is_refusal(node.next_event().await) {}
+            while !is_refusal(node.next_any_event().await) {}
             flag.set(true);
         });
         while EmbassyTimer.now().as_micros() < 3 * HOUR.as_micros() {

@@ -16,7 +16,7 @@ pub(super) fn events(sim: &mut Sim, board: usize, node: Handle<'static, Old>) ->
     let seen = events.clone();
     sim.spawn(board, async move {
         loop {
-            let event = node.next_event().await;
+            let event = node.next_any_event().await;
             seen.borrow_mut().push(event);
         }
     });

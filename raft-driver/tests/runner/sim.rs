@@ -354,7 +354,7 @@ impl Sim {
     /// Runs until the node reports this event.
     #[track_caller]
     pub(super) fn wait_for_event(&mut self, node: Handle<'static, impl Ledger>, event: Event) {
-        self.finish(async move { while node.next_event().await != event {} });
+        self.finish(async move { while node.next_any_event().await != event {} });
     }
 
     /// Gives the board a blank chip, and returns its old one.

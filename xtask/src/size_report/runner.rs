@@ -64,7 +64,7 @@ const C_PROGRAMS: [(&str, &str); 2] = [
     ),
     (
         "`raft-c` with all its functions and error texts",
-        "preset cancel status next_event next_any_event confirm_update retire_old_key forget deinit \
+        "preset cancel status next_any_event confirm_update retire_old_key forget deinit \
          strerror event_text",
     ),
 ];
