@@ -8,16 +8,15 @@
 //! 0  stamp 4                          Probe: the sender has empty storage and no group.
 //! 1  group 8  stamp 4  leader 8       The sender's group, and its leader as far as known.
 //! 2  group 8  incarnation 4  stamp 4  Requests admission or promotion of a durable incarnation.
-//! 3  term 4  start 4  count 4  command
-//!                                     Asks the leader of this term to propose a command.
+//! 3                                   Reserved. Up to release 8, this was 7 without the group.
 //! 4  start 4  count 4  index 8  term 4
-//!                                     Answers 3 or 7 with the command's entry. Index 0: refused.
+//!                                     Answers 7 with the command's entry. Index 0: refused.
 //!                                     Index 2^64-1: proposed, but the index is forgotten.
 //! 5  stamp 4                          Answers 0 with its stamp: the sender is empty too.
 //! 6  group 8  incarnation 4  term 4  index 8  term 4
 //!                                     The receiver has acknowledged this entry in this term.
 //! 7  group 8  term 4  start 4  count 4  command
-//!                                     Like 3, for the leader of this group only.
+//!                                     Asks this group's leader in this term to propose a command.
 //! 8  group 8  reason 1                The leader refuses admission.
 //! 11                                  See `server/replica/peers.rs`.
 //! 12, 13                              See `runner/versions.rs` and `runner/repeats.rs`.
@@ -27,8 +26,7 @@
 //!
 //! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
 //! that made it: see `admission.rs`. *Start* and *count* form the sequence number of a forwarded
-//! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added: release
-//! 2 drops 6, 7 and 8.
+//! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added.
 
 use heapless::VecView;
 use quorum::NodeId;
@@ -39,8 +37,8 @@ use crate::protocol::Protocol;
 
 /// The size of the longest driver message that carries no command, which is `Acknowledged`.
 pub(crate) const BYTES_MAX: usize = 29;
-/// The size of a forwarded command's header without the group: kind, term, start and count.
-pub(crate) const COMMAND_HEADER_BYTES: usize = 13;
+/// The size of a forwarded command's header: kind, group, term, start and count.
+pub(crate) const COMMAND_HEADER_BYTES: usize = 21;
 
 /// The sequence number of a forwarded command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,10 +71,9 @@ pub(crate) enum DriverMessage<'a> {
         incarnation: Incarnation,
         stamp: u32,
     },
-    /// A command that a follower forwards to the leader of `term`. With a `group` it is kind 7, and
-    /// without one kind 3.
+    /// A command that a follower forwards to the leader of `group` in `term`.
     Command {
-        group: Option<GroupId>,
+        group: GroupId,
         term: Term,
         number: Number,
         command: &'a [u8],
@@ -172,11 +169,8 @@ impl<'a> DriverMessage<'a> {
                 incarnation: Incarnation::new(reader.read_u32()?),
                 stamp: reader.read_u32()?,
             },
-            3 | 7 => DriverMessage::Command {
-                group: match kind {
-                    3 => None,
-                    _ => Some(GroupId::new(reader.read_u64()?)),
-                },
+            7 => DriverMessage::Command {
+                group: GroupId::new(reader.read_u64()?),
                 term: Term::new(reader.read_u32()?),
                 number: reader.read_number()?,
                 command: reader.0,
@@ -233,13 +227,9 @@ impl<'a> DriverMessage<'a> {
                 number,
                 command,
             } => {
-                let [low, high] = to_words(group.unwrap_or_default().value());
+                let [low, high] = to_words(group.value());
                 let numbers = [low, high, term.value(), number.start, number.count];
-                let [_, _, without_group @ ..] = &numbers;
-                match group {
-                    Some(_) => put(out, 7, &numbers)?,
-                    None => put(out, 3, without_group)?,
-                }
+                put(out, 7, &numbers)?;
                 out.extend_from_slice(command).ok()
             }
             DriverMessage::Taken { number, id } => {
@@ -324,7 +314,7 @@ mod tests {
         let term = Term::new(4);
         let command = b"go".as_slice();
         let frame = [16, 1, 2];
-        let messages: [(DriverMessage<'_>, &[u8]); 10] = [
+        let messages: [(DriverMessage<'_>, &[u8]); 9] = [
             (DriverMessage::Blank { stamp: 6 }, &[0, 6, 0, 0, 0]),
             (DriverMessage::BlankToo { stamp: 6 }, &[5, 6, 0, 0, 0]),
             (
@@ -347,16 +337,7 @@ mod tests {
             ),
             (
                 DriverMessage::Command {
-                    group: None,
-                    term,
-                    number,
-                    command,
-                },
-                &[3, 4, 0, 0, 0, 7, 0, 0, 0, 8, 0, 0, 0, b'g', b'o'],
-            ),
-            (
-                DriverMessage::Command {
-                    group: Some(group),
+                    group,
                     term,
                     number,
                     command,

@@ -1,4 +1,4 @@
-//! Golden bytes for every driver message of release 2.
+//! Golden bytes for the driver messages that bootstrap, join and forward commands.
 //!
 //! The tests play the peer with bytes that are spelled out here, so a change to both the encoder
 //! and the decoder fails them too. Stamps, incarnations and the number of a start are drawn by

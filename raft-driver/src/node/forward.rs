@@ -185,8 +185,9 @@ where
     }
 
     /// The group and the term that a forwarded command names.
-    fn addressee(&self) -> (Option<GroupId>, Term) {
-        (self.raft().map(P::group), self.forward.term)
+    fn addressee(&self) -> (GroupId, Term) {
+        let group = self.raft().map(P::group);
+        (group.unwrap_or_default(), self.forward.term)
     }
 
     /// How long to wait for the leader's answer before retransmitting: a quarter of the stickiness.
@@ -211,7 +212,7 @@ where
                 raft.payload_bytes_max()
             }
         });
-        log_limit.min(F.saturating_sub(COMMAND_HEADER_BYTES + size_of::<u64>()))
+        log_limit.min(F.saturating_sub(COMMAND_HEADER_BYTES))
     }
 
     fn too_large(&self) -> Why {
@@ -290,7 +291,7 @@ where
     pub(super) fn handle_forwarded(
         &mut self,
         from: NodeId,
-        (group, term): (Option<GroupId>, Term),
+        (group, term): (GroupId, Term),
         number: Number,
         command: &[u8],
         out: &mut Out<'_, S, C>,
@@ -304,7 +305,7 @@ where
 
         // Duplicates are detected only within one term, so a command for another term is dropped.
         let is_member = |node| raft.members().any(|seat| seat.identity.node == node);
-        let is_our_group = group == Some(raft.group());
+        let is_our_group = group == raft.group();
         if term != raft.term() || !raft.is_leader() || !is_member(from) || !is_our_group {
             return;
         }
@@ -400,7 +401,7 @@ where
 #[inline(never)]
 fn send_command<S: State, C, const F: usize>(
     to: NodeId,
-    (group, term): (Option<GroupId>, Term),
+    (group, term): (GroupId, Term),
     number: Number,
     command: &[u8],
     out: &mut Out<'_, S, C>,

@@ -169,9 +169,8 @@ impl Env {
     /// Returns the maximum length of an entry's payload, which is the same at the leader and at a
     /// follower.
     pub(super) fn payload_bytes_max(&self, raft: &Machine) -> usize {
-        // A follower has to forward the payload in one frame, behind a header and the group id.
-        let header_bytes = COMMAND_HEADER_BYTES + size_of::<u64>();
-        let frame_limit = self.frame.len().saturating_sub(header_bytes);
+        // A follower has to forward the payload in one frame, behind a header.
+        let frame_limit = self.frame.len().saturating_sub(COMMAND_HEADER_BYTES);
         frame_limit.min(raft.payload_bytes_max())
     }
 

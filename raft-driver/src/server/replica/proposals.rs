@@ -280,7 +280,7 @@ impl Proposals {
         else {
             return;
         };
-        if group != Some(raft.group()) || raft.member(from).is_none() {
+        if group != raft.group() || raft.member(from).is_none() {
             return;
         }
 

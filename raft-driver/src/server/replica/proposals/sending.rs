@@ -78,7 +78,7 @@ impl Proposals {
     /// The message that forwards a command under the sequence number `count`.
     fn message<'a>(&self, raft: &Machine, count: u64, command: &'a [u8]) -> DriverMessage<'a> {
         DriverMessage::Command {
-            group: Some(raft.group()),
+            group: raft.group(),
             term: raft.term(),
             number: Number {
                 start: low_half(self.nonce),
