@@ -1,8 +1,10 @@
 //! Rolling upgrades: processes of a released service are replaced by today's, one at a time, and
 //! one is rolled back. The service is `examples/typed_map.rs`, on Raft and on Paxos.
 //!
-//! `cargo xtask upgrade` builds both versions of both programs and runs these tests.
+//! `cargo xtask upgrade` builds both versions of both programs and runs these tests. The module
+//! `boards` does the same for a `Node` and for the runner.
 
+mod boards;
 mod full_stop;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,10 +133,15 @@ impl Group {
 fn for_each_order(name: &str, test: fn(&str, &str, [usize; 3])) {
     let [released, today] = ["RELEASED", "TODAY"].map(|it| variable(&format!("{name}_{it}")));
     let _ports = reserve_ports();
-    for order in variable("UPGRADE_ORDERS").split_whitespace() {
-        let index = |position: usize| usize::from(order.as_bytes()[position] - b'1');
-        test(&released, &today, [0, 1, 2].map(index));
+    for order in orders() {
+        test(&released, &today, order);
     }
+}
+
+/// The indices of the nodes, in each order in which they are to be replaced.
+fn orders() -> Vec<[usize; 3]> {
+    let indices = |order: &str| [0, 1, 2].map(|at| usize::from(order.as_bytes()[at] - b'1'));
+    Vec::from_iter(variable("UPGRADE_ORDERS").split_whitespace().map(indices))
 }
 
 /// A running cluster of a program that prints the outcome of each command.

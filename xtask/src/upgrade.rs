@@ -69,6 +69,20 @@ const fn rolling(name: &'static str, tests: &'static [&'static str]) -> Program 
 const FILES: &str = "files";
 const ALL_TESTS: &str = "all";
 
+/// A program of today's tests, which runs the `Node` or the runner of a release.
+const BOARDS: &str = "boards";
+/// Its files: their paths in today's checkout, and in the source of the release.
+const BOARDS_FILES: [(&str, &str); 2] = [
+    (
+        "raft-driver/tests/upgrade/boards/released.rs.in",
+        "examples/services/src/bin/boards/main.rs",
+    ),
+    (
+        "raft-driver/tests/upgrade/boards/firmware.rs",
+        "examples/services/src/bin/boards/firmware.rs",
+    ),
+];
+
 /// The tests of the step `upgrade`.
 #[rustfmt::skip]
 const ROLLING: &[Program] = &[
@@ -78,6 +92,7 @@ const ROLLING: &[Program] = &[
     ]),
     rolling("typed_map", &["upgrade::raft_servers_"]),
     rolling("paxos_map", &["upgrade::paxos_servers_"]),
+    rolling(BOARDS, &["upgrade::boards::nodes_", "upgrade::boards::runners_"]),
     rolling("service-counters", &["upgrade::hosts_"]),
     rolling("mesh", &["processes::upgrade::mixed_"]),
     rolling(FILES, &["upgrade::rolling_"]),
@@ -226,6 +241,10 @@ fn short(release: &str) -> &str {
 fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<PathBuf> {
     let home = context.target.join("released").join(short(release));
     let (source, built) = (home.join("source"), home.join("debug"));
+    let has_boards = programs.iter().any(|it| it.name == BOARDS);
+    if has_boards {
+        copy_boards(context, &source, &built.join(BOARDS))?;
+    }
     if programs.iter().all(|it| built.join(it.name).exists()) {
         return Ok(built);
     }
@@ -241,6 +260,9 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
     if programs.iter().any(|it| it.name == FILES) {
         cargo.args(["-p", FILES]);
     }
+    if has_boards {
+        cargo.arg("--features=raft-driver/runner");
+    }
     // Optimising the released crates takes longer than the tests run.
     for package in packages(&fs::read_to_string(source.join("Cargo.toml"))?)? {
         cargo.arg(format!(
@@ -251,6 +273,22 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
     // Today's build has compiled most third-party dependencies already.
     context.run(cargo.env("CARGO_BUILD_BUILD_DIR", &context.target))?;
     Ok(built)
+}
+
+/// Copies [`BOARDS_FILES`] to a release, and deletes a `program` that was built from other ones.
+fn copy_boards(context: &Context, source: &Path, program: &Path) -> Result<()> {
+    for (from, to) in BOARDS_FILES {
+        let (text, to) = (fs::read(context.root.join(from))?, source.join(to));
+        if fs::read(&to).is_ok_and(|copy| copy == text) {
+            continue;
+        }
+        if program.exists() {
+            fs::remove_file(program)?;
+        }
+        fs::create_dir_all(to.parent().context("the file is in a folder")?)?;
+        fs::write(to, text)?;
+    }
+    Ok(())
 }
 
 /// The packages of a released workspace, which are named like their folders.
