@@ -221,11 +221,6 @@ fn row(member: &Member, own: Option<&Status>) -> [Option<String>; 15] {
     let contact = member
         .field("contact-ms")
         .map(|millis| format!("{millis} ms"));
-    // A diverged node of an earlier release keeps running. The leader does not know why it gets no
-    // answer, so the mode would mislead.
-    let mode = member
-        .field("mode")
-        .filter(|_| own_field("role") != Some("diverged"));
 
     [
         Some(member.id.as_str()),
@@ -235,7 +230,7 @@ fn row(member: &Member, own: Option<&Status>) -> [Option<String>; 15] {
         own_field("commit"),
         own_field("applied"),
         member.field("lag"),
-        mode,
+        member.field("mode"),
         contact.as_deref(),
         window.as_deref(),
         own_field("snapshot"),

@@ -3,8 +3,6 @@
 //! A node may stop if the other *sound* voters form a majority. To find them, the check has the
 //! leader commit an empty entry. A voter is sound once it reports, itself, that it has stored and
 //! applied that entry.
-//!
-//! The check uses only client commands, so it also works while members run earlier releases.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -98,14 +96,9 @@ fn leader_address(status: &Status) -> Option<Endpoint> {
 }
 
 /// Has the leader commit an empty entry.
-///
-/// A leader of an earlier release lacks `RAFT.NOOP`. That is not an error: the voters are then
-/// judged by their progress through the existing log.
 async fn commit_empty_entry(leader: &Endpoint, access: &Access) -> anyhow::Result<()> {
     let refusal = |reply: &Reply<'_>| match reply {
-        Reply::Error(text) if !text.starts_with(b"ERR unknown command") => {
-            Some(String::from_utf8_lossy(text).into_owned())
-        }
+        Reply::Error(text) => Some(String::from_utf8_lossy(text).into_owned()),
         _ => None,
     };
     let answer = access.ask(leader, &[b"RAFT.NOOP"], refusal).await;

@@ -210,7 +210,6 @@ pub(crate) fn receive_report(engine: &dyn Replica, from: NodeId, frame: &[u8]) -
     };
 
     let inner = &mut *common.health.monitor.0.borrow_mut();
-    // A report of an earlier build ends before the phase and the sound voters.
     if let Ok(phase) = u8::take(&mut rest) {
         inner.furthest_phase = inner.furthest_phase.max(phase);
     }

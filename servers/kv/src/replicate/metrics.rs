@@ -32,14 +32,8 @@ const SECONDS: &[f64] = &[
     10.0,
 ];
 
-/// The values of the label of `raft_role`. A diverged node stops, so that series is always 0.
-const ROLES: [&str; 5] = [
-    "follower",
-    "pre-candidate",
-    "candidate",
-    "leader",
-    "diverged",
-];
+/// The values of the label of `raft_role`.
+const ROLES: [&str; 4] = ["follower", "pre-candidate", "candidate", "leader"];
 
 /// The counters and histograms that a running node updates.
 #[derive(Debug)]

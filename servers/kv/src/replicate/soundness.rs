@@ -31,8 +31,7 @@ const DOUBT_TICKS_MAX: u32 = 20;
 pub(super) struct Soundness {
     /// The verdict on each voter, as of the latest tick.
     pub(super) health: GroupHealth,
-    /// The ids of the sound voters in the leader's latest report. `None` if the report had no such
-    /// list, as with a leader of an earlier release.
+    /// The ids of the sound voters in the leader's latest report. `None` before the first one.
     pub(super) from_leader: Option<Vec<u64>>,
     /// The last two samples of the commit index, the older one first.
     commit_samples: [u64; 2],
