@@ -23,6 +23,7 @@
 //! | the other end | result |
 //! |---|---|
 //! | is another program, has a newer protocol, or wants another node | refused |
+//! | has the handshake of release 1 or 2 | refused; such a cluster upgrades with a full stop |
 //! | belongs to another cluster | refused |
 //! | has no certificate for its id, where TLS is on | refused |
 //! | has the id of a process that still answers | refused, and it stops: [`Stop::Duplicate`] |
@@ -116,7 +117,6 @@ pub use greeting::{Greeting, Sighting};
 pub use handler::{Contact, Handler};
 pub use history::History;
 pub use inquiry::{Answer, Inquiry, TcpInquiry};
-pub use legacy::{Legacy, Parsed};
 pub use lineage::{Claim, Lineage, Predecessor, resume};
 pub use peers::Peers;
 pub use settings::{Security, Settings};

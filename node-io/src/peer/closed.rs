@@ -122,10 +122,8 @@ impl error::Error for Stop {}
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// It does not speak the protocol.
+    /// It does not speak the protocol. It may be a node of release 1 or 2.
     NotAPeer,
-    /// It does not speak this protocol, and the [legacy](super::Legacy) one has ended.
-    LegacyEnded,
     /// It did not finish the handshake in time.
     Slow,
     /// It speaks the given, newer version of the protocol.
@@ -174,7 +172,7 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotAPeer | Self::LegacyEnded => f.write_str(
+            Self::NotAPeer => f.write_str(
                 "it is not a peer, or runs an earlier release whose protocol this one no longer \
                  speaks; if it is a node, upgrade the cluster with a full stop",
             ),

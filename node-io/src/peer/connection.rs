@@ -6,8 +6,7 @@
 //! enforces the timeouts.
 //!
 //! The `tcp`, `tokio` and `udp` transports drive it. The submodules have the handshake, the parsing
-//! of input, the buffers with TLS, and the sending of long frames. A connection's `Fallback`
-//! changes nothing between two nodes that use the current handshake.
+//! of input, the buffers with TLS, and the sending of long frames.
 
 mod bulk;
 mod channel;
@@ -19,7 +18,6 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use super::dialer::Target;
-use super::legacy::Fallback;
 use super::settings::TICKS_PER_TIMEOUT;
 use super::wire::Ping;
 use super::{Closed, Greeting, Peers, Refusal};
@@ -77,7 +75,6 @@ pub struct Connection {
     receiving: Receiving,
     /// Whether bytes have got from the dialer to the acceptor since the last `poll_contact`.
     has_advanced: bool,
-    fallback: Fallback,
     /// The other end's hello or answer. Its pings update the cluster and the start number in it.
     peer: Option<Greeting>,
     /// A probe ends after the acceptor's greeting, and its failures do not count as refusals.
@@ -115,13 +112,7 @@ impl Connection {
 
     /// The dialer's end of a connection to `target`, with its hello already in the output.
     /// `application` is the program's own part of the hello.
-    pub(super) fn dial(
-        now: Instant,
-        peers: &Peers,
-        target: Target,
-        application: &[u8],
-        fallback: Fallback,
-    ) -> Self {
+    pub(super) fn dial(now: Instant, peers: &Peers, target: Target, application: &[u8]) -> Self {
         let mut hello = peers.state().greeting(target.node, None, application);
         // No name has led here, so a stranger with the peer's name must not think itself displaced.
         if target.is_remembered
@@ -132,7 +123,6 @@ impl Connection {
         let own = Box::new(hello.clone());
         let mut connection = Self::new(now, peers, target.remote, Role::Dialer { own });
         connection.is_remembered = target.is_remembered;
-        connection.fallback = fallback;
         connection.send_hello(now, &hello);
         connection
     }
@@ -170,9 +160,7 @@ impl Connection {
         let running = peers.stop().map_or(Ok(()), |stop| Err(Closed::Stop(stop)));
         let begun = running
             .and_then(|()| Ok(self.channel.secure(&peers, Some(hello.to))?))
-            .and_then(|()| self.send_greeting(hello))
-            // A legacy handshake may have no answer, and then it is complete already.
-            .and_then(|()| self.advance_handshake());
+            .and_then(|()| self.send_greeting(hello));
         self.close_on_error(now, begun);
     }
 
@@ -187,7 +175,6 @@ impl Connection {
             sending: Sending::default(),
             receiving: Receiving::default(),
             has_advanced: false,
-            fallback: Fallback::Idle,
             peer: None,
             is_probe: false,
             probed: String::new(),
@@ -330,7 +317,6 @@ impl Connection {
         };
 
         let mut state = self.peers.state();
-        state.note_protocol(peer);
         match self.role {
             Role::Acceptor { ticket } => {
                 let ticket = ticket.unwrap_or(0);
@@ -362,7 +348,6 @@ impl Connection {
                     ticket.and_then(|ticket| state.speakers.challenge(peer.node(), ticket));
                 ping.challenge = challenge.ok_or(Closed::Replaced)?;
             }
-            Role::Dialer { own } if peer.is_legacy() => Fallback::check_dialled(&state, own, peer)?,
             // Pings do not carry the lineage, so one that was set late needs a new handshake.
             Role::Dialer { own } => {
                 if state.is_lineage_missing_from(own) {
@@ -390,9 +375,7 @@ impl Connection {
 
     fn send_ping(&mut self, ping: Ping) {
         self.pinged = Some(ping);
-        if !self.fallback.is_active() {
-            self.channel.send(&ping.encode());
-        }
+        self.channel.send(&ping.encode());
     }
 
     /// Enforces the timeouts, and sends the receipt and the ping that are due.
@@ -400,16 +383,12 @@ impl Connection {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
         self.stalled_ticks += u32::from(!self.poll_output().is_empty());
 
-        let is_dialer = self.is_dialer();
-        let silent_ticks_max = match (self.phase, &self.peer) {
-            (Phase::Open, Some(peer)) if peer.is_legacy() => {
-                Fallback::silent_ticks_max(&self.peers, peer, is_dialer)
-            }
-            (Phase::Open, _) => Some(TICKS_PER_TIMEOUT),
-            _ => Some(HANDSHAKE_TICKS),
+        let silent_ticks_max = match self.phase {
+            Phase::Open => TICKS_PER_TIMEOUT,
+            Phase::Handshake | Phase::Asked | Phase::Closed => HANDSHAKE_TICKS,
         };
-        let is_silent = silent_ticks_max.is_some_and(|max| self.silent_ticks > max);
-        if is_silent && self.phase == Phase::Handshake && !is_dialer {
+        let is_silent = self.silent_ticks > silent_ticks_max;
+        if is_silent && self.phase == Phase::Handshake && !self.is_dialer() {
             return Err(Refusal::Slow.into());
         }
         if is_silent || self.stalled_ticks > STALL_TICKS {
@@ -470,7 +449,7 @@ impl Connection {
                     .map_or("the node".to_owned(), |to| format!("node {to}"));
                 complaints.report(now, &format!("{name} at {remote}: {closed}"));
             }
-            (Closed::Unanswered, _) if self.peers.legacy().is_none() => {
+            (Closed::Unanswered, _) => {
                 let cure = "unless it is stopping, check its address; if it runs a release before \
                             3, upgrade the cluster with a full stop";
                 return complaints.report(now, &format!("{remote}: {closed}; {cure}"));

@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 
 use quorum::NodeId;
 
-use super::legacy::Fallback;
 use super::{Closed, Connection, Peers, Refusal};
 use crate::net::{Addresses, Resolver};
 
@@ -28,7 +27,6 @@ pub struct Dialer {
     to: Option<NodeId>,
     /// The attempts and connections that have ended since a handshake last succeeded.
     failures: u32,
-    fallback: Fallback,
     /// The address of the handshake in progress.
     dialled: Option<SocketAddr>,
     /// The address of the latest handshake that succeeded.
@@ -65,7 +63,6 @@ impl Dialer {
             peers: peers.clone(),
             to,
             failures: 0,
-            fallback: Fallback::Idle,
             dialled: None,
             opened: None,
             is_refused: false,
@@ -119,13 +116,12 @@ impl Dialer {
     pub fn connect(&mut self, now: Instant, remote: SocketAddr, application: &[u8]) -> Connection {
         self.dialled = Some(remote);
         self.is_refused = false;
-        self.fallback.begin_dial(&self.peers);
         let target = Target {
             node: self.to,
             remote,
             is_remembered: self.is_remembered,
         };
-        Connection::dial(now, &self.peers, target, application, self.fallback.clone())
+        Connection::dial(now, &self.peers, target, application)
     }
 
     /// Reports that the handshake has succeeded, which resets the backoff.
@@ -134,13 +130,10 @@ impl Dialer {
         self.has_timed_out = false;
         if let Some(address) = self.dialled.take() {
             self.opened = Some(address);
-            // A legacy handshake may succeed without an answer, and so proves nothing.
-            if self.fallback.is_current() {
-                self.resolver.remember(&self.name, address);
-                #[cfg(feature = "tls")]
-                if let Some(node) = self.to {
-                    self.peers.state().trials.note_address(node, address);
-                }
+            self.resolver.remember(&self.name, address);
+            #[cfg(feature = "tls")]
+            if let Some(node) = self.to {
+                self.peers.state().trials.note_address(node, address);
             }
         }
     }
@@ -158,23 +151,14 @@ impl Dialer {
     }
 
     /// Reports that an attempt or a connection has ended. Returns how long to wait before the next
-    /// attempt, which is zero if the legacy handshake is to be tried.
+    /// attempt.
     pub fn handle_closed(&mut self, closed: &Closed) -> Duration {
-        if *closed == Closed::Unanswered && self.fall_back() {
-            return Duration::ZERO;
-        }
-        self.pause(closed)
-    }
-
-    /// Counts a failure, and returns the backoff before the next attempt.
-    pub(super) fn pause(&mut self, closed: &Closed) -> Duration {
         if let Some(address) = self.dialled.take()
             && is_mismatch(closed)
         {
             self.resolver.forget(&self.name, address);
         }
 
-        let was_legacy = std::mem::take(&mut self.fallback).is_active();
         self.is_refused = false;
         self.failures = self.failures.saturating_add(1);
 
@@ -182,9 +166,6 @@ impl Dialer {
         match closed {
             // A retry is unlikely to succeed soon.
             Closed::Refused(_) | Closed::RefusedByPeer(_) | Closed::Stop(_) => longest,
-            // A legacy handshake without an answer succeeds even if the peer hangs up at once. That
-            // resets `failures`, so the backoff would never grow.
-            Closed::Lost(_) if was_legacy => longest / 4,
             Closed::Lost(_)
             | Closed::Silent
             | Closed::Replaced
@@ -228,12 +209,6 @@ impl Dialer {
             self.peers.complaints().report(now, &text);
         }
         Closed::Lost(error.kind())
-    }
-
-    /// Reports that the peer has hung up on a handshake. Returns whether to try the legacy one now.
-    pub(super) fn fall_back(&mut self) -> bool {
-        // The legacy handshake could not tell whether a remembered address is still the peer's.
-        !self.is_remembered && self.fallback.handle_unanswered(&self.peers)
     }
 }
 

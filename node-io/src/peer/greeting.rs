@@ -8,7 +8,7 @@ use quorum::NodeId;
 use super::Lineage;
 use crate::{ClusterId, Identity};
 
-/// The handshake message of one end. A [legacy](super::Legacy) handshake leaves some fields empty.
+/// The handshake message of one end.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Greeting {
@@ -17,8 +17,7 @@ pub struct Greeting {
     /// The sender's latest start number, for [rollback detection](super#rollback-detection).
     pub start: Option<u64>,
     /// Random for each run of the sender. It distinguishes two processes with the same directory.
-    /// `None` marks a legacy handshake.
-    pub process: Option<u64>,
+    pub process: u64,
     /// Where the sender wants to be reached.
     pub address: String,
     /// The intended receiver. A node that joins through an address may not know its id.
@@ -64,7 +63,7 @@ impl Greeting {
                 incarnation,
             },
             start: None,
-            process: None,
+            process: 0,
             address: String::new(),
             to: None,
             remembers: None,
@@ -81,11 +80,6 @@ impl Greeting {
     /// The sender's id.
     pub fn node(&self) -> NodeId {
         self.identity.node
-    }
-
-    /// Whether it came through the handshake of an earlier release.
-    pub fn is_legacy(&self) -> bool {
-        self.process.is_none()
     }
 }
 

@@ -10,8 +10,8 @@
 //! - `node ID INCARNATION START ADDRESS`, for each peer.
 //! - `told ID START`: the start number of this node that the member `ID` saw last.
 //! - `settled ADDRESS`: the address at which this node last met a member of its cluster.
-//! - `upgraded`, once every member has used the current protocol.
 //! - `rolled-back ID CLUSTER`, once the peer `ID` has shown the directory to be an older copy.
+//! - `upgraded`, which releases 3 to 8 have written. It is skipped.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -38,8 +38,6 @@ pub struct History {
     pub(super) sightings: Vec<(NodeId, Sighting)>,
     /// The address that this node announced when it last met a member of its cluster.
     pub(super) settled: Option<String>,
-    /// Every member has used the current protocol.
-    pub(super) is_upgraded: bool,
     /// The peer that has shown this directory to be an older copy, and the id of this node's
     /// cluster at that time (zero if it had none). A new cluster that is recovered from the
     /// directory is not affected.
@@ -96,9 +94,6 @@ impl History {
         if let Some((peer, cluster)) = self.rolled_back {
             let _ = writeln!(text, "rolled-back {} {cluster:x}", peer.value());
         }
-        if self.is_upgraded {
-            text.push_str("upgraded\n");
-        }
         file::store(directory, FILE, text.as_bytes())
     }
 
@@ -125,7 +120,7 @@ impl History {
                     let peer = NodeId::new(peer.parse().ok()?);
                     history.rolled_back = Some((peer, hexadecimal(cluster)?));
                 }
-                ["upgraded"] => history.is_upgraded = true,
+                ["upgraded"] => {}
                 _ => return None,
             }
         }

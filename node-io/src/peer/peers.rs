@@ -247,12 +247,11 @@ impl Peers {
     }
 
     /// Sets all members, including this node if it is one. Their connections are never closed to
-    /// make room, and the legacy protocol ends when all of them have used the current one.
+    /// make room.
     pub fn set_members(&self, members: impl IntoIterator<Item = NodeId>) {
         let mut state = self.state();
         state.members = members.into_iter().collect();
         state.members_version += 1;
-        state.check_upgraded();
     }
 
     /// Declares that this node's address is its own, whatever another cluster remembers. Call it
@@ -430,12 +429,11 @@ impl State {
     }
 
     /// Checks the conditions that can change while a connection lasts: this node may have stopped,
-    /// the legacy protocol may have ended, and either end may have learned its cluster.
+    /// and either end may have learned its cluster.
     pub(super) fn check(&mut self, peer: &Greeting) -> Result<(), Closed> {
         if let Some(stop) = self.stop {
             return Err(Closed::Stop(stop));
         }
-        self.check_legacy(peer)?;
 
         let clusters = peer.identity.cluster.zip(self.identity.cluster);
         let Some((theirs, ours)) = clusters.filter(|(theirs, ours)| theirs != ours) else {

@@ -8,7 +8,6 @@
 //! I/O: the carrier feeds it messages and the time, and sends through its `Port`.
 
 mod apart;
-mod legacy;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -19,7 +18,6 @@ use quorum::NodeId;
 
 use super::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
 use super::{Closed, Connection, Dialer, Greeting, Peers, Phase, push_frame};
-use legacy::BareFrames;
 
 /// The limit on frames that wait for the handshake with one node.
 const WAITING_FRAMES_MAX: usize = 16;
@@ -62,8 +60,6 @@ pub trait Port {
     fn shown(remote: &Self::Remote) -> SocketAddr;
     /// Sends a message of this `kind` in the session `number`.
     fn send_in_session(&mut self, remote: &Self::Remote, kind: u8, number: u64, bytes: &[u8]);
-    /// Sends a frame to a node of an earlier release, which has no sessions.
-    fn send_legacy(&mut self, remote: &Self::Remote, frame: &[u8]);
     /// Sends a frame with a mark of its session, for [`Sessions::accepts_apart`].
     fn send_apart(&mut self, _remote: &Self::Remote, _number: u64, _frame: &[u8]) {}
 }
@@ -133,13 +129,12 @@ struct Outgoing<Remote> {
     attempts: usize,
     /// The frames that wait for the handshake.
     waiting: Vec<Vec<u8>>,
-    legacy: BareFrames<Remote>,
     /// When a frame was last sent to the node, or it was last seen among the members.
     used: Instant,
 }
 
 impl<Remote> Outgoing<Remote> {
-    /// Sends a frame in the open session or in the legacy form, or else queues it.
+    /// Sends a frame in the open session, or else queues it.
     fn send<P: Port<Remote = Remote>>(&mut self, now: Instant, port: &mut P, frame: &[u8]) {
         let is_open = |session: &&mut Session<_>| session.connection.phase() == Phase::Open;
         match self.session.as_mut().filter(is_open) {
@@ -152,13 +147,8 @@ impl<Remote> Outgoing<Remote> {
                 session.connection.send(now, &mut frames);
                 session.flush(port, FRAMES);
             }
-            None => {
-                if let Some(remote) = self.legacy.destination(self.dialer.peers()) {
-                    port.send_legacy(remote, frame);
-                } else if self.waiting.len() < WAITING_FRAMES_MAX {
-                    self.waiting.push(frame.to_vec());
-                }
-            }
+            None if self.waiting.len() < WAITING_FRAMES_MAX => self.waiting.push(frame.to_vec()),
+            None => {}
         }
     }
 
@@ -168,7 +158,7 @@ impl<Remote> Outgoing<Remote> {
         if let Some(session) = &mut self.session {
             session.flush(port, FRAMES);
             if let Some(closed) = session.connection.closed() {
-                self.next_dial = now + self.dialer.pause(closed);
+                self.next_dial = now + self.dialer.handle_closed(closed);
                 self.session = None;
                 self.waiting.clear();
             }
@@ -255,7 +245,6 @@ impl<P: Port> Sessions<P> {
                 next_dial: now,
                 attempts: 0,
                 waiting: Vec::new(),
-                legacy: BareFrames::UNUSED,
                 used: now,
             });
             outgoing.used = now;
@@ -272,11 +261,7 @@ impl<P: Port> Sessions<P> {
         // Members are dialled even while there are no frames for them.
         let members = self.peers.state().members.clone();
         for node in &members {
-            if self
-                .peers
-                .state()
-                .is_kept_connected(self.peers.settings(), *node)
-            {
+            if self.peers.state().is_kept_connected(*node) {
                 self.keep_outgoing(now, *node);
             }
         }
@@ -302,7 +287,6 @@ impl<P: Port> Sessions<P> {
                 if session.connection.phase() == Phase::Handshake {
                     // The hello or its answer may have been lost.
                     session.send_greeting(&mut self.port, HELLO);
-                    outgoing.legacy.begin(&outgoing.dialer, &session.remote);
                 }
             }
             outgoing.advance(now, &mut self.port);
@@ -332,7 +316,10 @@ impl<P: Port> Sessions<P> {
             return;
         };
         let Some(remote) = addresses.get(outgoing.attempts % addresses.len().max(1)) else {
-            outgoing.next_dial = now + outgoing.dialer.pause(&Closed::Lost(ErrorKind::NotFound));
+            outgoing.next_dial = now
+                + outgoing
+                    .dialer
+                    .handle_closed(&Closed::Lost(ErrorKind::NotFound));
             outgoing.waiting.clear();
             return;
         };
@@ -420,7 +407,6 @@ impl<P: Port> Sessions<P> {
             && let Some(outgoing) = self.outgoing.get_mut(&peer.node())
         {
             outgoing.next_dial = now;
-            outgoing.legacy.end();
             self.next_sweep = now;
             // A session with an earlier process of the peer would only time out.
             outgoing.session.take_if(|dialled| {
@@ -453,7 +439,6 @@ impl<P: Port> Sessions<P> {
             match (kind, session.connection.phase()) {
                 (ANSWER, Phase::Handshake) => {
                     session.receive(now, bytes, &mut Vec::new());
-                    outgoing.legacy.end();
                     if session.connection.phase() == Phase::Open {
                         outgoing.dialer.handle_open();
                         // This address works, so the next dial begins with it.

@@ -4,10 +4,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
-
-use super::Legacy;
 
 /// A connection's timer ticks this many times per timeout.
 pub(super) const TICKS_PER_TIMEOUT: u32 = 8;
@@ -64,8 +61,6 @@ pub struct Settings {
     /// The longest frame that this node accepts. A longer frame ends its connection before memory
     /// is allocated for it. The default is 1 MiB.
     pub frame_bytes_max: usize,
-    /// The handshake of the program's earlier releases, for a rolling upgrade.
-    pub legacy: Option<Arc<dyn Legacy>>,
     /// Set on a node that has no cluster yet, and is about to restore one from the backup with this
     /// id. The node then refuses nodes with another backup or none. It stops if its address is
     /// known to a running cluster that was not restored from this backup.
@@ -84,7 +79,6 @@ impl Settings {
             security: Security::default(),
             timeout: Duration::from_secs(2),
             frame_bytes_max: 1 << 20,
-            legacy: None,
             backup: None,
             probes_over_tcp: true,
         }

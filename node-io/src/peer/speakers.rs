@@ -24,8 +24,8 @@ const CONTENDERS_MAX: usize = 8;
 struct Speaker {
     /// Identifies the connection. Later connections have higher tickets.
     ticket: u64,
-    /// The process number from the greeting. A legacy handshake has none.
-    process: Option<u64>,
+    /// The process number from the greeting.
+    process: u64,
     /// The latest challenge. It is raised for each new contender, and travels in pings.
     challenge: u64,
     /// The highest challenge that the process has echoed.
@@ -47,15 +47,13 @@ impl Speakers {
     pub(super) fn claim(
         &mut self,
         node: NodeId,
-        process: Option<u64>,
+        process: u64,
         members: &BTreeSet<NodeId>,
     ) -> Result<u64, Refusal> {
-        // A legacy connection cannot be challenged, so it always gives way.
         if let Some(speaker) = self.speakers.get_mut(&node)
-            && speaker.process.is_some()
             && speaker.process != process
         {
-            return Err(process.map_or(Refusal::Busy, |process| speaker.contend(process)));
+            return Err(speaker.contend(process));
         }
 
         self.last_ticket += 1;
@@ -86,12 +84,6 @@ impl Speakers {
     /// Whether the node has a connection to this one.
     pub(super) fn contains(&self, node: NodeId) -> bool {
         self.speakers.contains_key(&node)
-    }
-
-    /// Whether the node has a connection that uses the current protocol.
-    pub(super) fn has_process(&self, node: NodeId) -> bool {
-        let speaker = self.speakers.get(&node);
-        speaker.is_some_and(|speaker| speaker.process.is_some())
     }
 
     /// The challenge for a connection's next ping, or `None` if the connection was replaced.

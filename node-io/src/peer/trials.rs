@@ -4,9 +4,8 @@
 //! when they break, at all nodes at once. `Peers::open` starts the thread if the node has TLS.
 //!
 //! A member is tried at the address of its last handshake. One that this node has never reached has
-//! no connection that could hide a mistake. One with the legacy handshake is left out too, because
-//! it would log the trial as a refusal. A trial is repeated until the member accepts it, so an alarm
-//! ends by itself when either node gets the right files.
+//! no connection that could hide a mistake. A trial is repeated until the member accepts it, so an
+//! alarm ends by itself when either node gets the right files.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -3,7 +3,6 @@
 //!
 //! ```text
 //! datagram: sender's id u64 | ff "nio" | kind u8 | session u64 | bytes of the connection
-//! legacy:   sender's id u64 | frame
 //! ```
 //!
 //! A *session* stands in for a TCP connection: the dialer draws its number, and repeats its hello
@@ -11,9 +10,7 @@
 //! thread.
 //!
 //! Each frame travels with a ping, for an overhead of 54 bytes in all. Frames may be lost,
-//! duplicated and reordered. There is no TLS. If the settings have a [legacy](super::Legacy)
-//! handshake, its methods are not used: a node that does not answer the hello is sent legacy
-//! datagrams.
+//! duplicated and reordered. There is no TLS.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -25,12 +22,11 @@ use std::time::Instant;
 use quorum::NodeId;
 
 use super::sessions::{self, Arrived};
-use super::{Greeting, Handler, Peers, Security, frames, lock};
+use super::{Handler, Peers, Refusal, Security, frames, lock};
 use crate::file::take;
 use crate::net::send_datagram;
 
-/// Follows the sender's id in each datagram of a session. Earlier releases take it for a frame of
-/// an unknown version, and drop it.
+/// Follows the sender's id in each datagram. A datagram without it is refused.
 const MARKER: &[u8] = b"\xffnio";
 
 type Sessions = sessions::Sessions<Port>;
@@ -50,13 +46,8 @@ impl sessions::Port for Port {
     }
 
     fn send_in_session(&mut self, remote: &SocketAddr, kind: u8, number: u64, bytes: &[u8]) {
-        let message = [MARKER, &[kind], &number.to_le_bytes(), bytes].concat();
-        // Both forms begin with the sender's id, which `send_legacy` adds.
-        self.send_legacy(remote, &message);
-    }
-
-    fn send_legacy(&mut self, remote: &SocketAddr, frame: &[u8]) {
-        let datagram = [&self.own.value().to_le_bytes(), frame].concat();
+        let own = self.own.value().to_le_bytes();
+        let datagram = [&own, MARKER, &[kind], &number.to_le_bytes(), bytes].concat();
         // A failed send counts as packet loss.
         let _ = send_datagram(&*self.socket, &datagram, *remote);
     }
@@ -192,7 +183,6 @@ fn run(
 ) -> Option<()> {
     let mut buffer = vec![0; 1 << 16];
     let mut arrived = Vec::new();
-    let program = peers.identity().program;
     let local = socket.local_addr().ok()?;
     loop {
         // Run the timers, and dial the nodes that are due.
@@ -212,20 +202,15 @@ fn run(
         };
         let now = Instant::now();
         let mut rest = &buffer[..len];
-        let Some(from) = take(&mut rest).map(u64::from_le_bytes).map(NodeId::new) else {
+        // The session names the sender, so its id is skipped.
+        let Some(_sender) = take::<8>(&mut rest) else {
             continue;
         };
 
         let Some(mut rest) = rest.strip_prefix(MARKER) else {
-            // A legacy peer has no handshake, so each datagram is admitted by itself.
-            let mut peer = Greeting::new(&program, None, from, 0);
-            peer.address = remote.to_string();
-            if shared.with(|sessions| sessions.accepts_legacy(now, from, remote))?
-                && peers.state().check_greeting(&peer).is_ok()
-                && handler.handle_hello(&peer, remote).is_ok()
-            {
-                handler.handle_frame(from, rest);
-            }
+            let refusal = Refusal::NotAPeer.to_string();
+            peers.complaints().warn(now, remote.ip(), &refusal);
+            peers.state().refusals += 1;
             continue;
         };
 

@@ -34,8 +34,8 @@
 //! Bit 2 says that the id of a federation follows, and bit 3 that the number of the release does.
 //!
 //! A program name or an address follows its length, which takes one byte. A later release may
-//! append to a greeting or a ping. The releases of Quorate's programs that had handshakes of their
-//! own all hang up on the first twelve bytes.
+//! append to a greeting or a ping. Releases 1 and 2 had handshakes of their own, and hang up on the
+//! first twelve bytes.
 
 #[cfg(test)]
 mod tests;
@@ -43,7 +43,7 @@ mod tests;
 use quorum::NodeId;
 
 use super::greeting::is_plain;
-use super::{Greeting, Lineage, Parsed, Sighting};
+use super::{Greeting, Lineage, Sighting};
 use crate::ClusterId;
 use crate::file::take;
 use crate::identity::check_program;
@@ -122,6 +122,16 @@ pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
         let len = u32::from_le_bytes(take(&mut bytes)?);
         bytes.split_off(..len as usize)
     })
+}
+
+/// The result of reading the front of a byte stream.
+pub(super) enum Parsed<T> {
+    /// More bytes are needed.
+    Incomplete,
+    /// The bytes cannot begin such a message.
+    Invalid,
+    /// A message, and how many bytes it took.
+    Done(T, usize),
 }
 
 /// A message of the handshake.
@@ -240,8 +250,12 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     put_text(out, &identity.program);
     put_option(out, identity.cluster.map(ClusterId::value));
     let start = greeting.start.unwrap_or(0);
-    let process = greeting.process.unwrap_or(0);
-    for number in [identity.node.value(), identity.incarnation, start, process] {
+    for number in [
+        identity.node.value(),
+        identity.incarnation,
+        start,
+        greeting.process,
+    ] {
         out.extend(number.to_le_bytes());
     }
     put_text(out, &greeting.address);
@@ -291,7 +305,7 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
         take_u64(rest)?,
     );
     greeting.start = Some(take_u64(rest)?).filter(|start| *start != 0);
-    greeting.process = Some(take_u64(rest)?);
+    greeting.process = take_u64(rest)?;
     greeting.address = take_text(rest)?;
     greeting.to = take_option(rest)?.map(NodeId::new);
 

@@ -1,21 +1,19 @@
 //! Each rule of the handshake, without sockets.
 
-use std::sync::Arc;
+use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use harness::journal_histories::warnings;
-use harness::peer_histories::OldHandshake;
-use node_io::ClusterId;
 use node_io::peer::{Closed, Connection, Dialer, History, Peers, Phase, Refusal, Security, Stop};
 use node_io::testing::SimulatedDirectory;
+use node_io::{ClusterId, file};
 
 use super::bulk::without_features;
 use super::{Pair, id, identity, node, node_with, remote, restarted, settings, start};
 
-pub(super) fn with_legacy(cluster: u64, node: u64, history: History) -> Peers {
-    let mut settings = settings(node);
-    settings.legacy = Some(Arc::new(OldHandshake::Answered));
-    let peers = start(identity(cluster, node), settings, history);
+/// Node 1 of a cluster with the members 1 to 3.
+pub(super) fn first_of_three(history: History) -> Peers {
+    let peers = restarted(1, 1, history);
     peers.set_members([1, 2, 3].map(id));
     peers
 }
@@ -42,6 +40,10 @@ fn both_ends_learn_who_the_other_is_and_frames_pass() {
     assert_eq!(
         (&*dialer.application, &*acceptor.application),
         (&b"hello"[..], &b"welcome"[..])
+    );
+    assert_eq!(
+        [dialer.release, acceptor.release],
+        [Some(node_io::RELEASE); 2]
     );
     assert!(pair.carries(b"") && pair.carries(&vec![7; 1 << 20]));
     assert!(!pair.carries(&vec![7; (1 << 20) + 1]));
@@ -242,49 +244,20 @@ fn non_members_cannot_evict_a_member() {
 }
 
 #[test]
-fn the_legacy_protocol_is_spoken_until_every_member_has_spoken_the_new_one() {
-    let peer = with_legacy(1, 1, History::default());
-    let old_hello =
-        |from: u64| [&b"OLD"[..], &from.to_le_bytes(), &[0; 4], &[1, 0, 0, 0, 9]].concat();
-    let mut old = fed(&peer, &old_hello(3));
-    old.accept(Instant::now(), &[]);
-    assert_eq!(old.poll_frames(Instant::now()), Some(&[1, 0, 0, 0, 9][..]));
-    let second = with_legacy(1, 2, History::default());
-    let mut new = Pair::connect(&second, &peer);
-    assert!(new.carries(b"a") && !peer.is_upgraded());
-    assert_eq!(
-        fed(&peer, &old_hello(2)).closed(),
-        Some(&Refusal::Busy.into())
-    );
+fn a_peer_of_release_2_is_refused_in_both_directions_and_the_log_names_the_full_stop() {
+    let peers = node(1, 1);
+    // raft-driver sent its id and its address, and then frames without waiting for an answer.
+    let old_hello = b"\x02\0\0\0\0\0\0\0\x03\0\0\0a:1\x01\0\0\0\x09";
+    let (mut accepted, lines) = warnings(|| fed(&peers, old_hello));
+    assert_eq!(accepted.closed(), Some(&Refusal::NotAPeer.into()));
+    assert_eq!(accepted.poll_frames(Instant::now()), None);
+    assert!(lines[0].contains("full stop"), "{lines:?}");
 
-    // A peer that hangs up gets the legacy hello once, and then the new one again.
-    let mut dialer = Dialer::new(&peer, Some(id(3)));
-    let mut first_bytes = || {
-        let mut connection = dialer.connect(Instant::now(), remote(), &[]);
-        connection.handle_lost(Instant::now(), std::io::ErrorKind::UnexpectedEof);
-        let pause = dialer.handle_closed(connection.closed().unwrap());
-        (connection.poll_output()[..3].to_vec(), pause.is_zero())
-    };
-    let expected = [
-        (b"nod", true),
-        (b"OLD", false),
-        (b"nod", true),
-        (b"OLD", false),
-    ];
-    expected
-        .iter()
-        .for_each(|(bytes, is_quick)| assert_eq!(first_bytes(), (bytes.to_vec(), *is_quick)));
-
-    assert!(Pair::connect(&with_legacy(1, 3, History::default()), &peer).carries(b"b"));
-    assert!(peer.is_upgraded());
-    assert!((0..3).all(|_| first_bytes() == (b"nod".to_vec(), false)));
-    old.handle_input(Instant::now(), &[1, 0, 0, 0, 9]);
-    assert_eq!(old.poll_frames(Instant::now()), None);
-    let restarted = with_legacy(1, 1, peer.history());
-    assert_eq!(
-        fed(&restarted, &old_hello(3)).closed(),
-        Some(&Refusal::LegacyEnded.into())
-    );
+    // Such a peer hangs up on a hello.
+    let mut dialled = Dialer::new(&peers, Some(id(2))).connect(Instant::now(), remote(), &[]);
+    let ((), lines) = warnings(|| dialled.handle_lost(Instant::now(), ErrorKind::UnexpectedEof));
+    assert_eq!(dialled.closed(), Some(&Closed::Unanswered));
+    assert!(lines[0].contains("full stop"), "{lines:?}");
 }
 
 #[test]
@@ -335,7 +308,12 @@ fn version_1_of_the_handshake_and_of_the_file_keeps_its_bytes() {
     let history = History::load(&mut directory).unwrap().unwrap();
     let mut stored = SimulatedDirectory::new();
     history.store(&mut stored).unwrap();
-    assert_eq!(stored.files(), directory.files());
+    let [written, fixture] =
+        [&mut stored, &mut directory].map(|it| file::load(it, "peers").unwrap());
+    assert_eq!(
+        written.as_deref(),
+        fixture.unwrap().strip_suffix(b"upgraded\n")
+    );
 
     let dialer = Peers::new(identity(1, 1), settings(1), history, 0x77).unwrap();
     let other = Peers::new(
@@ -374,7 +352,7 @@ fn a_node_without_a_cluster_stops_no_member_over_a_contested_id() {
 
 #[test]
 fn a_restart_loop_keeps_the_start_that_a_member_remembers() {
-    let (first, peer) = (with_legacy(1, 1, History::default()), node(1, 2));
+    let (first, peer) = (first_of_three(History::default()), node(1, 2));
     let mut pair = Pair::connect(&first, &peer);
     pair.tick();
     let (mut directory, mut history) = (SimulatedDirectory::new(), first.history());
@@ -383,7 +361,7 @@ fn a_restart_loop_keeps_the_start_that_a_member_remembers() {
     assert!(directory.files()["peers"].len() < 100_000);
     drop(pair);
     let history = History::load(&mut directory).unwrap().unwrap();
-    assert!(Pair::connect(&with_legacy(1, 1, history), &peer).carries(b"a"));
+    assert!(Pair::connect(&first_of_three(history), &peer).carries(b"a"));
 }
 
 #[test]

@@ -136,20 +136,3 @@ fn a_detached_handle_shares_the_state_and_not_the_lock() {
     let stored = History::load(&mut Folder::open(root.path()).unwrap()).unwrap();
     assert_eq!(stored, Some(detached.history()));
 }
-
-#[test]
-fn only_a_member_of_a_cluster_of_two_or_more_ends_the_legacy_protocol() {
-    for (members, is_upgraded) in [
-        (&[1][..], false),
-        (&[2, 3], false),
-        (&[1, 2, 4], false),
-        (&[1, 2], true),
-    ] {
-        let peers = node(1, 1);
-        peers.set_members(members.iter().copied().map(id));
-        for other in [2, 3] {
-            Pair::connect(&node(1, other), &peers);
-        }
-        assert_eq!(peers.is_upgraded(), is_upgraded, "{members:?}");
-    }
-}

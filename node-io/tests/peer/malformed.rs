@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use harness::journal_histories::warnings;
-use node_io::peer::{Closed, Dialer, History, Phase, Refusal};
+use node_io::peer::{Closed, Dialer, Phase, Refusal};
 
-use super::handshake::{fed, hello, with_legacy};
+use super::handshake::{fed, hello};
 use super::{Pair, id, node, remote};
 
 fn handshake_message(body: &[u8]) -> Vec<u8> {
@@ -51,22 +51,20 @@ fn an_acceptor_does_not_answer_a_message_that_is_no_hello() {
 }
 
 #[test]
-fn a_dialer_reports_a_wrong_answer_unless_it_may_be_that_of_an_earlier_release() {
+fn a_dialer_reports_a_wrong_answer() {
     let other_node = Refusal::Address {
         wanted: id(2),
         found: id(3),
     };
-    let may_fall_back = with_legacy(1, 1, History::default());
-    for (peers, answer, closed, warned) in [
-        (node(1, 1), &hello(&node(1, 3), 1)[..], other_node.into(), 1),
-        (node(1, 1), b"\x15\x03", Refusal::UnexpectedTls.into(), 1),
-        (node(1, 1), b"HTTP", Closed::Unanswered, 1),
-        (may_fall_back, b"HTTP", Closed::Unanswered, 0),
+    for (answer, closed) in [
+        (&hello(&node(1, 3), 1)[..], other_node.into()),
+        (b"\x15\x03", Refusal::UnexpectedTls.into()),
+        (b"HTTP", Closed::Unanswered),
     ] {
         let now = Instant::now();
-        let mut dialled = Dialer::new(&peers, Some(id(2))).connect(now, remote(), &[]);
+        let mut dialled = Dialer::new(&node(1, 1), Some(id(2))).connect(now, remote(), &[]);
         let ((), lines) = warnings(|| dialled.handle_input(now, answer));
-        assert_eq!((dialled.closed(), lines.len()), (Some(&closed), warned));
+        assert_eq!((dialled.closed(), lines.len()), (Some(&closed), 1));
     }
 }
 

@@ -1,18 +1,17 @@
 //! The TCP transport that its caller drives, and when it omits pings.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::time::Duration;
 
 use harness::journal_histories::warnings;
-use harness::peer_histories::OldHandshake;
 use harness::ports::free_address;
 use node_io::peer::tcp::Reactor;
 use node_io::peer::{Contact, Greeting, Handler, Peers, Phase, Stop, push_frame};
 use node_io::{ClusterId, NodeId};
 
+use super::handshake::hello;
 use super::{Pair, id, node, node_with, settings};
 use crate::background::wait_until;
 use crate::net::UNRESOLVABLE;
@@ -69,7 +68,6 @@ impl Node {
         let mut settings = settings(number);
         settings.timeout = 100 * FOREVER;
         settings.frame_bytes_max = 64 << 20;
-        settings.legacy = Some(Arc::new(OldHandshake::OneWay));
         let peers = node_with(1, number, settings);
         Self::at(&peers, ([127, 0, 0, 1], 0).into())
     }
@@ -209,8 +207,8 @@ fn a_poll_ends_when_a_busy_peer_has_read_enough() {
 
 #[test]
 fn an_end_that_arrives_together_with_frames_is_noticed_after_them() {
+    let mut bytes = hello(&node(1, 2), 1);
     let mut node = Node::new(1);
-    let mut bytes = b"OLD\x02\0\0\0\0\0\0\0".to_vec();
     push_frame(&mut bytes, &[b"last"]);
     let mut stream = TcpStream::connect(node.address).unwrap();
     stream.write_all(&bytes).unwrap();
@@ -218,7 +216,7 @@ fn an_end_that_arrives_together_with_frames_is_noticed_after_them() {
     stream.set_nonblocking(true).unwrap();
     let is_closed = (0..60_000).any(|_| {
         node.poll(STEP);
-        stream.peek(&mut [0]).is_ok_and(|len| len == 0)
+        stream.read(&mut [0; 1024]).is_ok_and(|len| len == 0)
     });
     assert!(is_closed);
     assert_eq!(node.seen.frames, [b"last"]);
@@ -420,32 +418,4 @@ fn a_receipt_is_reported_as_contact_only_while_the_peer_is_connected_too() {
             is_mutual.then_some((id(2), Contact::Receiving))
         );
     }
-}
-
-#[test]
-fn an_attempt_looks_up_the_peer_only_once() {
-    let mut node = Node::new(1);
-    let [old, new] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let address = |listener: &TcpListener| listener.local_addr().unwrap().to_string();
-    // Hangs up after the next hello, and returns the address that was dialled.
-    let next_dial = |node: &mut Node| loop {
-        node.reactor.send(id(2), b"frame");
-        node.poll(STEP);
-        for listener in [&old, &new] {
-            listener.set_nonblocking(true).unwrap();
-            if let Ok((stream, _)) = listener.accept() {
-                stream.set_nonblocking(true).unwrap();
-                while stream.peek(&mut [0]).is_err() {
-                    node.poll(STEP);
-                }
-                return address(listener);
-            }
-        }
-    };
-    node.seen.book.insert(id(2), address(&old));
-    assert_eq!(next_dial(&mut node), address(&old));
-    node.seen.book.insert(id(2), address(&new));
-    // The same attempt goes on with the handshake of an earlier release.
-    assert_eq!(next_dial(&mut node), address(&old));
-    assert_eq!(node.seen.dials, 1);
 }

@@ -1,10 +1,9 @@
 //! Sessions over a transport whose frames travel apart from the handshake and the pings.
 
-use harness::journal_histories::warnings;
 use node_io::peer::sessions::{Arrived, HELLO, Port, Sessions};
 use node_io::peer::{Lineage, Predecessor, Stop};
 
-use super::handshake::with_legacy;
+use super::handshake::first_of_three;
 use super::timers::TICK;
 use super::*;
 
@@ -16,7 +15,6 @@ struct Sent {
     /// The address of each hello.
     dialled: Vec<u8>,
     frames: Vec<Vec<u8>>,
-    legacy_frames: Vec<(u8, Vec<u8>)>,
 }
 
 impl Port for Sent {
@@ -30,10 +28,6 @@ impl Port for Sent {
     fn send_in_session(&mut self, to: &u8, kind: u8, number: u64, bytes: &[u8]) {
         self.dialled.extend((kind == HELLO).then_some(*to));
         self.messages.push((kind, number, bytes.to_vec()));
-    }
-
-    fn send_legacy(&mut self, to: &u8, frame: &[u8]) {
-        self.legacy_frames.push((*to, frame.to_vec()));
     }
 
     fn send_apart(&mut self, _: &u8, _: u64, frame: &[u8]) {
@@ -71,30 +65,6 @@ fn a_frame_that_outlasts_its_session_is_delivered_until_the_next_hello() {
 
     open(now, &sender, &mut acceptor);
     assert!(!acceptor.accepts_apart(now, id(1), |number| number == first));
-}
-
-#[test]
-fn a_refused_legacy_frame_is_logged_only_if_its_sender_answers_no_hello() {
-    let receiver = node(7, 2);
-    let mut sessions = Sessions::new(&receiver, Sent::default(), 0);
-    let now = Instant::now();
-    let count_warnings = |sessions: &mut Sessions<Sent>, now, from| {
-        let (is_accepted, lines) = warnings(|| sessions.accepts_legacy(now, id(from), 0));
-        assert!(!is_accepted);
-        lines.len()
-    };
-
-    // Node 1 is connected, and node 3 has just been dialled.
-    open(now, &node(7, 1), &mut sessions);
-    sessions.send(now, id(3), b"frame");
-    sessions.dial(now, id(3), &[0]);
-    assert_eq!(count_warnings(&mut sessions, now, 1), 0);
-    assert_eq!(count_warnings(&mut sessions, now, 3), 0);
-
-    let later = now + receiver.settings().timeout;
-    sessions.handle_timeout(later);
-    assert_eq!(count_warnings(&mut sessions, later, 3), 1);
-    assert_eq!(receiver.refusals(), 3);
 }
 
 /// The sessions of the nodes 1 and 2, on a carrier that loses nothing.
@@ -249,19 +219,10 @@ fn an_unused_session_ends_unless_it_is_with_an_ordinary_member() {
 }
 
 #[test]
-fn a_member_on_demand_is_dialled_until_it_has_used_the_current_protocol() {
-    let due = |peers: &Peers| {
-        peers.set_on_demand([2, 3].map(id));
-        Carrier::new(peers, &node(7, 2)).tick()
-    };
-    let peers = with_legacy(7, 1, History::default());
-    assert_eq!(due(&peers), [2, 3].map(id));
-    Pair::connect(&node(7, 2), &peers);
-    assert_eq!(due(&peers), [id(3)]);
-    assert_eq!(
-        due(&with_legacy(7, 1, History::parse("upgraded").unwrap())),
-        []
-    );
+fn a_member_on_demand_is_not_dialled_without_a_frame() {
+    let peers = first_of_three(History::default());
+    peers.set_on_demand([id(2)]);
+    assert_eq!(Carrier::new(&peers, &node(1, 2)).tick(), [id(3)]);
 }
 
 #[test]
@@ -293,21 +254,6 @@ fn a_hello_from_the_peer_repeats_a_lost_hello_and_ends_a_session_with_its_earlie
     carrier.first.handle_peer_down(id(2));
     carrier.second = Sessions::new(&node(0, 2), Sent::default(), 300);
     assert_eq!(dial_back(&mut carrier), [id(2)]);
-}
-
-#[test]
-fn legacy_frames_pass_only_with_a_legacy_protocol_and_without_a_session() {
-    let legacy = with_legacy(7, 1, History::default());
-    for (peers, expected) in [(&legacy, vec![(5, vec![0])]), (&node(7, 1), Vec::new())] {
-        let mut carrier = Carrier::dialling(peers);
-        carrier.first.handle_timeout(carrier.now + TICK);
-        assert_eq!(carrier.first.port.legacy_frames, expected);
-    }
-
-    let mut carrier = Carrier::dialling(&legacy);
-    assert!(carrier.first.accepts_legacy(carrier.now, id(2), 5));
-    let _current = Pair::connect(&node(7, 2), &legacy);
-    assert!(!carrier.first.accepts_legacy(carrier.now, id(2), 5));
 }
 
 #[test]

@@ -7,7 +7,6 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use harness::peer_histories::OldHandshake;
 use node_io::NodeId;
 use node_io::peer::tokio::{Listener, dial};
 use node_io::peer::{
@@ -122,12 +121,6 @@ pub(super) fn eventually(mut is_done: impl FnMut() -> bool) {
     assert!(is_done, "it never happened");
 }
 
-fn with_legacy(node: u64, handshake: OldHandshake) -> Peers {
-    let mut settings = settings(node);
-    settings.legacy = Some(Arc::new(handshake));
-    node_with(1, node, settings)
-}
-
 #[test]
 fn frames_pass_both_ways_and_again_after_a_restart_at_another_address() {
     for over in [over_tcp as Start, over_udp] {
@@ -178,11 +171,11 @@ fn members_are_dialled_without_a_frame_and_a_dropped_transport_frees_the_directo
         );
         let _second = over(node(1, 2), &book);
         first.peers.set_members([1, 2].map(id));
-        eventually(|| first.peers.is_upgraded());
+        eventually(|| first.peers.history().own_address().is_some());
         assert!(folder().is_err());
         drop(first);
         let history = History::load(&mut folder().unwrap()).unwrap().unwrap();
-        assert!(restarted(1, 1, history).is_upgraded());
+        assert!(history.own_address().is_some());
     }
 }
 
@@ -304,98 +297,29 @@ async fn tokio_and_mio_talk_to_each_other_with_and_without_tls() {
     }
 }
 
-/// An earlier release: it hangs up on the new hello, and returns the first frame after an old one.
-fn old_acceptor(answer: &'static [u8]) -> (String, std::thread::JoinHandle<Vec<u8>>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let serve = move || {
-        let mut frames = listener.incoming().filter_map(|stream| {
-            let (mut stream, mut hello, mut frame) = (stream.unwrap(), [0; 11], [0; 5]);
-            stream
-                .read_exact(&mut hello)
-                .ok()
-                .filter(|()| hello.starts_with(b"OLD"))?;
-            stream.write_all(answer).ok()?;
-            stream.read_exact(&mut frame).ok().map(|()| frame.to_vec())
-        });
-        frames.next().unwrap()
-    };
-    (address, std::thread::spawn(serve))
-}
-
-#[tokio::test]
-async fn an_earlier_release_is_dialled_with_its_own_handshake() {
-    let cases = || {
-        [
-            (OldHandshake::Answered, &b"OLD\x02\0\0\0\0\0\0\0"[..]),
-            (OldHandshake::OneWay, b""),
-        ]
-    };
-    for (handshake, answer) in cases() {
-        let (book, (address, old)) = (Book::default(), old_acceptor(answer));
-        book.lock().unwrap().insert(id(2), address);
-        let first = over_tcp(with_legacy(1, handshake), &book);
-        eventually(|| (first.send(2, &[9]), old.is_finished()).1);
-        assert_eq!(old.join().unwrap(), [1, 0, 0, 0, 9]);
-    }
-    for (handshake, answer) in cases() {
-        let (address, old) = old_acceptor(answer);
-        let mut dialer = Dialer::new(&with_legacy(1, handshake), Some(id(2)));
-        let mut link = dial(&mut dialer, &address, &[]).await.unwrap();
-        assert!(link.peer().is_legacy());
-        link.send(&mut vec![1, 0, 0, 0, 9]).await.unwrap();
-        assert_eq!(old.join().unwrap(), [1, 0, 0, 0, 9]);
-    }
-}
-
 #[test]
-fn an_earlier_release_gets_its_own_datagrams_until_all_members_are_upgraded() {
+fn a_peer_without_sessions_gets_only_hellos_and_its_datagrams_are_refused() {
     let (book, old) = (Book::default(), UdpSocket::bind("127.0.0.1:0").unwrap());
-    old.set_nonblocking(true).unwrap();
     book.lock()
         .unwrap()
         .insert(id(2), old.local_addr().unwrap().to_string());
-    let first = over_udp(with_legacy(1, OldHandshake::OneWay), &book);
-    let (mut buffer, from_old) = ([0; 2000], b"\x02\0\0\0\0\0\0\0old");
-    let len = (
-        first.send(2, b"new"),
-        eventually(|| old.peek(&mut buffer).is_ok()),
-        old.recv(&mut buffer),
-    )
-        .2;
-    assert!(buffer[..len.unwrap()].starts_with(b"\x01\0\0\0\0\0\0\0\xffnio\0"));
-    assert!(buffer[21..].starts_with(b"node-io\n\x01"));
-    eventually(|| {
+    let first = over_udp(node(1, 1), &book);
+    let mut buffer = [0; 2000];
+    for _ in 0..2 {
         first.send(2, b"new");
-        old.recv(&mut buffer)
-            .is_ok_and(|len| buffer[..len] == *b"\x01\0\0\0\0\0\0\0new")
-    });
+        old.recv(&mut buffer).unwrap();
+        assert!(buffer.starts_with(b"\x01\0\0\0\0\0\0\0\xffnio\0"));
+        assert!(buffer[21..].starts_with(b"node-io\n\x01"));
+    }
+
     eventually(|| {
-        old.send_to(from_old, first.address).unwrap();
-        first.inbox.try_recv() == Ok((id(2), b"old".to_vec()))
-    });
-    // The source address identifies the peer, whichever of its name's addresses was dialled.
-    let other = UdpSocket::bind("127.0.0.1:0").unwrap();
-    other.set_nonblocking(true).unwrap();
-    eventually(|| {
-        other.send_to(from_old, first.address).unwrap();
-        first.send(2, b"new");
-        other.recv(&mut buffer).is_ok()
-    });
-    first.peers.set_members([1, 3].map(id));
-    over_udp(node(1, 3), &book).reaches(&first, b"a");
-    eventually(|| {
-        old.send_to(from_old, first.address).unwrap();
+        old.send_to(b"\x02\0\0\0\0\0\0\0old", first.address)
+            .unwrap();
         first.peers.refusals() > 0
     });
-    first.inbox.try_iter().for_each(drop);
-    let refusals = first.peers.refusals();
-    old.send_to(from_old, first.address).unwrap();
-    eventually(|| first.peers.refusals() > refusals);
-    assert!(first.inbox.try_iter().all(|(from, _)| from == id(3)));
+    assert!(first.inbox.try_recv().is_err());
 }
 
-/// A silent peer gets every frame, because it may run an earlier release.
 #[cfg(target_os = "linux")]
 #[test]
 #[ignore = "needs a network namespace; the step `network` runs it"]
@@ -404,19 +328,21 @@ fn machines_that_are_off_do_not_hold_up_the_udp_transport() {
 
     Subnet::run(|subnet| {
         let book = Book::default();
-        for node in 2..=4 {
-            let address = format!("{}:7000", Subnet::ipv4(node));
+        let [first, second, third, fourth] = [1, 2, 3, 4].map(|node| {
+            let socket = UdpSocket::bind((Subnet::ipv4(node), 7000)).unwrap();
+            let mut settings = settings(node.into());
+            settings.security = Security::Insecure;
+            // The sessions with the machines that are off have to last, so that frames are sent.
+            settings.timeout *= 100;
+            let running = on_socket(socket, node_with(1, node.into(), settings), &book);
+            let address = running.address.to_string();
             book.lock().unwrap().insert(id(node.into()), address);
+            running
+        });
+        for other in [&third, &fourth] {
+            first.reaches(other, b"on");
+            subnet.switch_off(other.address.ip());
         }
-        subnet.switch_off(Subnet::ipv4(3));
-        subnet.switch_off(Subnet::ipv4(4));
-        let old = UdpSocket::bind((Subnet::ipv4(2), 7000)).unwrap();
-        old.set_nonblocking(true).unwrap();
-        let socket = UdpSocket::bind((Subnet::ipv4(1), 7000)).unwrap();
-        let mut settings = settings(1);
-        settings.legacy = Some(Arc::new(OldHandshake::OneWay));
-        settings.security = Security::Insecure;
-        let first = on_socket(socket, node_with(1, 1, settings), &book);
         eventually(|| {
             (0..100).for_each(|_| {
                 [3, 4]
@@ -426,19 +352,8 @@ fn machines_that_are_off_do_not_hold_up_the_udp_transport() {
             subnet.overflows() > 0
         });
 
-        let mut buffer = [0; 2_000];
-        eventually(|| {
-            first.send(2, b"new");
-            old.recv_from(&mut buffer).is_ok_and(|(len, from)| {
-                assert_eq!(from, first.address);
-                buffer[..len] == *b"\x01\0\0\0\0\0\0\0new"
-            })
-        });
-        eventually(|| {
-            let frame = b"\x02\0\0\0\0\0\0\0old";
-            old.send_to(frame, first.address).unwrap();
-            first.inbox.try_recv() == Ok((id(2), b"old".to_vec()))
-        });
+        first.reaches(&second, b"there");
+        second.reaches(&first, b"back");
     });
 }
 

@@ -3,10 +3,9 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use node_io::peer::{Closed, Connection, Dialer, History, Phase, Refusal};
+use node_io::peer::{Closed, Connection, Dialer, Refusal};
 
 use super::bulk::queue;
-use super::handshake::{fed, with_legacy};
 use super::{Pair, id, node, pass, remote};
 
 /// An eighth of the default timeout.
@@ -60,50 +59,20 @@ fn a_peer_that_pings_and_reads_nothing_is_given_up_after_four_timeouts() {
 }
 
 #[test]
-fn a_silent_legacy_connection_ends_only_if_a_non_member_has_dialled_it() {
-    for (other, expected) in [(2_u64, None), (9, Some(16 * 8 + 1))] {
-        let peers = with_legacy(1, 1, History::default());
-        let now = Instant::now();
-        // The hello arrives in two parts.
-        let mut accepted = fed(&peers, b"OLD");
-        accepted.handle_input(now, &other.to_le_bytes());
-        accepted.accept(now, &[]);
-        assert_eq!(last_tick(&mut accepted), expected);
-
-        let mut dialer = Dialer::new(&peers, Some(id(other)));
-        dialer.connect(now, remote(), &[]);
-        dialer.handle_closed(&Closed::Unanswered);
-        let mut dialled = dialer.connect(now, remote(), &[]);
-        dialled.handle_input(now, &[&b"OLD"[..], &other.to_le_bytes()].concat());
-        assert_eq!(
-            (last_tick(&mut dialled), dialled.phase()),
-            (None, Phase::Open)
-        );
-
-        // Once the peer dials with the current handshake, this node has to do so too.
-        let _upgraded = Pair::connect(&node(1, other), &peers);
-        dialled.handle_timeout(dialled.poll_timeout());
-        assert_eq!(dialled.closed(), Some(&Closed::Replaced));
-    }
-}
-
-#[test]
 fn the_backoff_doubles_up_to_a_quarter_of_the_timeout_until_a_handshake_succeeds() {
     let longest = Duration::from_millis(500);
     let lost = Closed::Lost(ErrorKind::ConnectionReset);
-    let mut dialer = Dialer::new(&with_legacy(1, 1, History::default()), Some(id(2)));
-    for closed in [&lost, &Closed::Silent, &Closed::Deferred] {
+    let mut dialer = Dialer::new(&node(1, 1), Some(id(2)));
+    for closed in [
+        &lost,
+        &Closed::Silent,
+        &Closed::Deferred,
+        &Closed::Unanswered,
+    ] {
         for divisor in [32, 16, 8, 4, 2, 1, 1] {
             assert_eq!(dialer.handle_closed(closed), longest / divisor);
         }
         dialer.handle_open();
     }
     assert_eq!(dialer.handle_closed(&Refusal::OwnId.into()), longest);
-
-    // A legacy handshake may succeed although the peer hangs up each time.
-    dialer.connect(Instant::now(), remote(), &[]);
-    assert_eq!(dialer.handle_closed(&Closed::Unanswered), Duration::ZERO);
-    dialer.connect(Instant::now(), remote(), &[]);
-    dialer.handle_open();
-    assert_eq!(dialer.handle_closed(&lost), longest / 4);
 }

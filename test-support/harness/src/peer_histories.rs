@@ -16,12 +16,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_io::peer::{
-    Closed, Connection, Dialer, Greeting, History, Legacy, Parsed, Peers, Phase, Settings, Stop,
-    frames, push_frame,
+    Closed, Connection, Dialer, History, Peers, Phase, Settings, Stop, frames, push_frame,
 };
 use node_io::{ClusterId, Identity, NodeId};
 
@@ -31,48 +29,6 @@ use crate::bytes::Bytes;
 const MACHINES: [(u64, u64); 5] = [(1, 1), (1, 2), (1, 3), (2, 3), (1, 2)];
 const COPY: usize = 4;
 const STEP: Duration = Duration::from_millis(125);
-
-/// A legacy handshake for tests: `OLD` and the dialer's id, which is answered in kind or not at all.
-#[derive(Debug)]
-pub enum OldHandshake {
-    /// The acceptor answers.
-    Answered,
-    /// Frames follow the hello at once.
-    OneWay,
-}
-
-impl Legacy for OldHandshake {
-    fn hello(&self, own: &Greeting) -> Vec<u8> {
-        [&b"OLD"[..], &own.node().value().to_le_bytes()].concat()
-    }
-
-    fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting> {
-        match bytes.first_chunk::<11>() {
-            Some([b'O', b'L', b'D', id @ ..]) => {
-                let node = NodeId::new(u64::from_le_bytes(*id));
-                Parsed::Done(Greeting::new("test", None, node, 0), 11)
-            }
-            None if bytes.iter().zip(b"OLD").all(|(a, b)| a == b) => Parsed::Incomplete,
-            Some(_) | None => Parsed::Invalid,
-        }
-    }
-
-    fn answer(&self, own: Result<&Greeting, &str>) -> Vec<u8> {
-        match (self, own) {
-            (Self::Answered, Ok(own)) => self.hello(own),
-            (Self::Answered | Self::OneWay, _) => Vec::new(),
-        }
-    }
-
-    fn read_answer(&self, own: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
-        match (self, self.read_hello(bytes), own.to) {
-            (Self::OneWay, _, Some(to)) => Parsed::Done(Ok(Greeting::new("test", None, to, 0)), 0),
-            (_, Parsed::Done(answer, len), _) => Parsed::Done(Ok(answer), len),
-            (_, Parsed::Incomplete, _) => Parsed::Incomplete,
-            (_, Parsed::Invalid, _) => Parsed::Invalid,
-        }
-    }
-}
 
 /// How often each case was reached.
 pub type Counters = BTreeMap<&'static str, u64>;
@@ -213,8 +169,7 @@ impl World {
             node: NodeId::new(node),
             incarnation: cluster * 10 + node,
         };
-        let mut settings = Settings::new(&format!("machine-{machine}:1"));
-        settings.legacy = Some(Arc::new(OldHandshake::Answered));
+        let settings = Settings::new(&format!("machine-{machine}:1"));
         let peers = Peers::new(identity, settings, disk.history.clone(), self.starts).unwrap();
         self.running[machine] = Some(peers);
     }

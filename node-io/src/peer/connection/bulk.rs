@@ -118,7 +118,7 @@ impl Connection {
     pub fn send_bulk(&mut self, now: Instant, frames: &mut Vec<u8>) {
         if self.prepare_to_send(now) && !frames.is_empty() {
             let takes_pieces = self.peer.as_ref().is_some_and(|peer| peer.takes_pieces);
-            if takes_pieces && !self.fallback.is_active() && !self.sending.has_receipts {
+            if takes_pieces && !self.sending.has_receipts {
                 // An empty piece asks the acceptor for receipts.
                 self.sending.has_receipts = true;
                 self.channel.send(&piece_head(0));

@@ -7,15 +7,13 @@
 //! A *probe* is a hello that only asks for the acceptor's greeting. Restored clusters send probes
 //! to find each other. A *successor* is a cluster that was restored or recovered in place of
 //! another.
-//!
-//! The calls of `self.fallback` have no effect between two nodes that use this handshake.
 
 use std::time::Instant;
 
 use super::{Connection, Phase, Role};
 use crate::peer::peers::Source;
-use crate::peer::wire::{APPLICATION_BYTES_MAX, HANDSHAKE_BYTES_MAX, MAGIC, Message};
-use crate::peer::{Closed, Greeting, Parsed, Refusal, Stop};
+use crate::peer::wire::{APPLICATION_BYTES_MAX, HANDSHAKE_BYTES_MAX, Message, Parsed};
+use crate::peer::{Closed, Greeting, Refusal, Stop};
 
 /// The first two bytes of a TLS handshake.
 const TLS_HELLO: &[u8] = &[0x16, 0x03];
@@ -39,21 +37,18 @@ impl Connection {
         self.close_on_error(now, Err(Refusal::Application(reason.to_owned()).into()));
     }
 
-    /// Sends this node's hello or answer, in the format that the connection uses.
+    /// Sends this node's hello or answer.
     pub(super) fn send_greeting(&mut self, own: &Greeting) -> Result<(), Closed> {
         if own.application.len() > APPLICATION_BYTES_MAX {
             let why = "this node's own part of the handshake is longer than 8 KiB";
             return Err(Refusal::Application(why.to_owned()).into());
         }
-        let legacy = match self.role {
-            Role::Dialer { .. } => self.fallback.hello(own),
-            Role::Acceptor { .. } => self.fallback.answer(Ok(own)),
+        let message = if self.is_probe {
+            Message::Probe(own.clone())
+        } else {
+            Message::Greeting(own.clone())
         };
-        let bytes = legacy.unwrap_or_else(|| match self.role {
-            Role::Dialer { .. } if self.is_probe => Message::Probe(own.clone()).encode(),
-            Role::Dialer { .. } | Role::Acceptor { .. } => Message::Greeting(own.clone()).encode(),
-        });
-        self.channel.send(&bytes);
+        self.channel.send(&message.encode());
         Ok(())
     }
 
@@ -68,7 +63,7 @@ impl Connection {
         // A sender that has not identified itself must not fill this node's memory.
         let is_flooded = self.channel.input.front().len() > HANDSHAKE_BYTES_MAX;
         if self.phase == Phase::Handshake && is_flooded {
-            return Err(self.peers.no_handshake().into());
+            return Err(Refusal::NotAPeer.into());
         }
         Ok(())
     }
@@ -76,13 +71,7 @@ impl Connection {
     /// The acceptor's part: reads and checks the hello, and enters the phase `Asked` if it passes.
     fn read_hello(&mut self) -> Result<(), Closed> {
         let bytes = self.channel.input.front();
-        let parsed = match Message::read(bytes) {
-            Parsed::Invalid if !bytes.starts_with(MAGIC) => {
-                self.fallback.read_hello(&self.peers, bytes)
-            }
-            parsed => parsed,
-        };
-        let (hello, len) = match parsed {
+        let (hello, len) = match Message::read(bytes) {
             Parsed::Incomplete => return Ok(()),
             Parsed::Done(Message::Greeting(hello), len) => (hello, len),
             Parsed::Done(Message::Probe(hello), _) => return self.answer_probe(&hello),
@@ -103,7 +92,6 @@ impl Connection {
         // The certificate is checked first, because the later checks can stop this node.
         let hello = self.peer.insert(hello);
         self.channel.verify_node(hello.node())?;
-        self.fallback.check_allowed(&self.peers)?;
         let state = &mut *self.peers.state();
         state.check_successor(hello, Source::Hello)?;
         state.check_predecessor(hello)?;
@@ -152,9 +140,7 @@ impl Connection {
         };
 
         let bytes = self.channel.input.front();
-        let legacy = self.fallback.read_answer(own, bytes);
-        let parsed = legacy.unwrap_or_else(|| Message::read(bytes));
-        let (answer, len) = match parsed {
+        let (answer, len) = match Message::read(bytes) {
             Parsed::Incomplete => return Ok(()),
             // 0x15 begins a TLS alert, so the acceptor expects TLS.
             Parsed::Invalid if bytes.starts_with(&[0x15]) => {
@@ -206,9 +192,6 @@ impl Connection {
         }
         self.channel.verify_node(found)?;
         self.peers.state().check_greeting(&answer)?;
-        if let Some(confirmation) = self.fallback.confirmation(&answer) {
-            self.channel.send(&confirmation);
-        }
         self.peer = Some(answer);
         self.open()?;
         // The first ping tells the acceptor that its answer has passed the checks.
@@ -219,9 +202,6 @@ impl Connection {
     fn open(&mut self) -> Result<(), Closed> {
         self.phase = Phase::Open;
         self.silent_ticks = 0;
-        if let Some(peer) = &self.peer {
-            self.peers.state().note_protocol(peer);
-        }
         self.check().map(drop)
     }
 
@@ -236,14 +216,13 @@ impl Connection {
             Closed::Stop(_) => format!("node {own} has stopped; see its log"),
             _ => return,
         };
-        let legacy = self.fallback.answer(Err(&why));
-        let bytes = legacy.unwrap_or_else(|| match closed {
+        let bytes = match closed {
             // The greeting carries the lineage, from which the dialer learns that it was replaced.
             Closed::Refused(Refusal::Replaced(_)) => self.unaddressed_greeting(),
             Closed::Refused(Refusal::Busy) => Message::Busy.encode(),
             Closed::Refused(Refusal::Duplicate) => Message::Duplicate(own).encode(),
             _ => Message::Refused(why).encode(),
-        });
+        };
         self.channel.send(&bytes);
     }
 }

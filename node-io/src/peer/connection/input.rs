@@ -69,7 +69,6 @@ impl Connection {
     /// the front of the input. Zero means that there are none.
     fn find_frames(&mut self) -> Result<usize, Closed> {
         let frame_bytes_max = self.peers.settings().frame_bytes_max;
-        let is_legacy = self.fallback.is_active();
         let is_dialer = self.is_dialer();
 
         if self.receiving.piece_left > 0 {
@@ -82,17 +81,15 @@ impl Connection {
             && let Some((head, rest)) = self.channel.input.front()[len..].split_first_chunk()
         {
             let (kind, size) = read_head(*head);
-            // The caller gets no control messages, and no empty frames of a legacy connection.
-            let is_control = kind != Kind::Frame || (is_legacy && size == 0);
             let is_valid = match kind {
                 Kind::Frame => size <= frame_bytes_max && !is_dialer,
-                Kind::Ping => size <= PING_BYTES_MAX && !is_legacy,
-                Kind::PieceOrReceipt => size <= PIECE_BYTES && !is_legacy,
+                Kind::Ping => size <= PING_BYTES_MAX,
+                Kind::PieceOrReceipt => size <= PIECE_BYTES,
             };
 
             let body = match rest.get(..size) {
                 // Deliver the frames before this message first. The next call handles it.
-                _ if len > 0 && (is_control || !is_valid) => break,
+                _ if len > 0 && (kind != Kind::Frame || !is_valid) => break,
                 _ if !is_valid => return Err(Refusal::Frame.into()),
                 // A piece is joined as far as it has arrived.
                 _ if kind == Kind::PieceOrReceipt && !is_dialer => {
@@ -104,12 +101,10 @@ impl Connection {
             };
 
             match kind {
-                Kind::Frame if !is_control => {
+                Kind::Frame => {
                     len += LENGTH_BYTES + size;
                     continue;
                 }
-                // An empty frame on a legacy connection only confirms the handshake.
-                Kind::Frame => self.note_activity(None)?,
                 Kind::Ping => {
                     let ping = Ping::decode(body).ok_or(Refusal::Frame)?;
                     self.note_activity(Some(ping))?;

@@ -89,7 +89,7 @@ mod tests {
             assert!(text.contains("127.0.1.1:7001") && text.contains("0.0.0.0:7001"));
 
             let members = Default::default();
-            let claimed = peers.state().speakers.claim(NodeId::new(2), None, &members);
+            let claimed = peers.state().speakers.claim(NodeId::new(2), 1, &members);
             let ticket = claimed.unwrap();
             peers.state().speakers.release(NodeId::new(2), ticket);
             assert_eq!(peers.alarms(), []);

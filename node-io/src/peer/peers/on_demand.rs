@@ -3,7 +3,6 @@
 use quorum::NodeId;
 
 use super::{Peers, State};
-use crate::peer::Settings;
 
 impl Peers {
     /// Names the [members](Self::set_members) that are dialled only when there is a frame for them,
@@ -18,8 +17,7 @@ impl Peers {
 
 impl State {
     /// Whether a node is dialled even while there are no frames for it.
-    pub(in crate::peer) fn is_kept_connected(&self, settings: &Settings, node: NodeId) -> bool {
-        let needs_handshake = self.awaits_upgrade(settings, node);
-        self.members.contains(&node) && (needs_handshake || !self.on_demand.contains(&node))
+    pub(in crate::peer) fn is_kept_connected(&self, node: NodeId) -> bool {
+        self.members.contains(&node) && !self.on_demand.contains(&node)
     }
 }

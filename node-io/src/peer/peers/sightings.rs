@@ -21,7 +21,7 @@ impl State {
         Greeting {
             identity: self.identity.clone(),
             start: self.start,
-            process: Some(self.process),
+            process: self.process,
             address: self.announce.clone(),
             to,
             remembers: remembers.cloned(),

@@ -16,8 +16,8 @@ use super::reactor::Context;
 use super::socket::{HAS_VECTORED_WRITES, Socket};
 use super::{BUSY_BYTES, QUEUE_BYTES_MAX};
 use crate::net::{self, Resolver};
+use crate::peer::socket;
 use crate::peer::{Closed, Connection, Contact, Dialer, Handler, Peers, Phase, push_frame};
-use crate::peer::{legacy, socket};
 
 /// How far the current attempt to connect has come.
 enum Step {
@@ -271,8 +271,6 @@ impl Outgoing {
                 if connection.phase() == Phase::Open && !self.addresses.is_empty() {
                     self.addresses.clear();
                     self.dialer.handle_open();
-                    let settings = context.peers.settings();
-                    legacy::bound_silence((&socket.stream).into(), connection, settings);
                     socket::bound_unsent((&socket.stream).into());
                 }
 
@@ -330,11 +328,6 @@ impl Outgoing {
     fn fail(&mut self, now: Instant, closed: &Closed, context: &mut Context) {
         self.step = Step::Waiting;
         self.deadline = now;
-
-        // The same address may be dialled again, with the legacy handshake.
-        if *closed == Closed::Unanswered && self.dialer.fall_back() {
-            return;
-        }
 
         // The next address is dialled at once. Only the end of an attempt causes a backoff.
         self.addresses.pop();

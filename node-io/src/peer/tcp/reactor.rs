@@ -252,13 +252,13 @@ impl Reactor {
             .members
             .iter()
             .filter(|member| **member != state.identity.node)
-            .filter(|member| state.is_kept_connected(peers.settings(), **member))
+            .filter(|member| state.is_kept_connected(**member))
         {
             let add = || Outgoing::new(Instant::now(), peers, node);
             self.outgoing.entry(node).or_insert_with(add);
         }
         for (node, outgoing) in &mut self.outgoing {
-            outgoing.is_member = state.is_kept_connected(peers.settings(), *node);
+            outgoing.is_member = state.is_kept_connected(*node);
         }
     }
 

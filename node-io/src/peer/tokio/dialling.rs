@@ -10,12 +10,11 @@ use tracing::subscriber::NoSubscriber;
 
 use super::Link;
 use crate::net::tokio::{connect, wait_for_addresses};
-use crate::peer::{Closed, Dialer, History, Peers, Refusal, Security, Settings, legacy, socket};
+use crate::peer::{Closed, Dialer, History, Peers, Refusal, Security, Settings, socket};
 use crate::{Error, Identity, NodeId};
 
 /// Dials `address`, a `host:port` that is resolved now, and tries each of its addresses in turn.
 /// While lookups fail or lag, it dials the address at which `dialer` last reached the peer.
-/// A peer that hangs up on the current handshake is dialled again with the legacy one.
 ///
 /// # Errors
 ///
@@ -104,26 +103,14 @@ async fn dial_one(
     remote: SocketAddr,
     application: &[u8],
 ) -> Result<Link, Closed> {
-    let peers = dialer.peers().clone();
-    let settings = peers.settings();
-    // This repeats only to fall back to the legacy handshake.
-    loop {
-        let stream = connect(remote, dialer.dial_time_max()).await;
-        let stream =
-            stream.map_err(|error| dialer.handle_failed(Instant::now(), remote, &error))?;
+    let stream = connect(remote, dialer.dial_time_max()).await;
+    let stream = stream.map_err(|error| dialer.handle_failed(Instant::now(), remote, &error))?;
 
-        let mut link = Link::new(stream, dialer.connect(Instant::now(), remote, application));
-        match link.run_handshake().await {
-            Ok(()) => {
-                legacy::bound_silence((&link.stream).into(), &link.connection, settings);
-                socket::bound_unsent((&link.stream).into());
-                dialer.handle_open();
-                return Ok(link);
-            }
-            Err(Closed::Unanswered) if dialer.fall_back() => {}
-            Err(closed) => return Err(closed),
-        }
-    }
+    let mut link = Link::new(stream, dialer.connect(Instant::now(), remote, application));
+    link.run_handshake().await?;
+    socket::bound_unsent((&link.stream).into());
+    dialer.handle_open();
+    Ok(link)
 }
 
 #[cfg(test)]

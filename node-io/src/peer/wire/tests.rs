@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The decoder of release 8, unchanged.
+/// The decoder of release 8. Only the type of `process` has changed.
 fn take_greeting_of_release_8(mut body: &[u8]) -> Option<Greeting> {
     let rest = &mut body;
     let program = take_text(rest).filter(|name| check_program(name).is_ok())?;
@@ -14,7 +14,7 @@ fn take_greeting_of_release_8(mut body: &[u8]) -> Option<Greeting> {
         take_u64(rest)?,
     );
     greeting.start = Some(take_u64(rest)?).filter(|start| *start != 0);
-    greeting.process = Some(take_u64(rest)?);
+    greeting.process = take_u64(rest)?;
     greeting.address = take_text(rest)?;
     greeting.to = take_option(rest)?.map(NodeId::new);
 
@@ -52,7 +52,7 @@ fn take_greeting_of_release_8(mut body: &[u8]) -> Option<Greeting> {
 
 fn ordinary() -> Greeting {
     let mut greeting = Greeting::new("kv", Some(ClusterId::new(7)), NodeId::new(3), 4);
-    greeting.process = Some(5);
+    greeting.process = 5;
     greeting.takes_pieces = true;
     greeting
 }

@@ -212,8 +212,6 @@ impl Port for Wire {
     fn send_apart(&mut self, remote: &Remote, number: u64, frame: &[u8]) {
         self.send(remote, self.tag ^ mark(number), &[], frame);
     }
-
-    fn send_legacy(&mut self, _: &Remote, _: &[u8]) {}
 }
 
 #[test]

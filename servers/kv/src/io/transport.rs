@@ -83,7 +83,7 @@ pub struct Link {
     /// The latest version of `raft-core`'s frames that the peer reads.
     pub(crate) reads_frames: Cell<u8>,
     /// The latest answer to this node's hello, and the peer's process that has sent it.
-    welcome: Cell<Option<(Option<u64>, Welcome)>>,
+    welcome: Cell<Option<(u64, Welcome)>>,
     /// Notified when `welcome` is set.
     welcomed: Notify,
 }
@@ -134,13 +134,13 @@ impl Link {
     }
 
     /// Records how a process of the peer has answered this node's hello.
-    pub(crate) fn note_welcome(&self, process: Option<u64>, welcome: Welcome) {
+    pub(crate) fn note_welcome(&self, process: u64, welcome: Welcome) {
         self.welcome.set(Some((process, welcome)));
         self.welcomed.notify_waiters();
     }
 
     /// Waits until this process of the peer has answered this node's hello.
-    pub(crate) async fn welcome_of(&self, process: Option<u64>) -> Welcome {
+    pub(crate) async fn welcome_of(&self, process: u64) -> Welcome {
         loop {
             match self.welcome.get() {
                 Some((sender, welcome)) if sender == process => return welcome,

@@ -145,7 +145,7 @@ impl Nodes {
 
     /// A new node. One that joins has settled its address, as in all programs.
     pub(super) fn blank(&mut self, slot: usize, address: u8) -> Node {
-        let mut history = History::parse("own 1\nupgraded").unwrap();
+        let mut history = History::parse("own 1").unwrap();
         if slot % 2 == 1 {
             history.settle(&name(address));
         }
