@@ -49,7 +49,7 @@ impl Greeter {
         let mut directory = Folder::open(&member.directory).unwrap();
         let history = History::load(&mut directory).unwrap().unwrap_or_default();
         let address = member.peer;
-        let peers = Peers::new(identity, Settings::new(address.to_string()), history, 1).unwrap();
+        let peers = Peers::new(identity, Settings::new(&address.to_string()), history, 1).unwrap();
 
         let shared = Arc::new(Shared::default());
         *shared.reads.lock().unwrap() = reads;
