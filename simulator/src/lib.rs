@@ -31,12 +31,11 @@
 //! | [`Oracle`], [`Bench`], [`Violation`] | an invariant, the set of enabled ones, a failure |
 //! | [`Sabotage`] | a fault injected into the harness, which an oracle must detect |
 //! | [`contract`] | tests for your own driver, storage and state machine |
-//! | [`drivers`], [`paxos`] | simulation of `raft-driver` with your state machine, and of Paxos |
-//! | [`search`] | bounded model checking |
+//! | [`drivers`] | simulation of `raft-driver` with your state machine |
 //! | [`scenario`], [`draw`] | traces that can be replayed, shrunk and drawn |
 //! | [`stage`] | a cluster in which only the caller injects faults |
 //!
-//! The README describes the command-line program.
+//! The command-line program also simulates Paxos and runs the model checker; see the README.
 //!
 //! # Limits
 //!
@@ -45,29 +44,43 @@
 //! Corruption of a frame that a checksum misses is not simulated.
 
 pub mod contract;
-pub mod crash_points;
-pub mod determinism;
 pub mod draw;
 pub mod drivers;
-pub mod figures;
 mod guide;
-pub mod hostile;
-pub mod model;
-pub mod museum;
-pub mod oracle;
-pub mod paxos;
-pub mod protocols;
-pub mod raft_trace;
+mod model;
+mod oracle;
 mod run;
 pub mod scenario;
-pub mod search;
 pub mod stage;
-pub mod topology;
 pub mod world;
+
+// Only this crate's program, its tests and the benchmarks use these modules.
+#[doc(hidden)]
+pub mod crash_points;
+#[doc(hidden)]
+pub mod determinism;
+#[doc(hidden)]
+pub mod figures;
+#[doc(hidden)]
+pub mod hostile;
+#[doc(hidden)]
+pub mod museum;
+#[doc(hidden)]
+pub mod paxos;
+#[doc(hidden)]
+pub mod protocols;
+#[doc(hidden)]
+pub mod raft_trace;
+#[doc(hidden)]
+pub mod search;
+#[doc(hidden)]
+pub mod topology;
 
 pub use proof_kit::{linear, pipe};
 
-pub use oracle::{Bench, Oracle, Violation};
+#[doc(hidden)]
+pub use oracle::Judged;
+pub use oracle::{Bench, Finding, Oracle, Violation};
 pub use run::{History, report, run, run_in};
 pub use world::sabotage::Sabotage;
 pub use world::{Options, World};

@@ -15,6 +15,7 @@ pub struct History {
     /// The event counters.
     pub stats: Stats,
     /// The number of checks per oracle.
+    #[doc(hidden)]
     pub judged: Judged,
     /// Simulated microseconds.
     pub micros: u64,

@@ -4,29 +4,30 @@
 //! seed determines the run.
 
 pub mod app;
+#[doc(hidden)]
 pub mod chain;
 pub mod clients;
 pub mod decision;
-pub mod disk;
+pub(crate) mod disk;
 mod driver;
 mod event;
 mod failover;
-pub mod faults;
+pub(crate) mod faults;
 pub mod happening;
 pub mod host;
 pub mod memory;
-pub mod network;
+pub(crate) mod network;
 mod options;
-pub mod queue;
+pub(crate) mod queue;
 pub mod quiet;
 mod reads;
 mod recovery_phase;
-pub mod reuse;
-pub mod sabotage;
+pub(crate) mod reuse;
+pub(crate) mod sabotage;
 mod send;
 pub mod stats;
 pub mod swarm;
-pub mod tamper;
+pub(crate) mod tamper;
 pub mod trace;
 mod witness;
 mod workload;
@@ -309,11 +310,13 @@ impl World {
     }
 
     /// Makes one host Byzantine from now on. Disable the oracles that rely on agreement.
+    #[doc(hidden)]
     pub fn betray(&mut self, traitor: Traitor) {
         self.traitor = Some(traitor);
     }
 
     /// The Byzantine host, if any.
+    #[doc(hidden)]
     pub fn traitor(&self) -> Option<&Traitor> {
         self.traitor.as_ref()
     }
@@ -429,6 +432,7 @@ impl World {
     }
 
     /// The number of checks per oracle so far.
+    #[doc(hidden)]
     pub fn judged(&self) -> &Judged {
         self.oracles.court().judged()
     }

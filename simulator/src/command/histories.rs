@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Args;
+use simulator::Judged;
 use simulator::figures::{Figures, Merge};
-use simulator::oracle::Judged;
 use simulator::world::stats::{Count, Stats};
 use simulator::world::trace::Verbosity;
 use simulator::world::{Differing, Share};

@@ -8,11 +8,11 @@ use raft_core::{EntryId, EntryKind, Identity, Raft};
 use super::configuration::Configuration;
 use crate::world::chain::{hash_bytes, mix};
 
-pub use raft_core::Role;
+pub(crate) use raft_core::Role;
 
 /// An entry id, ordered by term and then index: the "up to date" order of `[Ongaro14 §3.6.1]`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Id {
+pub(crate) struct Id {
     /// The term of the leader that made it.
     pub term: u64,
     /// Its index.
@@ -30,7 +30,7 @@ impl From<EntryId> for Id {
 
 /// An entry: its term, its kind and a hash of its payload.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// The term of the leader that made it.
     pub term: u64,
     /// Its kind.
@@ -41,7 +41,7 @@ pub struct Entry {
 
 impl Entry {
     /// The abstraction of a real entry.
-    pub fn of(entry: &raft_core::Entry<'_>) -> Self {
+    pub(crate) fn of(entry: &raft_core::Entry<'_>) -> Self {
         Entry {
             term: u64::from(entry.id.term.value()),
             kind: entry.kind,
@@ -50,7 +50,7 @@ impl Entry {
     }
 
     /// What a witness keeps of this entry.
-    pub fn hollow(self) -> Self {
+    pub(crate) fn hollow(self) -> Self {
         match self.kind {
             EntryKind::Configuration => self,
             EntryKind::Command | EntryKind::NoOp | EntryKind::Hollow => {
@@ -71,7 +71,7 @@ impl Entry {
 
 /// A log: the snapshot's base, and the entries after it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Log {
+pub(crate) struct Log {
     /// The last entry that the snapshot covers.
     pub base: Id,
     /// The configuration at the base, as far as it is known.
@@ -84,7 +84,7 @@ pub struct Log {
 
 impl Log {
     /// The last entry.
-    pub fn last(&self) -> Id {
+    pub(crate) fn last(&self) -> Id {
         match self.entries.last() {
             Some(entry) => Id {
                 term: entry.term,
@@ -95,19 +95,19 @@ impl Log {
     }
 
     /// The entries after `index`, which is not below the base.
-    pub fn after(&self, index: u64) -> &[Entry] {
+    pub(crate) fn after(&self, index: u64) -> &[Entry] {
         let skip = (index - self.base.index) as usize;
         self.entries.get(skip..).unwrap_or_default()
     }
 
     /// The entry at `index`, if it is here.
-    pub fn entry(&self, index: u64) -> Option<&Entry> {
+    pub(crate) fn entry(&self, index: u64) -> Option<&Entry> {
         let place = index.checked_sub(self.base.index + 1)?;
         self.entries.get(place as usize)
     }
 
     /// The term at `index`; the base has one too.
-    pub fn term(&self, index: u64) -> Option<u64> {
+    pub(crate) fn term(&self, index: u64) -> Option<u64> {
         if index == self.base.index {
             return Some(self.base.term);
         }
@@ -116,7 +116,7 @@ impl Log {
 
     /// The latest configuration at or before `index`, with its own index. `None` if it is before
     /// the base and unknown.
-    pub fn configuration_at(&self, index: u64) -> Option<(u64, &Configuration)> {
+    pub(crate) fn configuration_at(&self, index: u64) -> Option<(u64, &Configuration)> {
         let entry = self.configurations.range(..=index).next_back();
         match entry {
             Some((index, configuration)) => Some((*index, configuration)),
@@ -127,7 +127,7 @@ impl Log {
 
 /// What survives a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Durable {
+pub(crate) struct Durable {
     /// The term.
     pub term: u64,
     /// The vote of that term.
@@ -138,7 +138,7 @@ pub struct Durable {
 
 /// A node's state in the terms of the papers.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Abstract {
+pub(crate) struct Abstract {
     /// Its identity.
     pub me: Identity,
     /// currentTerm.
@@ -174,7 +174,7 @@ pub struct Abstract {
 impl Abstract {
     /// The abstraction of a node's state. Entries with the same index and term are reused from
     /// `previous`; without it, the whole log is read.
-    pub fn of<B, const N: usize>(raft: &Raft<B, N>, previous: Option<&Abstract>) -> Self
+    pub(crate) fn of<B, const N: usize>(raft: &Raft<B, N>, previous: Option<&Abstract>) -> Self
     where
         B: AsRef<[u8]> + AsMut<[u8]>,
     {
@@ -217,7 +217,7 @@ impl Abstract {
     }
 
     /// The end of its log.
-    pub fn last(&self) -> Id {
+    pub(crate) fn last(&self) -> Id {
         self.log.last()
     }
 

@@ -10,17 +10,20 @@ use super::{Input, Step, must};
 
 /// The members of a cluster and their roles.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Configuration(Arc<BTreeMap<Identity, Standing>>);
+pub(crate) struct Configuration(Arc<BTreeMap<Identity, Standing>>);
 
 impl Configuration {
     /// The configuration with these members.
-    pub fn of(seats: impl Iterator<Item = Seat>) -> Self {
+    pub(crate) fn of(seats: impl Iterator<Item = Seat>) -> Self {
         let seats = seats.map(|seat| (seat.identity, seat.standing));
         Configuration(Arc::new(seats.collect()))
     }
 
     /// The same, but shares the storage of `other` if they are equal.
-    pub fn of_like<I: Iterator<Item = Seat>>(seats: impl Fn() -> I, other: &Configuration) -> Self {
+    pub(crate) fn of_like<I: Iterator<Item = Seat>>(
+        seats: impl Fn() -> I,
+        other: &Configuration,
+    ) -> Self {
         let now = seats().map(|seat| (seat.identity, seat.standing));
         if now.eq(other.seats()) {
             other.clone()
@@ -30,7 +33,7 @@ impl Configuration {
     }
 
     /// Decodes a configuration entry as docs/WIRE.md specifies, or returns `None` if it is invalid.
-    pub fn decode(payload: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
         let bytes = &mut payload.iter();
         let _version = bytes.next()?;
         let _stickiness = varint(bytes)?;
@@ -56,7 +59,7 @@ impl Configuration {
     }
 
     /// All members.
-    pub fn members(&self) -> impl Iterator<Item = Identity> {
+    pub(crate) fn members(&self) -> impl Iterator<Item = Identity> {
         self.0.keys().copied()
     }
 
@@ -67,7 +70,7 @@ impl Configuration {
     }
 
     /// The member with this name.
-    pub fn member(&self, node: NodeId) -> Option<Identity> {
+    pub(crate) fn member(&self, node: NodeId) -> Option<Identity> {
         self.members().find(|identity| identity.node == node)
     }
 
@@ -92,13 +95,13 @@ impl Configuration {
     }
 
     /// Whether this member votes.
-    pub fn votes(&self, member: Identity) -> bool {
+    pub(crate) fn votes(&self, member: Identity) -> bool {
         let standing = self.0.get(&member);
         standing.is_some_and(|standing| standing.is_in_incoming() || standing.is_in_outgoing())
     }
 
     /// Whether it is a member that keeps no payloads.
-    pub fn is_witness(&self, member: Identity) -> bool {
+    pub(crate) fn is_witness(&self, member: Identity) -> bool {
         let standing = self.0.get(&member);
         standing.is_some_and(|standing| {
             matches!(
@@ -115,7 +118,7 @@ impl Configuration {
 
     /// Whether `agrees` holds for a majority of the voters, or of both sets in a joint
     /// configuration.
-    pub fn is_quorum(&self, agrees: impl Fn(Identity) -> bool) -> bool {
+    pub(crate) fn is_quorum(&self, agrees: impl Fn(Identity) -> bool) -> bool {
         let majority = |is_in: fn(Standing) -> bool| {
             let (mut voters, mut count) = (0, 0);
             for (identity, _) in self.0.iter().filter(|(_, standing)| is_in(**standing)) {

@@ -20,7 +20,7 @@ struct Leadership {
 
 /// What was sent so far, and by which leaders.
 #[derive(Clone, Debug, Default)]
-pub struct History {
+pub(crate) struct History {
     /// Hashes of sender, receiver and message.
     sent: BTreeSet<u64>,
     /// To whom each voter gave its vote of a term; its own candidacy counts.
@@ -77,7 +77,7 @@ impl History {
     /// # Errors
     ///
     /// Another node leads the same term, or a leader's log was rewritten.
-    pub fn note(&mut self, state: &Abstract) -> Result<(), String> {
+    pub(crate) fn note(&mut self, state: &Abstract) -> Result<(), String> {
         if state.role != Role::Leader {
             return Ok(());
         }
@@ -118,7 +118,7 @@ impl History {
     /// # Errors
     ///
     /// The message contradicts an earlier one.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         state: &Abstract,
         to: NodeId,
@@ -202,7 +202,7 @@ impl History {
     /// # Errors
     ///
     /// The message was never sent.
-    pub fn receive(
+    pub(crate) fn receive(
         &mut self,
         state: &Abstract,
         from: NodeId,
@@ -242,7 +242,7 @@ impl History {
     }
 
     /// Forgets a node that was wiped.
-    pub fn forget(&mut self, node: NodeId) {
+    pub(crate) fn forget(&mut self, node: NodeId) {
         self.pre_votes.retain(|(me, _, _)| me.node != node);
     }
 }

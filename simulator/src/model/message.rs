@@ -34,7 +34,7 @@ pub(super) fn hollow_entries(hollow: &Hollow<'_>) -> Vec<Entry> {
 /// # Errors
 ///
 /// The violated rule, with its section in the papers.
-pub fn check_sent(
+pub(crate) fn check_sent(
     state: &Abstract,
     compacted: &Compacted,
     to: NodeId,

@@ -36,16 +36,16 @@ mod tests;
 use quorum::NodeId;
 use raft_core::{HardState, LogIndex, Message, Snapshot};
 
-pub use abstraction::{Abstract, Durable, Entry, Id, Log, Role};
-pub use compacted::Compacted;
-pub use configuration::Configuration;
-pub use history::History;
-pub use message::check_sent;
-pub use storage::check_restart;
+pub(crate) use abstraction::{Abstract, Entry, Id, Log, Role};
+pub(crate) use compacted::Compacted;
+pub(crate) use configuration::Configuration;
+pub(crate) use history::History;
+pub(crate) use message::check_sent;
+pub(crate) use storage::check_restart;
 
 /// An input of a node.
 #[derive(Clone, Copy, Debug)]
-pub enum Input<'a> {
+pub(crate) enum Input<'a> {
     /// No input, so nothing may change.
     Nothing,
     /// A message of the node with this name.
@@ -74,7 +74,7 @@ pub enum Input<'a> {
 
 /// The contents of a node's storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Written {
+pub(crate) struct Written {
     /// Term and vote.
     pub hard: HardState,
     /// The end of the log.
@@ -86,7 +86,11 @@ pub struct Written {
 /// # Errors
 ///
 /// The violated rule, with its section in the papers.
-pub fn check_step(before: &Abstract, input: &Input<'_>, after: &Abstract) -> Result<(), String> {
+pub(crate) fn check_step(
+    before: &Abstract,
+    input: &Input<'_>,
+    after: &Abstract,
+) -> Result<(), String> {
     let step = Step {
         before,
         input,

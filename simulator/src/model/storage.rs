@@ -41,7 +41,7 @@ pub(super) fn check(step: &Step<'_>) -> Result<(), String> {
 /// # Errors
 ///
 /// A description of the mismatch.
-pub fn check_restart(stored: &Written, base: Id, after: &Abstract) -> Result<(), String> {
+pub(crate) fn check_restart(stored: &Written, base: Id, after: &Abstract) -> Result<(), String> {
     let (term, vote) = (u64::from(stored.hard.term.value()), stored.hard.vote);
     must(
         after.last() == stored.last && after.log.base == base,

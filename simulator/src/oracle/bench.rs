@@ -118,14 +118,14 @@ impl fmt::Display for Judged {
 /// Collects the results of invariant checks.
 #[doc(alias = "Violations")]
 #[derive(Clone, Debug)]
-pub struct Court {
+pub(crate) struct Court {
     bench: Bench,
     judged: Judged,
 }
 
 impl Court {
     /// Starts with all counts at zero.
-    pub fn new(bench: Bench) -> Self {
+    pub(crate) fn new(bench: Bench) -> Self {
         Court {
             bench,
             judged: Judged::default(),
@@ -133,18 +133,22 @@ impl Court {
     }
 
     /// The enabled oracles.
-    pub fn bench(&self) -> Bench {
+    pub(crate) fn bench(&self) -> Bench {
         self.bench
     }
 
     /// The number of checks per oracle.
-    pub fn judged(&self) -> &Judged {
+    pub(crate) fn judged(&self) -> &Judged {
         &self.judged
     }
 
     /// Counts a check, and turns a failed one into a violation if the oracle is enabled.
     #[inline]
-    pub fn judge(&mut self, oracle: Oracle, found: Result<(), String>) -> Result<(), Violation> {
+    pub(crate) fn judge(
+        &mut self,
+        oracle: Oracle,
+        found: Result<(), String>,
+    ) -> Result<(), Violation> {
         self.judged.0[oracle as usize] += 1;
         match found {
             Ok(()) => Ok(()),

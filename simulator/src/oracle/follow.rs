@@ -20,7 +20,7 @@ const WHOLE_EVERY: u8 = 63;
 
 impl Oracles {
     /// Checks what changed in a node after an input or output.
-    pub fn observe(
+    pub(crate) fn observe(
         &mut self,
         host: usize,
         hosts: &[Host],
@@ -133,7 +133,7 @@ impl Oracles {
     }
 
     /// A node delivered its committed entries, which changes nothing else.
-    pub fn on_delivered(&mut self, number: usize, host: &Host) -> Result<(), Violation> {
+    pub(crate) fn on_delivered(&mut self, number: usize, host: &Host) -> Result<(), Violation> {
         let view = &mut self.shadows[number].view;
         let delivered = host.raft.as_ref().map(|raft| raft.delivered());
         let Some(delivered) = delivered.filter(|index| *index != view.delivered) else {

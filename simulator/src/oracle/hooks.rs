@@ -16,7 +16,7 @@ use crate::world::host::{Host, Machine};
 
 impl Oracles {
     /// A host came up.
-    pub fn on_start(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
+    pub(crate) fn on_start(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
         let durable = hosts[host].disk.durable();
         let Some(raft) = &hosts[host].raft else {
             return Ok(());
@@ -47,7 +47,7 @@ impl Oracles {
     }
 
     /// A host lost all its state, including its identity.
-    pub fn on_wipe(&mut self, host: usize) {
+    pub(crate) fn on_wipe(&mut self, host: usize) {
         // A witness stays a witness: it is added again in the same role, and a frame for its
         // previous incarnation may arrive first.
         self.one_vote.forget(host);
@@ -58,7 +58,7 @@ impl Oracles {
     }
 
     /// The contents of a host's disk changed.
-    pub fn on_disk(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
+    pub(crate) fn on_disk(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
         let found = self.quorum_log.on_disk(host, &hosts[host], &self.ledger);
         self.court.judge(Oracle::QuorumLog, found)?;
         let found = self.match_index.on_disk(host, hosts, &self.shadows);
@@ -66,7 +66,7 @@ impl Oracles {
     }
 
     /// A node was told that a disk operation has completed.
-    pub fn on_own_disk(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
+    pub(crate) fn on_own_disk(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
         self.hung_disk.on_done(host);
         self.count_matched(host, host, hosts)
     }
@@ -85,7 +85,7 @@ impl Oracles {
     }
 
     /// A machine was given this message of `from`; [`observe`](Oracles::observe) follows.
-    pub fn on_received(
+    pub(crate) fn on_received(
         &mut self,
         host: usize,
         from: usize,
@@ -138,17 +138,17 @@ impl Oracles {
     }
 
     /// A host received a snapshot, or stored a chunk of it.
-    pub fn on_told(&mut self, host: usize, snapshot: &Snapshot) {
+    pub(crate) fn on_told(&mut self, host: usize, snapshot: &Snapshot) {
         self.commit_rule.on_told(host, snapshot.last.index);
     }
 
     /// A host is about to be added as a witness.
-    pub fn on_witness(&mut self, host: usize) {
+    pub(crate) fn on_witness(&mut self, host: usize) {
         self.witnesses |= 1 << host;
     }
 
     /// A host was told to campaign.
-    pub fn on_campaign(&mut self, host: usize) {
+    pub(crate) fn on_campaign(&mut self, host: usize) {
         self.patience.on_campaign(host);
     }
 
@@ -158,7 +158,7 @@ impl Oracles {
     }
 
     /// A host was woken, and has done what was due.
-    pub fn on_woken(&mut self, number: usize, hosts: &[Host]) -> Result<(), Violation> {
+    pub(crate) fn on_woken(&mut self, number: usize, hosts: &[Host]) -> Result<(), Violation> {
         let host = &hosts[number];
         let Shadow { view, members, .. } = &self.shadows[number];
         let (told, waits) = (host.told, host.waits);
@@ -182,12 +182,12 @@ impl Oracles {
 
     /// Whether to pass the next message to a copy of the node too. `is_back` says whether its clock
     /// was set back.
-    pub fn wants_twin(&mut self, is_back: bool) -> bool {
+    pub(crate) fn wants_twin(&mut self, is_back: bool) -> bool {
         self.purity.is_time(is_back)
     }
 
     /// `raft` was given a message, and `twin`, which was its copy, is to be given the same.
-    pub fn on_twin(
+    pub(crate) fn on_twin(
         &mut self,
         twin: Machine,
         raft: &Machine,
@@ -200,13 +200,13 @@ impl Oracles {
     }
 
     /// Checks the number of frames that a node sent after one input.
-    pub fn on_sent(&mut self, host: usize, sent: u64, bound: u64) -> Result<(), Violation> {
+    pub(crate) fn on_sent(&mut self, host: usize, sent: u64, bound: u64) -> Result<(), Violation> {
         let found = bounded_output::check(host, sent, bound);
         self.court.judge(Oracle::BoundedOutput, found)
     }
 
     /// A host makes a snapshot of everything up to `index`; its application has this state.
-    pub fn on_compact(
+    pub(crate) fn on_compact(
         &mut self,
         host: usize,
         index: LogIndex,
@@ -217,13 +217,13 @@ impl Oracles {
     }
 
     /// A reassembled snapshot does not match its metadata.
-    pub fn on_damaged(&mut self, host: usize, name: &Snapshot) -> Result<(), Violation> {
+    pub(crate) fn on_damaged(&mut self, host: usize, name: &Snapshot) -> Result<(), Violation> {
         let found = Err(snapshot::damaged(host, name));
         self.court.judge(Oracle::Snapshot, found)
     }
 
     /// A frame leaves a host.
-    pub fn on_frame(
+    pub(crate) fn on_frame(
         &mut self,
         from: usize,
         to: usize,
@@ -302,7 +302,7 @@ impl Oracles {
     }
 
     /// A command was handed to an application whose latest entry was `applied`.
-    pub fn on_applied(
+    pub(crate) fn on_applied(
         &mut self,
         host: usize,
         applied: LogIndex,
@@ -316,7 +316,7 @@ impl Oracles {
     }
 
     /// An application took over a snapshot.
-    pub fn on_snapshot(
+    pub(crate) fn on_snapshot(
         &mut self,
         host: usize,
         snapshot: &Snapshot,
@@ -327,7 +327,7 @@ impl Oracles {
     }
 
     /// The client of the command with this number was told something.
-    pub fn on_answered(&mut self, number: u64) -> Result<(), Violation> {
+    pub(crate) fn on_answered(&mut self, number: u64) -> Result<(), Violation> {
         let Some(asked) = self.clients.asked(number) else {
             return Ok(());
         };
@@ -345,7 +345,7 @@ impl Oracles {
 
     /// Checks the whole client history at the end of a run, unless it is too large. Returns whether
     /// it was checked.
-    pub fn on_end(&mut self) -> Result<bool, Violation> {
+    pub(crate) fn on_end(&mut self) -> Result<bool, Violation> {
         let found = linearizability::check_history(self.clients.history());
         let is_decided = found.is_some();
         if let Some(found) = found {

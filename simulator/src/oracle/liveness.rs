@@ -94,7 +94,7 @@ struct Stretch {
 
 /// The liveness checker of the recovery phase.
 #[derive(Clone, Copy, Debug)]
-pub struct Liveness {
+pub(crate) struct Liveness {
     since: Moment,
     timeout: Duration,
     /// The first commands that leaders took since, by term.
@@ -108,7 +108,7 @@ pub struct Liveness {
 
 /// The state of the recovery.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Recovery {
+pub(crate) enum Recovery {
     /// Still in progress.
     Open,
     /// The cluster has recovered and stayed stable for long enough.
@@ -119,7 +119,7 @@ pub enum Recovery {
 
 impl Liveness {
     /// Starts the recovery phase at `now`, for a cluster with this maximum election timeout.
-    pub fn new(now: Moment, election_timeout_max: Duration) -> Self {
+    pub(crate) fn new(now: Moment, election_timeout_max: Duration) -> Self {
         Liveness {
             since: now,
             timeout: election_timeout_max,
@@ -131,7 +131,7 @@ impl Liveness {
     }
 
     /// A leader accepted a proposal.
-    pub fn on_proposed(&mut self, now: Moment, id: EntryId) {
+    pub(crate) fn on_proposed(&mut self, now: Moment, id: EntryId) {
         let first = &mut self.proposed[id.term.value() as usize % TERMS];
         if first.term != id.term {
             *first = id;
@@ -145,7 +145,7 @@ impl Liveness {
     }
 
     /// Checks how far the cluster has recovered.
-    pub fn look(&mut self, now: Moment, hosts: &[Host]) -> Recovery {
+    pub(crate) fn look(&mut self, now: Moment, hosts: &[Host]) -> Recovery {
         let lack = match self.stretch {
             None => self.look_for_well(now, hosts),
             Some(stretch) => match self.look_for_stable(now, stretch, hosts) {

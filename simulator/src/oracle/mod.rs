@@ -62,10 +62,11 @@ use view::{Members, View};
 
 pub(crate) use hooks::rebuild;
 
-pub use bench::{Bench, Court, Finding, Judged, Violation};
-pub use liveness::{Liveness, Recovery};
+pub(crate) use bench::Court;
+pub use bench::{Bench, Finding, Judged, Violation};
+pub(crate) use liveness::{Liveness, Recovery};
 pub use name::Oracle;
-pub use no_majority::NoMajority;
+pub(crate) use no_majority::NoMajority;
 
 /// The oracles of the recovery phase.
 pub(crate) const WELL: [Oracle; 5] = [
@@ -98,7 +99,7 @@ copies_in_place!(Shadow {
 
 /// All oracles and what they remember.
 #[derive(Debug)]
-pub struct Oracles {
+pub(crate) struct Oracles {
     court: Court,
     /// The hosts that were added as witnesses, a role that they keep in all incarnations.
     witnesses: u64,
@@ -157,7 +158,7 @@ copies_in_place!(Oracles {
 
 impl Oracles {
     /// Oracles that have seen nothing yet.
-    pub fn new(bench: Bench) -> Self {
+    pub(crate) fn new(bench: Bench) -> Self {
         Oracles {
             court: Court::new(bench),
             witnesses: 0,
@@ -186,7 +187,7 @@ impl Oracles {
     }
 
     /// Forgets everything; buffers stay.
-    pub fn reset(&mut self, bench: Bench) {
+    pub(crate) fn reset(&mut self, bench: Bench) {
         self.court = Court::new(bench);
         self.witnesses = 0;
         for shadow in &mut self.shadows {
@@ -215,28 +216,32 @@ impl Oracles {
     }
 
     /// The heap bytes that copying it copies.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let logs: usize = self.shadows.iter().map(|shadow| shadow.log.bytes()).sum();
         logs + self.ledger.bytes() + self.log_matching.bytes()
     }
 
     /// The enabled oracles and their counts.
-    pub fn court(&self) -> &Court {
+    pub(crate) fn court(&self) -> &Court {
         &self.court
     }
 
     /// Records the result of a check that was made elsewhere.
-    pub fn judge(&mut self, oracle: Oracle, found: Result<(), String>) -> Result<(), Violation> {
+    pub(crate) fn judge(
+        &mut self,
+        oracle: Oracle,
+        found: Result<(), String>,
+    ) -> Result<(), Violation> {
         self.court.judge(oracle, found)
     }
 
     /// The log of a host that is up, as the harness remembers it.
-    pub fn log(&self, host: usize) -> &Chain {
+    pub(crate) fn log(&self, host: usize) -> &Chain {
         &self.shadows[host].log
     }
 
     /// The highest index that any node has committed.
-    pub fn committed(&self) -> LogIndex {
+    pub(crate) fn committed(&self) -> LogIndex {
         self.ledger.last()
     }
 

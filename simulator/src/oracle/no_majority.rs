@@ -12,7 +12,7 @@ use crate::world::host::Host;
 
 /// The checker for the final phase, in which all hosts are isolated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct NoMajority {
+pub(crate) struct NoMajority {
     since: Moment,
     term: Term,
     /// The commit index after the writes in flight had time to complete.
@@ -24,7 +24,7 @@ const TERMS_MORE: u32 = 1;
 
 impl NoMajority {
     /// Whether every active configuration needs more than one host for a quorum.
-    pub fn applies(hosts: &[Host]) -> bool {
+    pub(crate) fn applies(hosts: &[Host]) -> bool {
         let mut rafts = hosts.iter().filter_map(|host| host.raft.as_ref());
         rafts.all(|raft| {
             let voters = |is_in: fn(raft_core::Standing) -> bool| {
@@ -38,7 +38,7 @@ impl NoMajority {
     }
 
     /// All links are cut now.
-    pub fn new(now: Moment, hosts: &[Host]) -> Self {
+    pub(crate) fn new(now: Moment, hosts: &[Host]) -> Self {
         NoMajority {
             since: now,
             term: latest(hosts),
@@ -48,7 +48,7 @@ impl NoMajority {
 
     /// Checks the hosts, which get `grace` to settle and are then watched for as long again.
     /// Returns the result once that is over.
-    pub fn look(
+    pub(crate) fn look(
         &mut self,
         now: Moment,
         grace: Duration,

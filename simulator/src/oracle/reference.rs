@@ -35,7 +35,7 @@ fn written(durable: &Durable) -> Written {
 
 impl Oracles {
     /// Enables the reference model for the whole run.
-    pub fn hold_against_reference(&mut self) {
+    pub(crate) fn hold_against_reference(&mut self) {
         if self.court.bench().has(Oracle::Reference) {
             self.reference = Some(Box::default());
         }
@@ -44,7 +44,7 @@ impl Oracles {
     /// Checks a host's step against the model, before the other oracles do. Does nothing unless the
     /// model or the tracer is enabled.
     #[inline]
-    pub fn on_step<'i>(
+    pub(crate) fn on_step<'i>(
         &mut self,
         host: usize,
         input: impl FnOnce() -> Input<'i>,
@@ -72,7 +72,7 @@ impl Oracles {
     }
 
     /// The same for a write that is reported as done.
-    pub fn on_written(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
+    pub(crate) fn on_written(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
         let stored = || Input::Persisted(written(hosts[host].disk.durable()));
         self.on_step(host, stored, hosts)
     }
@@ -96,7 +96,7 @@ impl Oracles {
     /// # Errors
     ///
     /// Like [`on_frame`](Oracles::on_frame), but checks only what does not depend on the receiver.
-    pub fn on_overheard(
+    pub(crate) fn on_overheard(
         &mut self,
         from: usize,
         to: usize,

@@ -45,7 +45,7 @@
 
 mod minimise;
 mod perform;
-pub mod pool;
+pub(crate) mod pool;
 mod print;
 mod record;
 mod restarts;

@@ -32,7 +32,7 @@ struct Rule {
 
 /// All frames that were sent in a scenario.
 #[derive(Clone, Debug, Default)]
-pub struct Pool {
+pub(crate) struct Pool {
     frames: Vec<Waiting>,
     /// Places of frames that may arrive at once.
     fresh: VecDeque<u32>,

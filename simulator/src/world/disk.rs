@@ -22,12 +22,12 @@ use crate::world::stats::{Count, Stats};
 
 use record::Journal;
 
-pub use cut::Remains;
-pub use record::{Durable, Record};
+pub(crate) use cut::Remains;
+pub(crate) use record::{Durable, Record};
 
 /// A snapshot's metadata and contents.
 #[derive(Debug, Default)]
-pub struct StoredSnapshot {
+pub(crate) struct StoredSnapshot {
     /// Its metadata.
     pub name: Snapshot,
     /// Its bytes.
@@ -71,7 +71,7 @@ enum Operation {
 
 /// How an operation ended.
 #[derive(Clone, Debug)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// A record is stored.
     Stored(Option<Ticket>),
     /// A record was not stored, as far as the driver knows.
@@ -86,7 +86,7 @@ pub enum Outcome {
 
 /// A disk.
 #[derive(Debug, Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     durable: Durable,
     journal: Journal,
     /// What a failed write may have left behind; overwritten by the next one.
@@ -130,7 +130,7 @@ const SNAPSHOT_BYTES: usize = 2048;
 
 impl Disk {
     /// An empty disk.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut disk = Disk {
             tail: Record::with_room(),
             ..Disk::default()
@@ -141,7 +141,7 @@ impl Disk {
     }
 
     /// Empties it; buffers stay.
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.clear();
         let snapshot = || StoredSnapshot {
             bytes: Vec::with_capacity(SNAPSHOT_BYTES),
@@ -178,29 +178,29 @@ impl Disk {
     }
 
     /// What is stored, and reported as stored.
-    pub fn durable(&self) -> &Durable {
+    pub(crate) fn durable(&self) -> &Durable {
         &self.durable
     }
 
     /// Whether a record is being written.
-    pub fn is_writing(&self) -> bool {
+    pub(crate) fn is_writing(&self) -> bool {
         !self.records.is_empty()
     }
 
     /// Whether nothing was ever stored.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.journal.is_empty()
     }
 
     /// The snapshot with this name, stored or in flight.
-    pub fn snapshot(&self, name: &Snapshot) -> Option<&[u8]> {
+    pub(crate) fn snapshot(&self, name: &Snapshot) -> Option<&[u8]> {
         let mut all = self.snapshots.iter().chain(self.made.iter());
         let found = all.find(|snapshot| snapshot.name == *name)?;
         Some(&found.bytes)
     }
 
     /// The stored snapshot that covers exactly the entries up to `index`.
-    pub fn snapshot_at(&self, index: LogIndex) -> Option<&[u8]> {
+    pub(crate) fn snapshot_at(&self, index: LogIndex) -> Option<&[u8]> {
         let mut all = self.snapshots.iter();
         let snapshot = all.find(|snapshot| snapshot.name.last.index == index)?;
         Some(&snapshot.bytes)
@@ -208,7 +208,7 @@ impl Disk {
 
     /// The most bytes of the snapshot at this index that were ever stored since the start. An
     /// acknowledgement of them stays truthful even if a later snapshot has replaced it.
-    pub fn stored_bytes(&self, last: LogIndex) -> u64 {
+    pub(crate) fn stored_bytes(&self, last: LogIndex) -> u64 {
         let received = self.received.iter().filter(|(index, _)| *index == last);
         let stored = self.snapshots.iter();
         let stored = stored.filter(|snapshot| snapshot.name.last.index == last);
@@ -221,17 +221,17 @@ impl Disk {
     }
 
     /// The application stores its own state.
-    pub fn keep_checkpoint(&mut self, app: App) {
+    pub(crate) fn keep_checkpoint(&mut self, app: App) {
         self.checkpoint = Some(app);
     }
 
     /// The application's state, if it stored any.
-    pub fn checkpoint(&self) -> Option<App> {
+    pub(crate) fn checkpoint(&self) -> Option<App> {
         self.checkpoint
     }
 
     /// Whether this snapshot chunk is being stored.
-    pub fn is_storing(&self, piece: &Piece<'_>) -> bool {
+    pub(crate) fn is_storing(&self, piece: &Piece<'_>) -> bool {
         let mut parts = self.parts.iter();
         parts.any(|part| part.data.name == piece.snapshot() && part.offset == piece.offset())
     }
@@ -244,7 +244,7 @@ impl Disk {
 
     /// Starts to store a record; says when it will be done. `log` is the log of the writer.
     #[inline(never)]
-    pub fn start_record(
+    pub(crate) fn start_record(
         &mut self,
         now: Moment,
         time: clocks::Duration,
@@ -257,12 +257,12 @@ impl Disk {
     }
 
     /// The record that was started last and is not done.
-    pub fn latest_record(&mut self) -> Option<&mut Record> {
+    pub(crate) fn latest_record(&mut self) -> Option<&mut Record> {
         self.records.last_mut()
     }
 
     /// Starts to store a snapshot that this host made.
-    pub fn start_snapshot(
+    pub(crate) fn start_snapshot(
         &mut self,
         now: Moment,
         time: clocks::Duration,
@@ -277,7 +277,12 @@ impl Disk {
     }
 
     /// Starts to store a snapshot chunk.
-    pub fn start_piece(&mut self, now: Moment, time: clocks::Duration, piece: Piece<'_>) -> Moment {
+    pub(crate) fn start_piece(
+        &mut self,
+        now: Moment,
+        time: clocks::Duration,
+        piece: Piece<'_>,
+    ) -> Moment {
         let part = self.parts.add();
         part.offset = piece.offset();
         part.data.name = piece.snapshot();
@@ -288,12 +293,12 @@ impl Disk {
     }
 
     /// Does nothing for a while.
-    pub fn stall(&mut self, now: Moment, time: clocks::Duration) {
+    pub(crate) fn stall(&mut self, now: Moment, time: clocks::Duration) {
         self.idle_from = self.idle_from.max(now.plus(time));
     }
 
     /// Draws how many bytes the oldest operation leaves if it fails. `None` if it cannot fail.
-    pub fn draw_failure(&self, random: &mut Random) -> Option<u32> {
+    pub(crate) fn draw_failure(&self, random: &mut Random) -> Option<u32> {
         if self.operations.front() != Some(&Operation::Record) {
             return None;
         }
@@ -308,12 +313,12 @@ impl Disk {
     }
 
     /// The number of operations in flight.
-    pub fn operations(&self) -> usize {
+    pub(crate) fn operations(&self) -> usize {
         self.operations.len()
     }
 
     /// Completes the oldest operation. If `failed` is set, it fails and leaves that many bytes.
-    pub fn finish(&mut self, failed: Option<u32>, stats: &mut Stats) -> Outcome {
+    pub(crate) fn finish(&mut self, failed: Option<u32>, stats: &mut Stats) -> Outcome {
         match self.operations.pop_front() {
             None => Outcome::Silent,
             Some(Operation::Record) => self.finish_record(failed, stats),
@@ -383,42 +388,42 @@ impl Disk {
     }
 
     /// The stored records in the order in which they were written, and whether each is torn.
-    pub fn journal(&self) -> impl Iterator<Item = (&[u8], bool)> {
+    pub(crate) fn journal(&self) -> impl Iterator<Item = (&[u8], bool)> {
         self.journal.iter()
     }
 
     /// Whether every record is what was written.
-    pub fn is_sound(&self) -> bool {
+    pub(crate) fn is_sound(&self) -> bool {
         self.journal.is_sound()
     }
 
     /// A bit of a stored record flips. Returns whether there is one.
-    pub fn rot(&mut self, random: &mut Random) -> bool {
+    pub(crate) fn rot(&mut self, random: &mut Random) -> bool {
         self.journal.rot(random)
     }
 
     /// Removes the useless torn records at these indexes.
-    pub fn drop_records(&mut self, places: &[usize]) {
+    pub(crate) fn drop_records(&mut self, places: &[usize]) {
         self.journal.remove(places);
     }
 
     /// Injected fault: the disk loses its latest record.
-    pub fn forget_latest(&mut self) {
+    pub(crate) fn forget_latest(&mut self) {
         self.journal.forget_latest();
     }
 
     /// Overrides the durable state that the oracles see, after the disk has lost something.
-    pub fn believe(&mut self, hard: HardState, log: Chain) {
+    pub(crate) fn believe(&mut self, hard: HardState, log: Chain) {
         self.durable = Durable { hard, log };
     }
 
     /// Where the log ends.
-    pub fn last(&self) -> EntryId {
+    pub(crate) fn last(&self) -> EntryId {
         self.durable.log.last()
     }
 
     /// The heap bytes that copying it copies.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let snapshots: usize = self.snapshots.iter().map(|s| s.bytes.len()).sum();
         self.journal.bytes() + snapshots + self.durable.log.bytes()
     }

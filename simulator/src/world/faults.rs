@@ -1,7 +1,7 @@
 //! Fault injection: which fault strikes when, and where.
 
 mod links;
-pub mod phase;
+pub(crate) mod phase;
 
 use clocks::Duration;
 

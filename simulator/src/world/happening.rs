@@ -99,7 +99,7 @@ pub struct Facts {
 
 impl Facts {
     /// What can be seen of this host; nothing while it is down.
-    pub fn of(host: &Host) -> Option<Facts> {
+    pub(crate) fn of(host: &Host) -> Option<Facts> {
         let raft = host.raft.as_ref()?;
         let mut voters = 0;
         for seat in raft.members() {

@@ -25,7 +25,7 @@ pub type Machine = Raft<Memory, HOSTS_MAX>;
 
 /// One host.
 #[derive(Debug)]
-pub struct Host {
+pub(crate) struct Host {
     /// The machine, while the host is up.
     pub raft: Option<Machine>,
     /// Its disk.
@@ -183,7 +183,7 @@ fn config(number: usize, swarm: &Swarm) -> Config {
 
 impl Host {
     /// A host that is down and has nothing stored.
-    pub fn new(number: usize, swarm: &Swarm, clock: HostClock, random: Random) -> Self {
+    pub(crate) fn new(number: usize, swarm: &Swarm, clock: HostClock, random: Random) -> Self {
         Host {
             raft: None,
             disk: Disk::new(),
@@ -211,7 +211,7 @@ impl Host {
     }
 
     /// Becomes what [`new`](Host::new) makes; buffers stay.
-    pub fn reset(&mut self, number: usize, swarm: &Swarm, clock: HostClock, random: Random) {
+    pub(crate) fn reset(&mut self, number: usize, swarm: &Swarm, clock: HostClock, random: Random) {
         // Every field by name, so that none is forgotten.
         let Host {
             raft,
@@ -259,12 +259,12 @@ impl Host {
     }
 
     /// Injects a fault: from the next start, the log's memory is corrupted after `borrows` borrows.
-    pub fn rot(&mut self, borrows: u32) {
+    pub(crate) fn rot(&mut self, borrows: u32) {
         self.rots_after = Some(borrows);
     }
 
     /// Bootstraps the cluster.
-    pub fn found(&mut self, now: Moment) -> Result<(), RestoreError> {
+    pub(crate) fn found(&mut self, now: Moment) -> Result<(), RestoreError> {
         let (seed, now) = (self.random.next_u64(), self.clock.show(now));
         let raft = Machine::found(self.config.clone(), self.memory(), seed, now)?;
         self.begin(raft, App::default(), now);
@@ -272,7 +272,7 @@ impl Host {
     }
 
     /// Starts as a new node that waits to be added to `group`.
-    pub fn join(&mut self, group: GroupId, now: Moment) -> Result<(), RestoreError> {
+    pub(crate) fn join(&mut self, group: GroupId, now: Moment) -> Result<(), RestoreError> {
         let (seed, now) = (self.random.next_u64(), self.clock.show(now));
         let raft = Machine::join(self.config.clone(), group, self.memory(), seed, now)?;
         self.begin(raft, App::default(), now);
@@ -290,19 +290,19 @@ impl Host {
 
     /// Reads the host's clock, to pass the time to its node.
     #[inline]
-    pub fn tell(&mut self, now: Moment) -> Instant {
+    pub(crate) fn tell(&mut self, now: Moment) -> Instant {
         let local = self.clock.show(now);
         self.told = self.told.max(local);
         local
     }
 
     /// Cancels the scheduled wake-up, so that the deadline is read again.
-    pub fn forget_wake(&mut self) {
+    pub(crate) fn forget_wake(&mut self) {
         (self.wake_at, self.armed_for) = (None, None);
     }
 
     /// Loses what was not stored.
-    pub fn crash(&mut self, now: Moment, left: Left, stats: &mut Stats) {
+    pub(crate) fn crash(&mut self, now: Moment, left: Left, stats: &mut Stats) {
         self.raft = None;
         self.forget_wake();
         self.paused_until = now;
@@ -311,7 +311,7 @@ impl Host {
     }
 
     /// Cuts power. Of the pending writes, only `remains` survives.
-    pub fn cut(&mut self, now: Moment, remains: Remains) {
+    pub(crate) fn cut(&mut self, now: Moment, remains: Remains) {
         self.raft = None;
         self.forget_wake();
         self.paused_until = now;
@@ -320,7 +320,7 @@ impl Host {
     }
 
     /// Erases the disk and stops the node.
-    pub fn wipe(&mut self) {
+    pub(crate) fn wipe(&mut self) {
         self.raft = None;
         self.forget_wake();
         self.disk.reset();
@@ -332,7 +332,7 @@ impl Host {
     }
 
     /// Restarts from the disk.
-    pub fn restore(&mut self, now: Moment, stats: &mut Stats) -> Result<(), RestoreError> {
+    pub(crate) fn restore(&mut self, now: Moment, stats: &mut Stats) -> Result<(), RestoreError> {
         let mut recovered = Recovered::<_, HOSTS_MAX>::new(self.memory())?;
         self.useless.clear();
         for (place, (record, is_torn)) in self.disk.journal().enumerate() {
@@ -369,12 +369,12 @@ impl Host {
     }
 
     /// The number of bytes that copying it copies.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         size_of::<Self>() + self.disk.bytes() + self.archive.bytes()
     }
 
     /// Whether the disk holds an incarnation to restart from.
-    pub fn has_past(&self) -> bool {
+    pub(crate) fn has_past(&self) -> bool {
         !self.disk.is_empty()
     }
 }

@@ -18,7 +18,7 @@ const FRAMES: usize = 1024;
 
 /// The id of a frame in flight.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct FrameId(u32);
+pub(crate) struct FrameId(u32);
 
 impl FrameId {
     /// The frame in this place.
@@ -34,7 +34,7 @@ impl FrameId {
 
 /// What the network carries.
 #[derive(Debug)]
-pub struct Frame {
+pub(crate) struct Frame {
     /// The host that sent it.
     pub from: usize,
     /// The host that it goes to.
@@ -60,7 +60,7 @@ copies_in_place!(Frame {
 
 /// A frame that arrives.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Arrival {
+pub(crate) struct Arrival {
     /// The host that sent it.
     pub from: usize,
     /// The host that it goes to.
@@ -90,7 +90,7 @@ impl Default for Frame {
 
 /// The network between the hosts.
 #[derive(Debug)]
-pub struct Network {
+pub(crate) struct Network {
     random: Random,
     slab: Shelf<Frame>,
     free: Vec<u32>,
@@ -129,7 +129,7 @@ impl Frame {
 
 impl Network {
     /// A network without partitions.
-    pub fn new(random: Random) -> Self {
+    pub(crate) fn new(random: Random) -> Self {
         Network {
             random,
             slab: Shelf::default(),
@@ -144,7 +144,7 @@ impl Network {
     }
 
     /// The same without anything in flight; buffers stay.
-    pub fn reset(&mut self, random: Random) {
+    pub(crate) fn reset(&mut self, random: Random) {
         self.slab.clear();
         self.free.clear();
         self.recorded.clear();
@@ -165,28 +165,28 @@ impl Network {
     }
 
     /// Replaces the random generator.
-    pub fn reseed(&mut self, random: Random) {
+    pub(crate) fn reseed(&mut self, random: Random) {
         self.random = random;
     }
 
     /// Loses everything that is in flight.
-    pub fn lose_all(&mut self) {
+    pub(crate) fn lose_all(&mut self) {
         self.generation += 1;
     }
 
     /// Enters the recovery phase: no more losses or excessive delays.
-    pub fn calm(&mut self) {
+    pub(crate) fn calm(&mut self) {
         self.is_calm = true;
         self.heal();
     }
 
     /// Every link works again.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.cut = [0; HOSTS_MAX];
     }
 
     /// All links of a host fail.
-    pub fn cut_off(&mut self, host: usize) {
+    pub(crate) fn cut_off(&mut self, host: usize) {
         self.cut[host] = u64::MAX;
         for cut in &mut self.cut {
             *cut |= 1 << host;
@@ -194,7 +194,7 @@ impl Network {
     }
 
     /// All links of a host work again.
-    pub fn join(&mut self, host: usize) {
+    pub(crate) fn join(&mut self, host: usize) {
         self.cut[host] = 0;
         for cut in &mut self.cut {
             *cut &= !(1 << host);
@@ -202,27 +202,27 @@ impl Network {
     }
 
     /// What `from` sends does not reach `to` any more.
-    pub fn cut(&mut self, from: usize, to: usize) {
+    pub(crate) fn cut(&mut self, from: usize, to: usize) {
         self.cut[from] |= 1 << to;
     }
 
     /// Whether frames from `from` reach `to`.
-    pub fn reaches(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn reaches(&self, from: usize, to: usize) -> bool {
         self.cut[from] & (1 << to) == 0
     }
 
     /// The bit set of hosts whose links from `from` currently apply backpressure.
-    pub fn busy(&self, from: usize) -> u64 {
+    pub(crate) fn busy(&self, from: usize) -> u64 {
         self.busy[from]
     }
 
     /// The links of `from` take frames again.
-    pub fn free_links(&mut self, from: usize) {
+    pub(crate) fn free_links(&mut self, from: usize) {
         self.busy[from] = 0;
     }
 
     /// Applies backpressure on the links from `from` to these hosts.
-    pub fn block_links(&mut self, from: usize, peers: u64) {
+    pub(crate) fn block_links(&mut self, from: usize, peers: u64) {
         self.busy[from] |= peers;
     }
 
@@ -281,7 +281,13 @@ impl Network {
     }
 
     /// Replays an old frame, if there is one.
-    pub fn replay(&mut self, now: Moment, swarm: &Swarm, queue: &mut Queue, stats: &mut Stats) {
+    pub(crate) fn replay(
+        &mut self,
+        now: Moment,
+        swarm: &Swarm,
+        queue: &mut Queue,
+        stats: &mut Stats,
+    ) {
         if self.recorded.is_empty() {
             return;
         }
@@ -316,7 +322,7 @@ impl Network {
     }
 
     /// Sends a frame. Returns whether it will arrive.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         now: Moment,
         (from, to): (usize, usize),
@@ -372,7 +378,7 @@ impl Network {
 
     /// Takes an arriving frame, and swaps its contents into `bytes`. Returns `None` if it was
     /// dropped along with all frames in flight.
-    pub fn take(&mut self, id: FrameId, bytes: &mut Vec<u8>) -> Option<Arrival> {
+    pub(crate) fn take(&mut self, id: FrameId, bytes: &mut Vec<u8>) -> Option<Arrival> {
         self.free.push(id.0);
         let frame = &mut self.slab[id.0 as usize];
         core::mem::swap(&mut frame.bytes, bytes);
@@ -393,12 +399,12 @@ impl Network {
     }
 
     /// Where a frame goes.
-    pub fn receiver(&self, id: FrameId) -> usize {
+    pub(crate) fn receiver(&self, id: FrameId) -> usize {
         self.slab[id.0 as usize].to
     }
 
     /// The number of bytes that copying it copies.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let frames: usize = self.slab.iter().map(|frame| frame.bytes.len()).sum();
         size_of::<Self>() + frames + size_of_val(&self.slab[..]) + size_of_val(&self.free[..])
     }

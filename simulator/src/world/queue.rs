@@ -9,7 +9,7 @@ use crate::world::network::FrameId;
 
 /// A scheduled event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Due {
+pub(crate) enum Due {
     /// A frame arrives.
     Deliver(FrameId),
     /// A host's timer fires.
@@ -91,7 +91,7 @@ const NUMBER_BITS: u32 = 24;
 
 /// The event queue. It spans 12 days, and orders up to 16 million events at the same instant.
 #[derive(Debug, Default)]
-pub struct Queue {
+pub(crate) struct Queue {
     /// Sorted with the next event last.
     entries: Vec<Entry>,
     scheduled: u32,
@@ -101,7 +101,7 @@ crate::world::reuse::copies_in_place!(Queue { entries, scheduled });
 
 impl Queue {
     /// Empties the queue, and keeps enough capacity for any run seen so far.
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.entries.clear();
         self.entries.reserve(1024);
         self.scheduled = 0;
@@ -109,7 +109,7 @@ impl Queue {
 
     /// Schedules `due`.
     #[inline(always)]
-    pub fn push(&mut self, at: Moment, due: Due) {
+    pub(crate) fn push(&mut self, at: Moment, due: Due) {
         self.insert(at, due.pack());
     }
 
@@ -124,14 +124,14 @@ impl Queue {
     }
 
     /// When the next thing is due.
-    pub fn next(&self) -> Option<Moment> {
+    pub(crate) fn next(&self) -> Option<Moment> {
         let first = self.entries.last()?;
         Some(Moment::from_micros(first.0 >> NUMBER_BITS))
     }
 
     /// Takes what is due next.
     #[inline]
-    pub fn pop(&mut self) -> Option<(Moment, Due)> {
+    pub(crate) fn pop(&mut self) -> Option<(Moment, Due)> {
         let (key, due) = self.entries.pop()?;
         Some((Moment::from_micros(key >> NUMBER_BITS), Due::unpack(due)))
     }
@@ -152,16 +152,6 @@ impl Queue {
         let is_frame = |entry: &Entry| matches!(Due::unpack(entry.1), Due::Deliver(_));
         self.entries.retain(|entry| !is_frame(entry));
         frames
-    }
-
-    /// How many are scheduled.
-    pub fn len(&self) -> usize {
-        self.entries.len()
-    }
-
-    /// Whether nothing is scheduled.
-    pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
     }
 }
 
@@ -185,7 +175,7 @@ mod tests {
                 let (at, _, due) = naive.remove(0);
                 assert_eq!(queue.pop(), Some((at, due)));
             }
-            assert_eq!(queue.len(), naive.len());
+            assert_eq!(queue.entries.len(), naive.len());
         }
     }
 

@@ -25,7 +25,7 @@ pub(crate) use copies_in_place;
 /// A list that keeps removed items beyond its end, to reuse their buffers. Adding and removing a
 /// single item moves nothing.
 #[derive(Debug)]
-pub struct Shelf<T> {
+pub(crate) struct Shelf<T> {
     places: Vec<T>,
     len: usize,
 }
@@ -41,7 +41,7 @@ impl<T> Default for Shelf<T> {
 
 impl<T> Shelf<T> {
     /// Preallocates `places` items.
-    pub fn reserve_with(&mut self, places: usize, make: impl Fn() -> T) {
+    pub(crate) fn reserve_with(&mut self, places: usize, make: impl Fn() -> T) {
         if self.places.len() < places {
             self.places.resize_with(places, make);
         }
@@ -49,7 +49,7 @@ impl<T> Shelf<T> {
 
     /// Appends a recycled item. It has stale contents, so overwrite all of it.
     #[inline]
-    pub fn add(&mut self) -> &mut T
+    pub(crate) fn add(&mut self) -> &mut T
     where
         T: Default,
     {
@@ -62,7 +62,7 @@ impl<T> Shelf<T> {
 
     /// Removes the first item, which stays readable until the next addition.
     #[inline]
-    pub fn take_first(&mut self) -> Option<&mut T> {
+    pub(crate) fn take_first(&mut self) -> Option<&mut T> {
         self.len = self.len.checked_sub(1)?;
         if self.len > 0 {
             self.places[..=self.len].rotate_left(1);
@@ -71,7 +71,7 @@ impl<T> Shelf<T> {
     }
 
     /// Keeps those for which `is_kept` says so, in their order.
-    pub fn retain(&mut self, mut is_kept: impl FnMut(&T) -> bool) {
+    pub(crate) fn retain(&mut self, mut is_kept: impl FnMut(&T) -> bool) {
         let mut kept = 0;
         for place in 0..self.len {
             if is_kept(&self.places[place]) {
@@ -83,7 +83,7 @@ impl<T> Shelf<T> {
     }
 
     /// Truncates the list to `len`, or extends it with recycled items that have stale contents.
-    pub fn set_len(&mut self, len: usize)
+    pub(crate) fn set_len(&mut self, len: usize)
     where
         T: Default,
     {
@@ -92,7 +92,7 @@ impl<T> Shelf<T> {
     }
 
     /// Removes all items.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.len = 0;
     }
 }

@@ -251,11 +251,6 @@ impl Stats {
         })
     }
 
-    /// The lowest count of any combination of fault and phase.
-    pub fn rarest_cell(&self) -> u64 {
-        self.cells.iter().flatten().copied().min().unwrap_or(0)
-    }
-
     /// The counters that are zero.
     pub fn missing(&self) -> impl Iterator<Item = &'static str> + '_ {
         self.unreached().filter(|name| COUNTS.contains(name))

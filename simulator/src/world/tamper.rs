@@ -8,7 +8,7 @@ use crate::world::sabotage::Sabotage;
 
 /// What becomes of a frame.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Tampered {
+pub(crate) enum Tampered {
     /// It arrives as it was sent.
     Kept,
     /// It does not arrive.
@@ -18,7 +18,7 @@ pub enum Tampered {
 }
 
 /// Applies an injected fault to a frame, given its decoded message.
-pub fn tamper(sabotage: Sabotage, message: &Message<'_>, bytes: &[u8]) -> Tampered {
+pub(crate) fn tamper(sabotage: Sabotage, message: &Message<'_>, bytes: &[u8]) -> Tampered {
     let changed = |body| change(&Message { body, ..*message }, bytes.len());
     match (sabotage, &message.body) {
         (Sabotage::LosesChunks, Body::Chunk(_)) => Tampered::Lost,
@@ -105,7 +105,7 @@ fn change(message: &Message<'_>, len: usize) -> Tampered {
 }
 
 /// A forged response to a frame that a partition dropped, for the faults that forge one.
-pub fn echo(sabotage: Sabotage, message: &Message<'_>) -> Option<Body<'static>> {
+pub(crate) fn echo(sabotage: Sabotage, message: &Message<'_>) -> Option<Body<'static>> {
     match (sabotage, &message.body) {
         (Sabotage::EchoesAppends, Body::Append(append)) => Some(Body::Ack(Ack {
             verified: LogIndex::ZERO,

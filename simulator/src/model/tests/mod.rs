@@ -13,7 +13,8 @@ use raft_core::{
     Message, PreVoteReply, Round, Seat, Standing, Term, Vote, VoteReply,
 };
 
-use super::{Abstract, Configuration, Durable, Entry, Id, Input, Log, Role, Written, check_step};
+use super::abstraction::Durable;
+use super::{Abstract, Configuration, Entry, Id, Input, Log, Role, Written, check_step};
 
 /// The life of a node that the tests name.
 fn node(name: u64) -> Identity {

@@ -9,7 +9,7 @@ use crate::world::swarm::Swarm;
 
 impl Disk {
     /// Draws what survives a crash: some pending operations, a prefix of the next one, or nothing.
-    pub fn draw_crash(&self, swarm: &Swarm, random: &mut Random) -> Left {
+    pub(crate) fn draw_crash(&self, swarm: &Swarm, random: &mut Random) -> Left {
         let (mut left, mut records) = (Left::default(), self.records.iter());
         for operation in &self.operations {
             let record = match operation {
@@ -37,7 +37,7 @@ impl Disk {
     }
 
     /// Crashes the host. Each pending operation is kept, torn or lost.
-    pub fn crash(&mut self, now: Moment, left: Left, stats: &mut Stats) {
+    pub(crate) fn crash(&mut self, now: Moment, left: Left, stats: &mut Stats) {
         let (durable, journal) = (&mut self.durable, &mut self.journal);
         let snapshots = &mut self.snapshots;
         if let Some(stored) = self.tail_bytes.take() {

@@ -5,7 +5,7 @@ use crate::world::clock::Moment;
 
 /// What survives of the pending operations after a power cut.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Remains {
+pub(crate) struct Remains {
     /// How many of the oldest operations completed without being acknowledged.
     pub whole: usize,
     /// How many bytes of the next operation were written, if it stores a record.
@@ -15,7 +15,7 @@ pub struct Remains {
 impl Disk {
     /// The pending operations, oldest first: a record's size in bytes, or `None` for other
     /// operations.
-    pub fn under_way(&self) -> impl Iterator<Item = Option<usize>> {
+    pub(crate) fn under_way(&self) -> impl Iterator<Item = Option<usize>> {
         let mut records = self.records.iter();
         self.operations
             .iter()
@@ -26,12 +26,12 @@ impl Disk {
     }
 
     /// The total size and the number of stored records, which change with every write.
-    pub fn stored(&self) -> (usize, usize) {
+    pub(crate) fn stored(&self) -> (usize, usize) {
         self.journal.extent()
     }
 
     /// Power is cut.
-    pub fn cut(&mut self, now: Moment, remains: Remains) {
+    pub(crate) fn cut(&mut self, now: Moment, remains: Remains) {
         let (durable, journal) = (&mut self.durable, &mut self.journal);
         let snapshots = &mut self.snapshots;
         if let Some(stored) = self.tail_bytes.take() {
@@ -68,7 +68,7 @@ impl Disk {
     }
 
     /// Flips a bit in the record with this index.
-    pub fn flip(&mut self, place: usize, bit: usize) {
+    pub(crate) fn flip(&mut self, place: usize, bit: usize) {
         self.journal.flip(place, bit);
     }
 }

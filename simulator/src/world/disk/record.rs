@@ -12,7 +12,7 @@ use crate::world::reuse::copies_in_place;
 
 /// The durable state that a disk's bytes represent.
 #[derive(Debug, Default)]
-pub struct Durable {
+pub(crate) struct Durable {
     /// Term and vote.
     pub hard: HardState,
     /// The log.
@@ -31,7 +31,7 @@ impl Durable {
 
 /// A record of the log that is being written.
 #[derive(Debug, Default)]
-pub struct Record {
+pub(crate) struct Record {
     pub(super) bytes: Vec<u8>,
     /// Bytes before the first entry.
     head_bytes: usize,
@@ -93,11 +93,6 @@ impl Record {
         }
         (self.hard, self.begins) = (write.hard_state(), write.snapshot());
         self.ticket = Some(write.into_ticket());
-    }
-
-    /// The last index of the log once this is stored.
-    pub fn last(&self) -> LogIndex {
-        self.after.plus(self.links.len() as u64)
     }
 
     /// Updates the durable state for the first `stored` bytes of this record. Returns `None` if

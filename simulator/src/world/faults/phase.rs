@@ -8,7 +8,7 @@ use crate::world::clock::Moment;
 
 /// What a cluster is doing, with the rarest phase first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Phase {
+pub(crate) enum Phase {
     /// A snapshot is being sent.
     Snapshot,
     /// Some node is in a joint configuration.
@@ -24,11 +24,11 @@ pub enum Phase {
 }
 
 /// How many phases there are.
-pub const PHASES: usize = 6;
+pub(crate) const PHASES: usize = 6;
 
 impl Phase {
     /// All of them.
-    pub const ALL: [Phase; PHASES] = [
+    pub(crate) const ALL: [Phase; PHASES] = [
         Phase::Snapshot,
         Phase::Joint,
         Phase::Election,
@@ -38,7 +38,7 @@ impl Phase {
     ];
 
     /// Its name in the table.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Phase::Snapshot => "snapshot",
             Phase::Joint => "joint",
