@@ -3,7 +3,7 @@
 //! It is stored inline, so that a node is one plain value.
 
 /// The longest window of any host.
-pub(crate) const WINDOW_BYTES_MAX: usize = 4096;
+pub const WINDOW_BYTES_MAX: usize = 4096;
 
 /// A buffer that an injected fault can corrupt.
 #[derive(Clone, Debug)]
