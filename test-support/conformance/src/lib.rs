@@ -4,8 +4,6 @@
 //! apply to no type, so each public generic type is named here with real arguments. Each has a
 //! line of its own that begins with its full path: `xtask/src/usable.rs` looks for that line.
 
-#![allow(deprecated, reason = "released types keep their traits")]
-
 mod stand_ins;
 
 use clocks::atomic::Native;
