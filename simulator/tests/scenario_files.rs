@@ -41,6 +41,33 @@ fn common_spellings_are_accepted() {
 }
 
 #[test]
+fn an_option_with_which_no_node_starts_is_refused_with_its_line() {
+    for line in [
+        "heartbeat 500ms",
+        "heartbeat 0ms",
+        "election-timeout 0ms",
+        "election-timeout 9999999s",
+        "persist-timeout 0ms",
+        "frame 20",
+        "frame 4000000000",
+        "window 3",
+        "window 5000",
+        "size n2 5000 512 100ms",
+        "padding 4000000000",
+        "clock-rate -5",
+        "lease 1000000",
+        "in-flight 0 0",
+        "hold-compaction 101",
+        "quiet 100s",
+    ] {
+        let error = Scenario::parse(&format!("{HEAD}{line}\nrun 1s")).unwrap_err();
+        let (keyword, _) = line.split_once(' ').unwrap();
+        let start = format!("line 5: {keyword}: ");
+        assert!(error.to_string().starts_with(&start), "{line}: {error}");
+    }
+}
+
+#[test]
 fn a_host_that_does_not_exist_is_refused_with_its_line() {
     for line in [
         "crash n4",

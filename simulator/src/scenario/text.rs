@@ -1,5 +1,6 @@
 //! Parsing a scenario.
 
+mod limits;
 mod words;
 
 use core::fmt;
@@ -33,7 +34,7 @@ impl Scenario {
     ///
     /// # Errors
     ///
-    /// The first line that cannot be parsed.
+    /// The first line that cannot be parsed, or an option with which no node can start.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         Ok(Self::parse_for(text, HOSTS_MAX)?.0)
     }
@@ -68,7 +69,7 @@ impl Scenario {
         let text = text.trim_start_matches('\u{feff}');
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let mut lines = text.split_inclusive('\n');
-        let mut numbers = Vec::new();
+        let (mut numbers, mut options) = (Vec::new(), Vec::new());
         let mut scenario = Scenario {
             about: Vec::new(),
             mutant: None,
@@ -93,13 +94,18 @@ impl Scenario {
             if words.rest.is_empty() {
                 continue;
             }
+            let (keyword, steps) = (words.rest[0], scenario.steps.len());
             let read = scenario.read(&mut words).and_then(|()| words.end());
             read.map_err(|what| ParseError {
                 line: place + 1,
                 what,
             })?;
+            if scenario.steps.len() == steps {
+                options.push((place + 1, keyword.to_owned()));
+            }
             numbers.resize(scenario.steps.len(), place + 1);
         }
+        limits::check(&scenario.knobs).map_err(|refusal| refusal.at(&options))?;
         scenario.outcome = lines.collect();
         Ok((scenario, numbers))
     }

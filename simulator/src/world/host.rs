@@ -4,9 +4,8 @@ pub mod archive;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{
-    Config, GroupId, Identity, LogIndex, PRIORITY_MAX, Raft, Recovered, error::RestoreError,
-};
+use raft_core::error::{ConfigError, RestoreError};
+use raft_core::{Config, GroupId, Identity, LogIndex, PRIORITY_MAX, Raft, Recovered};
 
 use crate::world::app::App;
 use crate::world::clock::{HostClock, Moment};
@@ -137,6 +136,11 @@ impl Default for Host {
 }
 
 fn config(number: usize, swarm: &Swarm) -> Config {
+    checked_config(number, swarm).expect("every option of a swarm is a sound setting")
+}
+
+/// The configuration of a host's node, or why `raft-core` refuses these options.
+pub(crate) fn checked_config(number: usize, swarm: &Swarm) -> Result<Config, ConfigError> {
     let size = swarm.size(number);
     let (min, max) = size.election_timeout;
     let builder = Config::builder(node(number))
@@ -175,10 +179,7 @@ fn config(number: usize, swarm: &Swarm) -> Config {
         true => builder.members_alike(),
         false => builder,
     };
-    builder
-        .priority(PRIORITY_MAX - swarm.lags[number])
-        .build()
-        .expect("every option of a swarm is a sound setting")
+    builder.priority(PRIORITY_MAX - swarm.lags[number]).build()
 }
 
 impl Host {
