@@ -228,10 +228,12 @@ impl Stage {
     ///
     /// A violation of an invariant.
     pub fn propose(&mut self, host: usize, payload: &[u8]) -> Result<Option<EntryId>, Violation> {
-        let now = self.world.now;
-        // A scenario's commands begin with an eight-byte number.
-        let decision = || Decision::Propose(host as u8, 1, payload.len().max(8) as u32);
-        self.world.trace.decide(now, host, decision);
+        // A replay would skip a proposal at any other host.
+        if self.machine(host).is_some_and(|raft| raft.is_leader()) {
+            // A scenario's commands begin with an eight-byte number.
+            let decision = || Decision::Propose(host as u8, 1, payload.len().max(8) as u32);
+            self.world.trace.decide(self.world.now, host, decision);
+        }
         let raft = self.world.hosts[host].raft.as_mut();
         let proposed = raft.map(|raft| raft.propose(payload));
         if let Some(Err(ProposeError::Full)) = proposed {
@@ -261,6 +263,8 @@ impl Stage {
     /// What `from` sends does not reach `to` any more.
     pub fn cut(&mut self, from: usize, to: usize) {
         self.world.network.cut(from, to);
+        let decision = || Decision::Cut(from as u8, to as u8);
+        self.world.trace.decide(self.world.now, from, decision);
     }
 
     /// Partitions these hosts from the others.
@@ -278,6 +282,8 @@ impl Stage {
     /// Every link works again.
     pub fn heal(&mut self) {
         self.world.network.heal();
+        let decision = || Decision::Heal;
+        self.world.trace.decide(self.world.now, 0, decision);
     }
 }
 

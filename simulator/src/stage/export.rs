@@ -3,6 +3,7 @@
 use crate::oracle::Violation;
 use crate::scenario::{Expected, Knobs, Scenario, Step};
 use crate::stage::{Setting, Stage};
+use crate::world::decision::Decision;
 use crate::world::happening::What;
 use crate::world::trace::Verbosity;
 
@@ -20,24 +21,33 @@ impl Stage {
 
     /// The scenario of a [recorded](Stage::recorded) stage, given its seed and its outcome.
     ///
-    /// Every delivery and write has its own line, so partitions and pauses need none: the events
-    /// that they prevented are simply absent. A scenario cannot express
+    /// Every delivery, disk write and cut link has its own line. A pause has none: the events that
+    /// it delayed simply come later. A scenario cannot express
     /// [requested snapshots](Stage::compact), or [harness faults](Stage::sabotage) that were
     /// enabled during the run.
     pub fn story(&self, seed: u64, ended: Option<&Violation>) -> Scenario {
-        let decided = self.world.trace().happenings().iter();
-        let steps = decided.filter_map(|happening| match &happening.what {
-            What::Decided(decision) => Some(Step {
+        let mut steps = Vec::new();
+        for happening in self.world.trace().happenings() {
+            let What::Decided(decision) = &happening.what else {
+                continue;
+            };
+            let is_undone = |step: &mut Step| {
+                *decision == Decision::Heal
+                    && step.at == Some(happening.at)
+                    && matches!(step.decision, Decision::Cut(..) | Decision::Heal)
+            };
+            // Mending one link heals all and cuts the others again. The last such round suffices.
+            while steps.pop_if(is_undone).is_some() {}
+            steps.push(Step {
                 at: Some(happening.at),
                 decision: decision.clone(),
-            }),
-            _ => None,
-        });
+            });
+        }
         Scenario {
             about: Vec::new(),
             mutant: None,
             knobs: Knobs::of(seed, self.world.swarm(), self.world.sabotage),
-            steps: steps.collect(),
+            steps,
             expected: ended.map_or(Expected::Sound, |found| Expected::Violation(found.oracle)),
             outcome: String::new(),
         }
@@ -69,6 +79,8 @@ mod tests {
         stage.step_clock(old, 3_600_000_000);
         stage.advance(part).unwrap();
         let story = stage.story(8, None).to_string();
+        assert_eq!(story.matches(" cut ").count(), 4);
+        assert_eq!(story.matches(" heal\n").count(), 1);
         let story = Scenario::parse(&story).unwrap();
         let played = story.play();
         assert_eq!(played.violation, None);

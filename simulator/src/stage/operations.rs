@@ -14,12 +14,11 @@ impl Stage {
     pub fn mend(&mut self, from: usize, to: usize) {
         let hosts = self.world.hosts.len();
         let links = (0..hosts).flat_map(|from| (0..hosts).map(move |to| (from, to)));
-        let network = &mut self.world.network;
-        let cut = links.filter(|link| *link != (from, to) && !network.reaches(link.0, link.1));
+        let cut = links.filter(|link| *link != (from, to) && !self.reaches(link.0, link.1));
         let cut: Vec<_> = cut.collect();
-        network.heal();
+        self.heal();
         for (from, to) in cut {
-            network.cut(from, to);
+            self.cut(from, to);
         }
     }
 
