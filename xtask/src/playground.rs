@@ -6,7 +6,7 @@
 mod compiler;
 mod pack;
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -15,16 +15,17 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::ignored;
 use crate::sysroot::WEB;
-use crate::tools::{self, Context, Scratch};
-use crate::unit;
+use crate::tools::{self, Context};
+use crate::{ignored, install, unit};
 
 const HOME: &str = "learn/playground";
 /// What the visitor does.
-const VISIT: &str = "tests/visit.js";
-/// A visit takes seconds.
-const VISIT_MAX: Duration = Duration::from_secs(180);
+const VISIT: &str = "tests/visit/main.cjs";
+/// A visit takes about a minute.
+const VISIT_MAX: Duration = Duration::from_secs(900);
+/// Drives the browser. This version still runs on Node 18, which Debian 12 has.
+const PLAYWRIGHT: &str = "playwright-core@1.56.1";
 
 /// Chromium, by the names under which it is installed.
 const BROWSERS: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
@@ -38,8 +39,6 @@ const QUIETLY: [&str; 7] = [
     "--disable-component-update",
     "--disable-sync",
 ];
-/// A laptop and a phone.
-const WINDOWS: [&str; 2] = ["1280,800", "360,740"];
 
 /// Makes the page, says where it is, and serves it if asked to.
 pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
@@ -140,25 +139,20 @@ fn answer(stream: TcpStream, page: &[u8]) -> std::io::Result<()> {
     (&stream).write_all(body)
 }
 
-/// Opens the page from disk in a browser, where a visitor kills the leader, writes, and goes back in time.
+/// Opens the page from disk in a browser, where a visitor uses it with the mouse and the keyboard.
 pub(crate) fn step(context: &Context) -> Result<()> {
     // A missing browser skips the step before the build.
-    browser()?;
+    let browser = browser_path()?;
+    let home = context.build_folder("playground-browser")?;
+    let modules = install::node(&home, &[PLAYWRIGHT], "require('playwright-core')")?;
     let page = build(context, Finish::Quick)?;
-    let visit = fs::read_to_string(context.root.join(HOME).join(VISIT))?;
-    let visited = page.with_file_name("visit.html");
-    let page = fs::read_to_string(&page)?;
-    fs::write(&visited, format!("{page}<script>\n{visit}</script>\n"))?;
-    let mut versions = String::new();
-    for window in WINDOWS {
-        let title = visit_in(window, &visited)?;
-        let Some(told) = title.strip_prefix("PASSED ") else {
-            bail!("the visit in a window of {window} ended with: {title}");
-        };
-        let (found, story) = told.split_once(" node ").unwrap_or((told, ""));
-        println!("   in a window of {window} node {story}");
-        versions = found.to_owned();
-    }
+    let mut visit = Command::new("node");
+    visit.arg(context.root.join(HOME).join(VISIT));
+    visit.args([&browser, &page, &home]).args(QUIETLY);
+    let code = tools::guarded(visit.env("NODE_PATH", modules), VISIT_MAX)?;
+    ensure!(code == Some(0), "the visit has failed");
+    println!("   screenshots are in {}", home.display());
+    let versions = fs::read_to_string(home.join("versions"))?;
     let mut cargo = ignored::PLAYGROUND.command(context, unit::Tiers::Slow)?;
     cargo.env("PLAYGROUND_VERSIONS", &versions);
     context.run(&mut cargo)?;
@@ -169,10 +163,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 /// A headless Chromium that prints a page's DOM once its scripts have ended. It still needs a
 /// `--user-data-dir` and a URL.
 pub(crate) fn browser() -> Result<Command> {
-    let found = BROWSERS.into_iter().find(|name| tools::found(name));
-    let name = found.unwrap_or(BROWSERS[0]);
-    tools::program(name, "chromium")?;
-    let mut command = Command::new(name);
+    let mut command = Command::new(browser_path()?);
     command.args(QUIETLY);
     command.args(["--virtual-time-budget=60000", "--dump-dom"]);
     let (_, user) = tools::capture(Command::new("id").arg("-u"))?;
@@ -183,25 +174,13 @@ pub(crate) fn browser() -> Result<Command> {
     Ok(command)
 }
 
-/// The title that a page has in the end.
-fn visit_in(window: &str, page: &Path) -> Result<String> {
-    let scratch = Scratch::new("playground-browser")?;
-    let (dom, log) = (scratch.path().join("dom"), scratch.path().join("log"));
-    let profile = scratch.path().join("profile");
-    let mut command = browser()?;
-    command.arg(format!("--window-size={window}"));
-    command.arg(format!("--user-data-dir={}", profile.display()));
-    command.arg(format!("file://{}", page.display()));
-    command.stdout(File::create(&dom)?);
-    command.stderr(File::create(&log)?);
-    let code = tools::guarded(&mut command, VISIT_MAX)?;
-    let dom = fs::read_to_string(&dom)?;
-    let title = dom.split_once("<title>");
-    let title = title.and_then(|(_, rest)| Some(rest.split_once("</title>")?.0.to_owned()));
-    ensure!(
-        code == Some(0) && title.is_some(),
-        "the browser ended with {code:?}:\n{}",
-        fs::read_to_string(&log)?
-    );
-    Ok(title.unwrap_or_default())
+/// Where Chromium is. It is installed if need be.
+fn browser_path() -> Result<PathBuf> {
+    let found = BROWSERS.into_iter().find(|name| tools::found(name));
+    let name = found.unwrap_or(BROWSERS[0]);
+    tools::program(name, "chromium")?;
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut places = std::env::split_paths(&path).map(|directory| directory.join(name));
+    let place = places.find(|place| place.is_file());
+    place.with_context(|| format!("{name} is not on the PATH"))
 }

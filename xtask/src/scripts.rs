@@ -23,19 +23,10 @@ module.exports = [js.configs.recommended, { languageOptions: { globals: { ...bro
 "#;
 
 /// The scripts that are not linted. Do not add to this list.
-const EXEMPT: [&str; 20] = [
+const EXEMPT: [&str; 11] = [
     "hashring/tests/data/hashes.py",
     "hashring/tests/data/memcached.py",
     "hashring/tests/data/nginx.py",
-    "learn/playground/page/door.js",
-    "learn/playground/page/hands.js",
-    "learn/playground/page/past.js",
-    "learn/playground/page/ring.js",
-    "learn/playground/page/rings.js",
-    "learn/playground/page/start.js",
-    "learn/playground/page/time.js",
-    "learn/playground/page/words.js",
-    "learn/playground/tests/visit.js",
     "servers/kv/differences.py",
     "servers/kv/live.py",
     "servers/kv/tests/clients/everyday.js",

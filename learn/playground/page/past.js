@@ -1,12 +1,22 @@
 /* The history: a lane for each node, an arrow for each message that matters. */
-let colours = {}, sizes = {}, view = { from: 0, scale: 1 };
+import { $, hue, seconds, write } from 'dom';
+import { tell } from 'door';
+import { MARKS } from 'ring';
+import { show } from 'show';
+import { TICKS_MAX, ahead, end, link, playing, run, seek, state } from 'time';
+
+export let sizes = {};
+const colours = {};
+let view = { from: 0, scale: 1 };
 /* The moment at which somebody points: a node and a time. */
 let point = null, pointed = {};
+export function pointAt(moment) { point = moment; }
 
 /* Asked for once: to ask while drawing makes the browser lay the page out in every frame. */
-function measure() {
-  const canvas = $('past'), side = $('wishes').clientWidth, cell = $('logs').querySelector('td .cell');
-  sizes = { width: canvas.clientWidth, height: canvas.clientHeight, side, columns: Math.floor((side - 145) / ((cell ? cell.offsetWidth : 27) + 3)) };
+export function measure() {
+  const canvas = $('past'), side = $('side').clientWidth;
+  const cell = parseFloat(getComputedStyle($('logs')).getPropertyValue('--cell'));
+  sizes = { width: canvas.clientWidth, height: canvas.clientHeight, side, columns: Math.floor((side - 145) / (cell + 3)) };
   const style = getComputedStyle(document.documentElement);
   for (const name of ['ink', 'soft', 'line', 'bad', 'vote', 'back', ...[0, 1, 2, 3, 4, 5, 6, 7].map((i) => 't' + i)])
     colours[name] = style.getPropertyValue('--' + name).trim();
@@ -35,8 +45,8 @@ function drawLanes(pen, x, y, data, until) {
   }
 }
 
-function drawPast() {
-  const canvas = $('past'), dots = devicePixelRatio || 1, { width, height } = sizes;
+export function drawPast() {
+  const size = state.nodes.length, canvas = $('past'), dots = devicePixelRatio || 1, { width, height } = sizes;
   if (canvas.width !== Math.round(width * dots) || canvas.height !== Math.round(height * dots)) {
     canvas.width = Math.round(width * dots); canvas.height = Math.round(height * dots);
   }
@@ -68,9 +78,10 @@ function drawPast() {
   }
   pen.globalAlpha = 1;
   if (point) drawCone(pen, x, y, lane);
-  pen.font = '12px system-ui';
+  pen.font = Math.min(12, lane) + 'px system-ui';
   pen.fillStyle = colours.soft;
   for (let node = 0; node < size; node++) pen.fillText(node + 1, 4, y(node));
+  pen.font = '12px system-ui';
   for (let t = Math.max(0, Math.ceil(from / 500) * 500); x(t) < width; t += 500) {
     pen.fillStyle = colours.line; pen.fillRect(x(t), height - 14, 1, t % 1000 ? 4 : 14);
     if (t % 1000 === 0 && x(t) < width - 36) { pen.fillStyle = colours.soft; pen.fillText((t / 10000).toFixed(1) + ' s', x(t) + 4, height - 7); }
@@ -81,11 +92,11 @@ function drawPast() {
 
 /* A moment of a node: what can have had a part in it, and what can bear a trace of it. The rest is dimmed. */
 function drawCone(pen, x, y, lane) {
-  const [node, ticks] = point, key = [node, ticks, playing ? 0 : state.now, state.story].join();
+  const [node, ticks] = point, key = [node, ticks, playing ? 0 : state.now, link].join();
   if (pointed.key !== key) pointed = { key, ...tell(`point ${node} ${ticks}`) };
   const [before, after] = pointed.cone;
   pen.fillStyle = colours.back; pen.globalAlpha = .78;
-  for (let i = 0; i < size; i++) {
+  for (let i = 0; i < state.nodes.length; i++) {
     const left = Math.max(20, x(before[i] ?? -1e9)), right = Math.min(x(after[i] ?? state.now), x(state.now));
     pen.fillRect(left, y(i) - lane / 2, Math.max(0, right - left), lane);
   }
@@ -93,10 +104,25 @@ function drawCone(pen, x, y, lane) {
   pen.fillStyle = colours.ink;
   pen.beginPath(); pen.arc(x(ticks), y(node), 5, 0, 7); pen.fill();
 }
-function drawPoint() {
+export function drawPoint() {
   const event = point && pointed.event;
   // On a phone the sentences stand far below, so the latest one is said here; of a long one the beginning.
   if (innerWidth <= 800 && !event) return write($('point'), (state.news.at(-1)?.[1] ?? '').split(': ', state.broken ? 1 : 2).join(': '));
   write($('point'), event ? `${seconds(event.at)}: node ${point[0] + 1} ${event.words}. Bright is what led to it and what it led to. Stamps: Lamport ${event.lamport}, vector ${event.vector.join(' ')}.`
     : 'Drag this to go back in time. Point at something in it to see what led to it, and what it led to.');
+}
+
+export function wirePast() {
+  const canvas = $('past');
+  let held = null;
+  const look = (event) => {
+    const size = state.nodes.length, node = Math.floor((event.offsetY - 6) / (canvas.clientHeight - 26) * size);
+    const ticks = Math.floor(view.from + (event.offsetX - 20) / view.scale);
+    point = node >= 0 && node < size && ticks >= 0 && ticks <= state.now ? [node, ticks] : null;
+    if (!playing) show();
+  };
+  canvas.onpointerleave = () => { point = null; show(); };
+  canvas.onpointerdown = (event) => { point = null; held = { x: event.clientX, now: state.now }; canvas.setPointerCapture(event.pointerId); run(false); };
+  canvas.onpointermove = (event) => { if (held) seek(Math.min(end, held.now - (event.clientX - held.x) / view.scale)); else look(event); };
+  canvas.onpointerup = canvas.onpointercancel = () => { held = null; };
 }

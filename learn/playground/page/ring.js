@@ -1,24 +1,29 @@
 /* Nodes, links, and messages on their way. */
+import { $, el, hue, set, write } from 'dom';
+import { pointAt } from 'past';
+import { show } from 'show';
+import { act, state } from 'time';
+
 const ROLES = ['off', 'follows', 'asks', 'stands', 'leads'];
-const ROLE_LABELS = ['off', 'follower', 'pre-vote', 'candidate', 'leader'];
-const MARKS = { 'pre-vote': '?', vote: '?', 'pre-vote-reply': '✓', 'vote-reply': '✓', refusal: '✕', 'timeout-now': '★' };
-/* What a click on a node does: the letter of the deed, and the words for it. */
+export const ROLE_LABELS = ['off', 'follower', 'pre-vote', 'candidate', 'leader'];
+export const MARKS = { 'pre-vote': '?', vote: '?', 'pre-vote-reply': '✓', 'vote-reply': '✓', refusal: '✕', 'timeout-now': '★' };
+/* What a click on a node does: the letter of the deed, and its words if it is offered. */
 const TOOLS = {
   power: (node) => node.role ? ['x', 'switch it off'] : ['s', 'switch it on'],
   isolate: (node, i) => isAlone(i) ? ['j', 'connect it'] : ['i', 'isolate it'],
-  pause: () => ['p', 'freeze it'],
+  pause: (node) => ['p', node.role ? 'freeze it' : ''],
   write: () => ['w', 'write there'],
   read: () => ['r', 'read there'],
   lead: () => ['t', 'make it lead'],
   member: (node) => node.member ? ['e', 'remove it'] : ['l', 'add it'],
-  snapshot: () => ['k', 'make a snapshot'],
+  snapshot: (node) => ['k', node.role ? 'make a snapshot' : ''],
   clock: () => ['o', 'set its clock an hour ahead'],
 };
 let size = 0, nodes = [], links = [], posts = [], places = [], layer;
 
-const isAlone = (i) => state.cuts.filter((cut) => cut.includes(i)).length === size - 1;
+const isAlone = (i) => state.cuts.filter((cut) => cut.includes(i)).length === 2 * (size - 1);
 const tool = (i) => state.film ? ['', ''] : TOOLS[document.querySelector('[name=tool]:checked').value](state.nodes[i], i);
-function use(i) { if (!state.film) act(tool(i)[0] + (i + 1)); }
+export function use(i) { if (!state.film) act(tool(i)[0] + (i + 1)); }
 
 function button(group, deed) {
   group.setAttribute('tabindex', 0);
@@ -30,7 +35,7 @@ function button(group, deed) {
     deed();
   });
 }
-function build() {
+export function build() {
   size = state.nodes.length;
   const ring = $('ring');
   ring.replaceChildren();
@@ -49,8 +54,8 @@ function build() {
     card.name.textContent = i + 1;
     button(group, () => use(i));
     // For those who cannot point at the history: the stamps of a node now.
-    group.addEventListener('focus', () => { if (group.matches(':focus-visible')) { point = [i, state.now]; show(); } });
-    group.addEventListener('blur', () => { point = null; });
+    group.addEventListener('focus', () => { if (group.matches(':focus-visible')) { pointAt([i, state.now]); show(); } });
+    group.addEventListener('blur', () => pointAt(null));
     return card;
   });
   // Links end short of the nodes, so neither hides the other; and the Tab key comes to the nodes first.
@@ -59,9 +64,9 @@ function build() {
     const [x1, y1, x2, y2] = [...places[a], ...places[b]], part = (radius + 13) / Math.hypot(x2 - x1, y2 - y1);
     const [dx, dy] = [(x2 - x1) * part, (y2 - y1) * part];
     for (const kind of ['seen', 'hit']) el('line', { class: kind, x1: x1 + dx, y1: y1 + dy, x2: x2 - dx, y2: y2 - dy }, group);
-    el('text', { x: (x1 + x2) / 2, y: (y1 + y2) / 2, 'aria-hidden': true }, group).textContent = '✕';
+    const mark = el('text', { x: (x1 + x2) / 2, y: (y1 + y2) / 2, 'aria-hidden': true }, group);
     button(group, () => state.film || act((group.classList.contains('cut') ? 'm' : 'c') + (a + 1) + (b + 1)));
-    links.push({ a, b, group });
+    links.push({ a, b, group, mark });
   }
   layer = el('g', {}, ring);
 }
@@ -72,13 +77,14 @@ function drawNode(node, i) {
   set(card.group, 'class', 'node ' + is);
   set(card.group, 'style', `--c:var(--t${colour});--l:var(--l${colour})`);
   const votes = node.votes + (node.votes === 1 ? ' vote' : ' votes');
-  const words = node.paused ? 'frozen' : node.role && !node.member ? 'removed' : node.role === 3 && node.votes ? votes : ROLE_LABELS[node.role];
+  const words = node.paused ? 'frozen' : node.role && !node.member ? 'no member' : node.role === 3 && node.votes ? votes : ROLE_LABELS[node.role];
   write(card.role, words);
   const term = node.role ? (state.paxos ? 'ballot ' : 'term ') + node.term : '';
   write(card.term, term);
   const left = node.role && node.role < 4 && !node.paused ? Math.min((node.patience || 0) / 3000, 1) : 0;
   set(card.patience, 'stroke-dasharray', `${(left * card.round).toFixed(1)} ${card.round.toFixed(1)}`);
   const does = tool(i)[1];
+  set(card.group, 'aria-disabled', !does);
   set(card.group, 'aria-label', `Node ${i + 1}, ${words}${term && ', ' + term}${does && ': ' + does}`);
 }
 
@@ -109,11 +115,13 @@ function drawPost(used, [from, to, sent, arrives, kind, term, no]) {
   return used + 1;
 }
 
-function drawRing() {
+export function drawRing() {
   state.nodes.forEach(drawNode);
   const cut = new Set(state.cuts.map(String));
-  for (const { a, b, group } of links) {
-    const is = cut.has(`${a},${b}`);
+  for (const { a, b, group, mark } of links) {
+    const [there, back] = [cut.has(`${a},${b}`), cut.has(`${b},${a}`)], is = there || back;
+    // A trace can cut a link in one direction.
+    write(mark, there === back ? '✕' : there ? `${a + 1}↛${b + 1}` : `${b + 1}↛${a + 1}`);
     group.classList.toggle('cut', is);
     set(group, 'aria-label', `Link between ${a + 1} and ${b + 1}${state.film ? is ? ', cut' : '' : is ? ': restore it' : ': cut it'}`);
   }

@@ -1,4 +1,7 @@
 /* The second page: keys on a ring, and what moves when a node comes or goes. */
+import { $, el, html, set, write } from 'dom';
+import { tell } from 'door';
+
 const NODES = 7, PERCENT = (permille) => (permille / 10).toFixed(1) + ' %';
 let there = '1234', before = '1234';
 
@@ -23,7 +26,7 @@ function drawCircle(rings) {
   el('text', { y: -10 }, circle).textContent = there === before ? 'Nothing moves' : PERCENT(rings.moved) + ' of the keys move';
   el('text', { class: 'sub', y: 18 }, circle).textContent = there === before ? 'until a node joins or leaves' : 'they are drawn inside the circle';
 }
-function drawRings() {
+export function drawRings() {
   const points = 2 ** Number($('points').value);
   const rings = tell(`rings ${points} ${before} ${there}`);
   write($('points-out'), String(points));
@@ -35,7 +38,7 @@ function drawRings() {
   write($('moved'), there === before ? 'No node has joined or left yet.'
     : `Node ${node} ${there.includes(node) ? 'joined' : 'left'}: ${PERCENT(rings.moved)} of the keys move. With hash % nodes it would be ${PERCENT(rings.remainder)}.`);
 }
-function wireRings() {
+export function wireRings() {
   for (let node = 1; node <= NODES; node++) {
     const button = document.createElement('button');
     button.textContent = node;

@@ -1,26 +1,56 @@
 /* Which of the pages is shown, and the beginning. */
+import { $, set, write } from 'dom';
+import { load } from 'door';
+import { offerSituations, wireButtons, wireTraces } from 'hands';
+import { wireKeys } from 'keys';
+import { measure, wirePast } from 'past';
+import { drawRings, wireRings } from 'rings';
+import { show } from 'show';
+import { address, begin, frame, link, run, state } from 'time';
+
+const RINGS = 'rings';
+
+/* Opens a link. One that names a moment waits there. */
+function follow(hash) {
+  const isOpened = begin('open ' + hash);
+  run(isOpened && !state.now && !matchMedia('(prefers-reduced-motion: reduce)').matches);
+  if (!isOpened) address();
+}
+
 function turn() {
-  const isRings = location.hash === '#rings';
+  const hash = location.hash.slice(1), isRings = hash === RINGS;
   $('group').hidden = isRings;
   $('rings').hidden = !isRings;
   write(document.querySelector('h1'), isRings ? 'Consistent hashing' : 'Break this group');
-  for (const [id, is] of [['to-rings', isRings], ['to-group', !isRings]]) is ? set($(id), 'aria-current', 'page') : $(id).removeAttribute('aria-current');
-  if (isRings) { run(false); drawRings(); return; }
-  measure();
-  // Who comes back from the other page finds the group as it was.
-  if (!state || location.hash.length > 1) { mark(-1); open(location.hash.slice(1)); }
-  // Now there are cells whose size is known.
-  measure(); show();
+  for (const [id, is] of [['to-rings', isRings], ['to-group', !isRings]]) set($(id), 'aria-current', is && 'page');
+  if (isRings) {
+    run(false);
+    address(RINGS);
+    return drawRings();
+  }
+  // A visitor who comes back from the other page finds the group as it was.
+  if (hash && hash !== link) follow(hash);
+  else address();
+  redraw();
 }
 
-load().then(() => {
-  offer(); wireButtons(); wirePast(); wireKeys(); wireRings();
+function redraw() {
+  if ($('group').hidden) return;
+  measure();
+  show();
+}
+
+function start() {
+  offerSituations(); wireButtons(); wireTraces(); wirePast(); wireKeys(); wireRings();
+  // After a reload of the other page, the run is in the history's state.
+  const isKept = location.hash === '#' + RINGS && history.state;
+  follow(isKept ? history.state : '');
   turn();
-  run(!$('group').hidden && !matchMedia('(prefers-reduced-motion: reduce)').matches);
   addEventListener('hashchange', turn);
-  matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => { measure(); show(); });
-  addEventListener('resize', () => { if (!$('group').hidden) { measure(); show(); } });
-  last = performance.now();
+  addEventListener('resize', redraw);
+  matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
   requestAnimationFrame(frame);
   document.body.dataset.ready = 'yes';
-}).catch((error) => { $('about').textContent = 'This browser cannot run the page: ' + error.message; });
+}
+
+load().then(start).catch((error) => { $('about').textContent = 'This browser cannot run the page: ' + error.message; });

@@ -1,82 +1,105 @@
-/* Where in its time a story is. Ticks are tenths of a millisecond. */
-const TICKS_MAX = 6000000;
+/* Which run is shown, and where in its time it is. Ticks are tenths of a millisecond. */
+import { $, set } from 'dom';
+import { remember, tell } from 'door';
+import { show, showAnew } from 'show';
 
-let state, playing = false, last = 0;
+export const TICKS_MAX = 6000000;
+
+export let state, playing = false;
+/* Why the latest request was refused. The next one clears it. */
+export let refusal = '';
+/* Up to where the story is known. */
+export let end = 0;
+/* The history up to `end`, while `end` lies ahead. */
+export let ahead = null;
+/* What follows the # in the address of the run. */
+export let link = '';
+/* Where the clock of the page is, and when the latest frame was drawn. */
+let target = 0, last = 0;
 /* Where a hand wants to go. In a long story that takes longer than the hand does, so only the latest wish counts. */
 let wanted = null;
-/* Up to where the story is known, and where the clock of the page is. */
-let end = 0, target = 0;
-/* The history up to `end`, while `end` lies ahead. */
-let ahead = null;
 
-function arrive() {
-  const deeds = state.story.split('~').slice(1).map((deed) => parseInt(deed));
+/* Sends a line that is answered with a state. Returns whether the world has accepted it. */
+function order(line) {
+  const answer = tell(line);
+  if (answer.refused) refusal = answer.refused;
+  else state = answer;
+  return !answer.refused;
+}
+export function dismiss() { refusal = ''; }
+
+/* Puts the run into the address, so that a reload finds it. */
+export function address(hash = link) {
+  // Some browsers refuse this for files; the button still copies the link.
+  try { history.replaceState(link, '', '#' + hash); } catch { /* nothing is lost */ }
+}
+
+/* Replaces the run by the one that a line asks for. If the line is refused, the run stays. */
+export function begin(line, situation = -1) {
+  dismiss();
+  if (!order(line)) return false;
+  link = remember();
   target = state.now;
-  end = Math.max(target, state.end, ...deeds.map((deed) => deed + 5000));
-  size = 0; point = null;
-  $('news').replaceChildren();
+  end = Math.max(target, state.end);
   look();
-  show();
+  showAnew(situation);
+  return true;
 }
 /* What lies ahead, played to its end once, and back again. */
 function look() {
   ahead = null;
-  if (end <= state.now || state.broken) return;
-  const now = state.now, seen = tell('to ' + end);
-  if (seen.broken) end = seen.now;
+  const now = state.now;
+  if (end <= now || state.broken || !order('to ' + end)) return;
+  end = state.now;
   ahead = tell('past 0 ' + end);
-  state = tell('to ' + now);
+  order('to ' + now);
 }
-function open(link) {
-  state = tell('open ' + (link || '5.7'));
-  arrive();
-}
-function go(ticks) {
-  if (ticks < state.now && !ahead) ahead = tell('past 0 ' + state.now);
-  target = Math.max(0, Math.min(ticks, TICKS_MAX));
-  state = tell('to ' + Math.floor(target));
+function moved() {
   end = Math.max(end, state.now);
   if (state.now >= end) ahead = null;
   show();
 }
-/* What is done now takes the place of all that was to come. */
-function act(deed) {
-  state = tell('do ' + deed);
-  ahead = null;
-  end = state.now;
-  address();
-  show();
+export function go(ticks) {
+  if (ticks < state.now && !ahead) ahead = tell('past 0 ' + state.now);
+  target = Math.max(0, Math.min(ticks, TICKS_MAX));
+  if (!order('to ' + Math.floor(target))) run(false);
+  moved();
 }
-function next() {
+export function seek(ticks) {
   run(false);
-  state = tell('step');
-  target = state.now;
-  end = Math.max(end, target);
-  if (target >= end) ahead = null;
-  show();
+  wanted = ticks;
 }
-function back() {
+/* What is done now takes the place of all that was to come. */
+export function act(deed) {
+  dismiss();
+  if (!order('do ' + deed)) return show();
+  end = state.now;
+  link = remember();
+  address();
+  ahead = null;
+  show(-1);
+}
+export function next() {
+  run(false);
+  order('step');
+  target = state.now;
+  moved();
+}
+export function back() {
   run(false);
   const before = state.news.map(([at]) => at).filter((at) => at < state.now - 1).pop();
   go(before ?? Math.max(0, state.now - 500));
 }
-function run(is) {
+export function run(is) {
   playing = is;
   $('sign').setAttribute('d', is ? 'M3 2h4v12H3zM9 2h4v12H9z' : 'M4 1v14l10-7z');
   set($('play'), 'aria-label', is ? 'Pause' : 'Play');
 }
-function frame(now) {
+export function frame(now) {
+  requestAnimationFrame(frame);
   const passed = Math.min(now - last, 100);
   last = now;
   if (wanted !== null) { const there = wanted; wanted = null; go(there); }
-  if (playing && (state.broken || state.now >= TICKS_MAX)) run(false);
+  if (playing && (state.broken || state.now >= (state.film ? state.end : TICKS_MAX))) run(false);
   if (playing) go(target + passed * Number($('speed').value));
-  requestAnimationFrame(frame);
-}
-
-/* A link has the story, and the version of the code that makes of it what one sees. */
-const link = (at) => '#' + state.story + (at ? '@' + at : '') + '!' + state.version;
-function address() {
-  // Some browsers refuse this for files; the button still copies the link.
-  try { history.replaceState(null, '', link()); } catch { /* nothing is lost */ }
 }

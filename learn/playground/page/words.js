@@ -1,4 +1,9 @@
 /* What happened in words, what became of the clients' wishes, and the logs. */
+import { $, html, hue, seconds, write } from 'dom';
+import { sizes } from 'past';
+import { ROLE_LABELS } from 'ring';
+import { state } from 'time';
+
 const SENTENCES = 6;
 
 /* Sentences that stand there already stay, so that a screen reader says each of them once. */
@@ -11,7 +16,7 @@ function drawNews() {
     const item = document.createElement('li'), time = document.createElement('time');
     item.number = first + i;
     time.textContent = seconds(at);
-    item.append(time, words, first + i === 0 && watched < 0 ? ' Switch it off and see.' : '');
+    item.append(time, words, first + i === 0 && !state.end ? ' Switch it off and see.' : '');
     list.append(item);
   });
   while (list.children.length > SENTENCES) list.firstChild.remove();
@@ -22,7 +27,7 @@ function drawWishes() {
   const room = Math.max(2, Math.floor(sizes.side / 74));
   const items = state.wishes.slice(-room).reverse().map(([label, fate, ticks, seen]) => {
     const took = (ticks / 10).toFixed(0) + ' ms';
-    const words = { waits: label ? 'waits' : 'reads', lost: 'lost', refused: 'rejected', committed: took, saw: took }[fate];
+    const words = { waits: label ? 'waits' : 'reads', undecided: 'undecided', lost: 'lost', refused: 'rejected', committed: took, saw: took }[fate];
     return `<li class="${fate}"><b>${label || (fate === 'saw' ? 'sees ' + seen : 'Read')}</b>${words}</li>`;
   });
   html($('wishes'), items.join('') || '<li class="none">No requests yet.</li>');
@@ -37,7 +42,7 @@ function drawLogs() {
     const entry = node.log[index - node.first];
     if (!entry) return index <= node.base ? '<i class="cell kept" title="in its snapshot"></i>' : '<i class="cell none"></i>';
     const [term, label] = entry, sure = node.role && index <= node.commit, soft = node.role && index > node.stored;
-    const words = `term ${term}${sure ? ', committed' : soft ? ', in memory only' : ', on disk'}`;
+    const words = `${state.paxos ? 'learned in ballot' : 'term'} ${term}${sure ? ', committed' : soft ? ', in memory only' : ', on disk'}`;
     const colours = `--c:var(--t${hue(term)});--l:var(--l${hue(term)})`;
     return `<i class="cell${sure ? ' sure' : soft ? ' soft' : ''}" style="${colours}" title="${words}">${label}</i>`;
   };
@@ -49,9 +54,9 @@ function drawLogs() {
   html($('logs'), `<thead><tr><td></td>${head}</tr></thead>${rows.join('')}`);
 }
 
-function drawWords() {
+export function drawWords() {
   drawNews(); drawWishes(); drawLogs();
   const times = (Math.floor(state.judged / 1000) * 1000).toLocaleString('en');
-  write($('rules'), state.film ? 'Numbers in the logs are terms.' : state.broken ? 'An invariant was violated, so this run has ended. Go back, or open another one.'
-    : state.judged < 1000 ? 'Invariants are checked after every step.' : `Invariants were checked ${times} times so far. None was violated.`);
+  write($('rules'), state.broken ? 'An invariant was violated, so this run has ended.'
+    : state.judged < 1000 ? 'Invariants are checked after every step.' : `${times} checks of invariants, and no violation.`);
 }

@@ -32,9 +32,18 @@ pub(crate) const BROKEN: [(Sabotage, &str); 6] = [
 /// The most nodes of a group, which have one digit each.
 pub(crate) const NODES_MAX: usize = 7;
 
+/// The label of a run's write with this number: `A` to `Z`, then `A1`.
+pub(crate) fn label(number: usize) -> String {
+    let letter = char::from(b'A' + (number % 26) as u8);
+    match number / 26 {
+        0 => letter.into(),
+        round => format!("{letter}{round}"),
+    }
+}
+
 /// A visitor's action. Nodes count from 0 here, and from 1 in text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Deed {
+pub(crate) enum Deed {
     /// `x`: a node loses power.
     Crash(usize),
     /// `s`: it restarts.
@@ -74,8 +83,8 @@ pub enum Deed {
 }
 
 impl Deed {
-    /// Parses an action character and the node numbers that follow it.
-    pub fn parse(text: &str, nodes: usize) -> Option<Deed> {
+    /// Parses an action character and exactly the node numbers that it takes.
+    pub(crate) fn parse(text: &str, nodes: usize) -> Option<Deed> {
         let mut chars = text.chars();
         let letter = chars.next()?;
         let digits: Option<Vec<usize>> = chars
@@ -91,7 +100,7 @@ impl Deed {
             true => Some(None),
             false => node(0).map(Some),
         };
-        Some(match letter {
+        let deed = match letter {
             'x' => Deed::Crash(node(0)?),
             's' => Deed::Start(node(0)?),
             'c' => pair().map(|(a, b)| Deed::Cut(a, b))?,
@@ -111,10 +120,12 @@ impl Deed {
             'e' => Deed::Remove(node(0)?),
             'l' => Deed::Admit(node(0)?),
             't' => Deed::Lead(node(0)?),
-            'a' => Deed::Steady(*digits.first()? == 1),
+            'a' => Deed::Steady(*digits.first().filter(|digit| **digit < 2)? == 1),
             'b' => Deed::Break(*digits.first().filter(|number| **number < BROKEN.len())?),
             _ => return None,
-        })
+        };
+        // A digit that was not used would be missing from the action's own text.
+        (deed.to_string().len() == text.len()).then_some(deed)
     }
 }
 

@@ -9,9 +9,11 @@ use core::cell::RefCell;
 use core::sync::atomic::{AtomicU8, Ordering};
 
 use crate::Play;
+use crate::link::LINK_BYTES_MAX;
 
-/// Large enough for a line that holds a whole scenario.
-const INPUT_BYTES: usize = 1 << 20;
+/// The page cuts a line off at this length. What is left of its link or trace is then still longer
+/// than a link may be, and so it is refused.
+const INPUT_BYTES: usize = LINK_BYTES_MAX + 64;
 
 /// The page writes here. Atomics, because it does so behind the compiler's back.
 static INPUT: [AtomicU8; INPUT_BYTES] = [const { AtomicU8::new(0) }; INPUT_BYTES];

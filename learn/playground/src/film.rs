@@ -4,19 +4,35 @@
 //! simultaneous events are shown one after another.
 
 mod read;
+mod trace;
 
-use crate::group::{Broken, Cell, Flight, Group, Look, Role, View};
-use crate::scenario::Kind;
-use crate::{Play, Story};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::action::NODES_MAX;
+use crate::group::{Broken, Cell, Flight, Group, Look, Place, Role, View, Written};
+
+pub(crate) use trace::Trace;
+
+/// Begins the comment of a trace that lists the labels of its writes.
+pub(crate) const WRITES: &str = "Writes:";
+/// Stands in that list for a command of the simulator's own, which no client of the page wrote.
+pub(crate) const NO_WRITE: &str = "·";
+
+/// For each sender, the receivers that it reaches, one bit each.
+type Links = [u8; NODES_MAX];
+const ALL_LINKS: Links = [u8::MAX; NODES_MAX];
 
 /// What changes at some moment of a film.
 #[derive(Clone, Debug)]
 enum Change {
     Node(usize, Shown),
     Off(usize),
+    On(usize),
     Sent(Flight),
-    /// Which links work from now on, per sender.
-    Links([u8; 7]),
+    Wrote(Written),
+    /// Which links work from now on.
+    Links(Links),
     Said(String),
     Broken(Broken),
 }
@@ -26,60 +42,99 @@ enum Change {
 struct Shown {
     look: Look,
     base: u64,
+    base_term: u32,
     terms: Vec<u32>,
     stored: u64,
     commit: u64,
     /// The voters that it knows of, one bit each.
-    voters: u64,
+    voters: u8,
+}
+
+impl Shown {
+    fn places(&self) -> impl Iterator<Item = Place> {
+        let log = (self.base + 1..).zip(&self.terms);
+        log.map(|(index, term)| Place { index, term: *term })
+    }
 }
 
 /// A film at some moment.
 #[derive(Default)]
 pub(crate) struct Film {
-    changes: Vec<(u64, Change)>,
+    trace: Rc<Trace>,
     next: usize,
     nodes: Vec<Shown>,
-    links: [u8; 7],
+    links: Links,
+    labels: BTreeMap<Place, String>,
+    /// The term of each entry that some node has committed.
+    committed: BTreeMap<u64, u32>,
     flights: Vec<Flight>,
+    writes: Vec<Written>,
     said: Vec<String>,
 }
 
 impl Film {
-    /// Builds the playback of a scenario. If `text` is not a scenario, it shows only the error.
-    pub(crate) fn new(text: &str) -> Self {
-        let (hosts, changes) = read::changes(text);
+    /// The playback of a trace at its beginning.
+    pub(crate) fn new(trace: Rc<Trace>) -> Self {
         let mut film = Film {
-            changes,
-            nodes: vec![Shown::default(); hosts],
-            links: [u8::MAX; 7],
+            nodes: vec![Shown::default(); trace.hosts],
+            trace,
+            links: ALL_LINKS,
             ..Film::default()
         };
         while film.next() == Some(0) {
-            // What breaks at once is said with the first step.
-            if matches!(film.changes[film.next].1, Change::Broken(_)) {
-                break;
-            }
-            let _ = film.step();
+            film.step().expect("a violation comes after the beginning");
         }
         film
+    }
+
+    /// Says which links are cut now.
+    fn describe_links(&self) -> String {
+        let count = self.nodes.len();
+        let pairs = (0..count).flat_map(|a| (a + 1..count).map(move |b| (a, b)));
+        let name = |(a, b)| match (self.reaches(a, b), self.reaches(b, a)) {
+            (true, true) => None,
+            (false, false) => Some(format!("{}\u{2013}{}", a + 1, b + 1)),
+            (false, true) => Some(format!("{}\u{2192}{}", a + 1, b + 1)),
+            (true, false) => Some(format!("{}\u{2192}{}", b + 1, a + 1)),
+        };
+        let cut: Vec<_> = pairs.filter_map(name).collect();
+        match cut.is_empty() {
+            true => "All links work again.".into(),
+            false => format!("Links that are cut now: {}.", cut.join(", ")),
+        }
     }
 }
 
 impl Group for Film {
     fn next(&self) -> Option<u64> {
-        self.changes.get(self.next).map(|(at, _)| *at)
+        self.trace.changes.get(self.next).map(|(at, _)| *at)
     }
 
     fn step(&mut self) -> Result<(), Broken> {
-        let Some((_, change)) = self.changes.get(self.next) else {
+        let Some((_, change)) = self.trace.changes.get(self.next) else {
             return Ok(());
         };
         self.next += 1;
         match change.clone() {
-            Change::Node(node, shown) => self.nodes[node] = shown,
+            Change::Node(node, shown) => {
+                let committed = shown.places().filter(|place| place.index <= shown.commit);
+                self.committed
+                    .extend(committed.map(|place| (place.index, place.term)));
+                self.nodes[node] = shown;
+            }
             Change::Off(node) => self.nodes[node].look.role = Role::Off,
+            Change::On(node) => self.nodes[node].look.role = Role::Follows,
             Change::Sent(flight) => self.flights.push(flight),
-            Change::Links(links) => self.links = links,
+            Change::Wrote(write) => {
+                self.labels.insert(write.place, write.label.clone());
+                self.writes
+                    .extend(Some(write).filter(|write| write.label != NO_WRITE));
+            }
+            Change::Links(links) if links == self.links => {}
+            Change::Links(links) => {
+                self.links = links;
+                self.said.push(self.describe_links());
+            }
             Change::Said(words) => self.said.push(words),
             Change::Broken(broken) => return Err(broken),
         }
@@ -94,8 +149,12 @@ impl Group for Film {
         core::mem::take(&mut self.said)
     }
 
+    fn take_writes(&mut self) -> Vec<Written> {
+        core::mem::take(&mut self.writes)
+    }
+
     fn end(&self) -> Option<u64> {
-        Some(self.changes.last().map_or(0, |(at, _)| *at))
+        Some(self.trace.changes.last().map_or(0, |(at, _)| *at))
     }
 
     fn look(&self, node: usize) -> Look {
@@ -111,6 +170,7 @@ impl Group for Film {
         (shown.look.role != Role::Off).then_some(View {
             commit: shown.commit,
             base: shown.base,
+            last: shown.base + shown.terms.len() as u64,
             votes: 0,
             deadline: None,
         })
@@ -119,13 +179,21 @@ impl Group for Film {
     fn cells(&self, node: usize) -> Vec<(u64, Cell)> {
         let shown = &self.nodes[node];
         let is_off = shown.look.role == Role::Off;
-        let cells = (shown.base + 1..).zip(&shown.terms);
-        let cells = cells.filter(|(index, _)| !is_off || *index <= shown.stored);
-        let cell = |(index, term): (u64, &u32)| {
-            let label = term.to_string();
-            (index, Cell { term: *term, label })
+        let places = shown.places();
+        let places = places.filter(|place| !is_off || place.index <= shown.stored);
+        let terms_before = [&shown.base_term].into_iter().chain(&shown.terms);
+        let cell = |(place, term_before): (Place, &u32)| {
+            let Place { index, term } = place;
+            // Each leader but the first one begins its term with a no-op.
+            let is_no_op = index > 1 && term != *term_before;
+            let label = match self.labels.get(&place) {
+                Some(label) => label.clone(),
+                None if is_no_op => NO_WRITE.into(),
+                None => "⚙".into(),
+            };
+            (index, Cell { term, label })
         };
-        cells.map(cell).collect()
+        places.zip(terms_before).map(cell).collect()
     }
 
     fn stored(&self, node: usize) -> u64 {
@@ -138,34 +206,21 @@ impl Group for Film {
         leaders.max_by_key(|node| self.nodes[*node].look.term)
     }
 
-    fn is_member(&self, node: usize) -> bool {
-        let leader = self.leader().map(|leader| self.nodes[leader].voters);
-        leader.is_none_or(|voters| voters >> node & 1 == 1)
+    fn members(&self) -> Option<u8> {
+        self.leader().map(|leader| self.nodes[leader].voters)
+    }
+
+    fn fate(&self, place: Place) -> Option<bool> {
+        let (index, term) = self.committed.range(..=place.index).next_back()?;
+        match *index == place.index {
+            true => Some(*term == place.term),
+            // Terms never fall along a log.
+            false => (*term > place.term).then_some(false),
+        }
     }
 
     fn reaches(&self, from: usize, to: usize) -> bool {
         self.links[from] >> to & 1 == 1
-    }
-}
-
-impl Play {
-    /// The run so far, as a scenario that the simulator can replay, draw and shrink.
-    pub(crate) fn told(&self) -> String {
-        let story = &self.story;
-        match story.kind {
-            Kind::Told => return story.text.clone(),
-            Kind::Paxos => return "# Only Raft runs have a trace.\n".into(),
-            Kind::Raft | Kind::Narrow => {}
-        }
-        let deeds = story.deeds.iter();
-        let deeds = deeds.take_while(|(at, _)| *at <= self.now).copied();
-        let mut again = Play::recorded(Story {
-            deeds: deeds.collect(),
-            ..story.clone()
-        });
-        again.go_to(self.now);
-        let link = format!("# The playground's {story}\n");
-        link + &again.group.story().unwrap_or_default()
     }
 }
 

@@ -1,5 +1,7 @@
 //! The protocol-independent interface through which the page observes and controls a group.
 
+use simulator::scenario::Scenario;
+
 /// What a node is.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub(crate) enum Role {
@@ -28,6 +30,8 @@ pub(crate) struct View {
     pub(crate) commit: u64,
     /// What its snapshot covers.
     pub(crate) base: u64,
+    /// The last index of its log.
+    pub(crate) last: u64,
     pub(crate) votes: usize,
     /// When its timeout expires, in ticks.
     pub(crate) deadline: Option<u64>,
@@ -55,10 +59,18 @@ pub(crate) struct Flight {
 }
 
 /// The index and term of an entry.
-#[derive(Clone, Copy, PartialEq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Place {
     pub(crate) index: u64,
     pub(crate) term: u32,
+}
+
+/// A write that a trace has proposed.
+#[derive(Clone, Debug)]
+pub(crate) struct Written {
+    pub(crate) node: usize,
+    pub(crate) label: String,
+    pub(crate) place: Place,
 }
 
 /// What became of a read.
@@ -80,7 +92,7 @@ pub(crate) struct Broken {
 
 /// A cluster and its network. Time is in ticks of 100 microseconds since it first became healthy.
 ///
-/// An unsupported operation returns `Ok(false)` or `None`, and the page does not offer it.
+/// [`Story::obstacle`](crate::scenario::Story::obstacle) keeps out what a group cannot do.
 pub(crate) trait Group {
     /// When the next thing happens.
     fn next(&self) -> Option<u64>;
@@ -95,12 +107,16 @@ pub(crate) trait Group {
     fn take_news(&mut self) -> Vec<String> {
         Vec::new()
     }
+    /// The writes that the group has made by itself since the last call.
+    fn take_writes(&mut self) -> Vec<Written> {
+        Vec::new()
+    }
     /// When all has happened, if it ends.
     fn end(&self) -> Option<u64> {
         None
     }
     /// The whole run as a simulator scenario, if it was recorded.
-    fn story(&self) -> Option<String> {
+    fn scenario(&self) -> Option<Scenario> {
         None
     }
 
@@ -113,16 +129,20 @@ pub(crate) trait Group {
     fn stored(&self, node: usize) -> u64;
     /// The leader of the latest term.
     fn leader(&self) -> Option<usize>;
-    fn is_member(&self, _node: usize) -> bool {
-        true
-    }
-    /// Whether the proposal is committed or lost; `None` while it is undecided.
-    fn fate(&self, _place: Place) -> Option<bool> {
+    /// The members, one bit each. None if no node can tell now.
+    fn members(&self) -> Option<u8> {
         None
     }
-    /// How many disks have this entry.
-    fn copies(&self, _place: Place) -> usize {
-        0
+    /// Whether the proposal is committed or lost; `None` while it is undecided.
+    fn fate(&self, place: Place) -> Option<bool>;
+    /// Why an undecided proposal of an earlier leader stays so, if that is worth saying.
+    fn suspense(&self, _place: Place, _label: &str) -> Option<String> {
+        None
+    }
+    /// Whether the disk of a node has this entry.
+    fn has_stored(&self, node: usize, place: Place) -> bool {
+        let is_it = |(index, cell): &(u64, Cell)| *index == place.index && cell.term == place.term;
+        self.stored(node) >= place.index && self.cells(node).iter().any(is_it)
     }
 
     fn propose(&mut self, _node: usize, _label: &str) -> Result<Option<Place>, Broken> {

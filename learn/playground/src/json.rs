@@ -3,11 +3,11 @@
 use std::fmt::Display;
 
 use crate::Play;
+use crate::export::Export;
 use crate::group::Flight;
 use crate::play::Fate;
 use crate::scenario::Kind;
 use crate::situations::SITUATIONS;
-use crate::version;
 
 /// The maximum numbers of log entries, client requests and sentences shown.
 const ENTRIES: usize = 24;
@@ -17,6 +17,8 @@ const NEWS: usize = 8;
 const DIES: u64 = 60;
 /// No message is in flight for longer than a node can be paused.
 const FLIGHT_MAX: u64 = 6_000;
+/// How long a story goes on after its last action.
+const AFTERMATH: u64 = 5_000;
 
 /// An object's fields, in the order in which they were added.
 #[derive(Default)]
@@ -55,14 +57,16 @@ fn last<T>(items: &[T], count: usize) -> &[T] {
 /// The situation now.
 pub(crate) fn state(play: &Play) -> String {
     let (group, now, nodes) = (&play.group, play.now, play.story.nodes);
-    let pairs = (0..nodes).flat_map(|a| (a + 1..nodes).map(move |b| (a, b)));
-    let cuts = pairs.filter(|(a, b)| !group.reaches(*a, *b));
+    let links = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
+    let cuts = links.filter(|(from, to)| !group.reaches(*from, *to));
+    let last_deed = play.story.deeds.last().map(|(at, _)| at + AFTERMATH);
     let flights = &play.flights;
     let recent = flights.partition_point(|flight| flight.sent + FLIGHT_MAX < now);
     let under_way = flights[recent..].iter().filter(|it| end_of(it) > now);
     let wishes = list(last(&play.wishes, WISHES), |wish| {
         let (fate, after, seen) = match &wish.fate {
             Fate::Refused => ("refused", 0, ""),
+            Fate::Waits(_) if wish.is_remarked => ("undecided", now - wish.at, ""),
             Fate::Waits(_) | Fate::Asked(_) => ("waits", now - wish.at, ""),
             Fate::Committed(_, after) => ("committed", *after, ""),
             Fate::Lost => ("lost", 0, ""),
@@ -76,16 +80,15 @@ pub(crate) fn state(play: &Play) -> String {
     let broken = play.ended.as_ref().map(|broken| text(&broken.what));
     Object::default()
         .with("now", now)
-        .with("story", text(&play.story.to_string()))
-        .with("version", text(version::of(play.story.kind)))
-        .with("foreign", play.is_foreign)
+        .with("notice", text(&play.notices.join(" ")))
         .with("paxos", play.story.kind == Kind::Paxos)
         .with("nodes", list(0..nodes, |at| node(play, at)))
         .with("cuts", list(cuts, |(a, b)| format!("[{a},{b}]")))
         .with("flights", list(under_way, flight))
         .with("wishes", wishes)
         .with("film", group.end().is_some())
-        .with("end", group.end().unwrap_or(0))
+        .with("end", group.end().or(last_deed).unwrap_or(0))
+        .with("split", text(&play.split_or_heal().to_string()))
         .with("steady", play.steady.is_some())
         .with("sabotage", play.broken)
         .with("told", play.news.len())
@@ -187,6 +190,14 @@ pub(crate) fn point(play: &Play, node: usize, time: u64) -> String {
             list(play.cone(node, time), |times| list(times, or_null)),
         )
         .with("event", or_null(event))
+        .end()
+}
+
+/// A trace, and what it cannot hold.
+pub(crate) fn export(export: &Export) -> String {
+    Object::default()
+        .with("text", text(&export.text))
+        .with("lacks", text(&export.lacks.join(" ")))
         .end()
 }
 

@@ -1,20 +1,27 @@
 //! Detects state changes, and describes the important ones to the visitor.
 
 use crate::Play;
-use crate::group::{Answer, Broken, Place, Role};
+use crate::action::Deed;
+use crate::group::{Answer, Broken, Place, Role, Written};
 use crate::play::Fate;
 use crate::scenario::Kind;
+
+/// Lists nodes as in `1, 2 and 3`.
+pub(crate) fn names(nodes: &[usize]) -> String {
+    let names: Vec<_> = nodes.iter().map(|node| (node + 1).to_string()).collect();
+    match names.split_last() {
+        Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        Some(_) | None => names.concat(),
+    }
+}
 
 impl Play {
     /// Something happened, well or not.
     pub(crate) fn note<T>(&mut self, result: Result<T, Broken>) {
         self.look();
         if let Err(broken) = result {
-            let words = match broken.rule.as_str() {
-                "" => broken.what.clone(),
-                rule => format!("An invariant is violated, {rule}: {}.", broken.what),
-            };
-            self.say(words);
+            let Broken { rule, what } = &broken;
+            self.say(format!("An invariant is violated, {rule}: {what}."));
             self.ended = Some(broken);
         }
     }
@@ -28,6 +35,10 @@ impl Play {
         for words in self.group.take_news() {
             self.say(words);
         }
+        for Written { node, label, place } in self.group.take_writes() {
+            self.say(format!("A client writes {label} at node {}.", node + 1));
+            self.wish(label, Some(node), Fate::Waits(place));
+        }
         let seen = self.flights.len();
         self.group.take_flights(&mut self.flights);
         let fresh = self.flights[seen..].iter();
@@ -35,6 +46,7 @@ impl Play {
         self.arrows.extend(fresh.copied());
         for node in 0..self.story.nodes {
             self.look_at(node);
+            self.look_at_log(node);
         }
         self.look_at_leaders();
         self.look_at_members();
@@ -69,30 +81,38 @@ impl Play {
         self.say(words);
     }
 
+    /// A snapshot that covers more than a node's log had is not one of its own.
+    fn look_at_log(&mut self, node: usize) {
+        let Some(view) = self.group.view(node) else {
+            return;
+        };
+        if view.base > core::mem::replace(&mut self.lasts[node], view.last) {
+            let (node, base) = (node + 1, view.base);
+            self.say(format!(
+                "Node {node} installs a snapshot from the leader, in place of entries 1 to {base}."
+            ));
+        }
+    }
+
     fn look_at_leaders(&mut self) {
         let leads = |node: &usize| self.group.look(*node).role == Role::Leads;
         let leaders: Vec<usize> = (0..self.story.nodes).filter(leads).collect();
-        if leaders.len() > 1 && self.leaders < 2 {
-            let names: Vec<_> = leaders.iter().map(|node| (node + 1).to_string()).collect();
-            let names = names.join(" and ");
-            self.say(format!(
-                "Nodes {names} both act as leader. Only one of them can reach a majority."
-            ));
+        if leaders.len() > self.leaders.max(1) {
+            let all = if leaders.len() == 2 { "both" } else { "all" };
+            self.say(format!("Nodes {} {all} act as leader.", names(&leaders)));
         }
         self.leaders = leaders.len();
     }
 
     fn look_at_members(&mut self) {
-        for node in 0..self.story.nodes {
-            let (was, is) = (self.members >> node & 1 == 1, self.group.is_member(node));
-            if was != is {
-                self.members ^= 1 << node;
-                let node = node + 1;
-                self.say(match is {
-                    true => format!("Node {node} is a member again and counts for majorities."),
-                    false => format!("Node {node} is out: it counts for no majority any more."),
-                });
-            }
+        let members = self.group.members().unwrap_or(self.members);
+        let changed = core::mem::replace(&mut self.members, members) ^ members;
+        for node in (0..self.story.nodes).filter(|node| changed >> node & 1 == 1) {
+            let number = node + 1;
+            self.say(match members >> node & 1 == 1 {
+                true => format!("Node {number} is a member now and counts for majorities."),
+                false => format!("Node {number} is outside the group and counts for no majority."),
+            });
         }
     }
 
@@ -130,6 +150,7 @@ impl Play {
         let after = self.now - self.wishes[number].at;
         let label = &self.wishes[number].label;
         let words = match is_there {
+            true if self.is_sabotaged() => format!("{label} is committed."),
             true => {
                 format!("{label} is committed: a majority has it on disk, so it cannot be lost.")
             }
@@ -146,20 +167,20 @@ impl Play {
         };
     }
 
-    /// The trap of figure 8: most disks have an entry, and it can still be overwritten.
+    /// Whether a bug may have been injected, after which a commit promises nothing.
+    fn is_sabotaged(&self) -> bool {
+        let is_bug = |(_, deed): &(u64, Deed)| matches!(deed, Deed::Break(_));
+        self.story.kind == Kind::Told || self.performed().iter().any(is_bug)
+    }
+
+    /// Says once why a write of an earlier leader stays undecided.
     fn remark(&mut self, number: usize, place: Place) {
-        let newest = self.group.leader().map(|leader| self.group.look(leader));
-        let is_old = newest.is_some_and(|look| look.term > place.term);
-        if !is_old || self.wishes[number].is_remarked || self.story.kind == Kind::Paxos {
-            return;
-        }
-        let (copies, nodes) = (self.group.copies(place), self.story.nodes);
-        if 2 * copies > nodes {
-            self.wishes[number].is_remarked = true;
-            let label = &self.wishes[number].label;
-            self.say(format!(
-                "{copies} of {nodes} disks have {label}, and it is not committed: it is of an earlier term."
-            ));
+        let wish = &mut self.wishes[number];
+        if !wish.is_remarked
+            && let Some(words) = self.group.suspense(place, &wish.label)
+        {
+            wish.is_remarked = true;
+            self.say(words);
         }
     }
 

@@ -1,8 +1,9 @@
 //! Executes a visitor's actions and describes them.
 
 use crate::Play;
-use crate::action::{BROKEN, Deed};
+use crate::action::{self, BROKEN, Deed};
 use crate::group::{Broken, Role};
+use crate::news::names;
 use crate::play::{Fate, Wish};
 
 /// Half a second.
@@ -34,8 +35,7 @@ impl Play {
             Deed::Split(side) => {
                 self.join(side, !side, false);
                 let side = (0..self.story.nodes).filter(|node| side >> node & 1 == 1);
-                let names: Vec<_> = side.map(|node| (node + 1).to_string()).collect();
-                let names = names.join(" and ");
+                let names = names(&Vec::from_iter(side));
                 format!("The network is partitioned: {names} on one side, the rest on the other.")
             }
             Deed::Heal => {
@@ -70,6 +70,9 @@ impl Play {
                     "A client wants to read, but there is no leader.".into()
                 }
             },
+            Deed::Snapshot(node) if !is_up(node) => {
+                format!("Node {} makes no snapshot: it is off.", node + 1)
+            }
             Deed::Snapshot(node) => {
                 let made = self.group.compact(node);
                 match self.has_begun(made) {
@@ -77,17 +80,17 @@ impl Play {
                         "Node {} makes a snapshot and drops the log before it.",
                         node + 1
                     ),
-                    false => format!("Node {} has nothing new for a snapshot.", node + 1),
+                    false => format!("Node {} makes no new snapshot now.", node + 1),
                 }
             }
             Deed::Remove(node) | Deed::Admit(node) => {
                 let is_member = matches!(deed, Deed::Admit(_));
                 let begun = self.group.change(node, is_member);
                 match (self.has_begun(begun), is_member) {
-                    (false, _) => {
-                        "The membership cannot change now: that needs a leader, and one change at a time."
-                            .into()
+                    (false, _) if self.group.leader().is_none() => {
+                        "The membership cannot change without a leader.".into()
                     }
+                    (false, _) => "The leader refuses this change of the membership now.".into(),
                     (_, true) => format!("The leader is told to add node {}.", node + 1),
                     (_, false) => format!("The leader is told to remove node {}.", node + 1),
                 }
@@ -152,18 +155,13 @@ impl Play {
         }
     }
 
-    /// `A` to `Z`, then `A1`.
+    /// The label of the next write.
     fn label(&self) -> String {
         let writes = self.wishes.iter().filter(|wish| !wish.label.is_empty());
-        let number = writes.count();
-        let letter = char::from(b'A' + (number % 26) as u8);
-        match number / 26 {
-            0 => letter.into(),
-            round => format!("{letter}{round}"),
-        }
+        action::label(writes.count())
     }
 
-    fn wish(&mut self, label: String, node: Option<usize>, fate: Fate) {
+    pub(crate) fn wish(&mut self, label: String, node: Option<usize>, fate: Fate) {
         self.wishes.push(Wish {
             label,
             at: self.now,
@@ -201,7 +199,8 @@ impl Play {
         match self.group.look(node).role {
             Role::Off => "it is off",
             _ if self.group.is_paused(node) => "it is paused",
-            _ => "it does not lead",
+            Role::Leads => "its log is full, or it is giving up leadership",
+            Role::Follows | Role::Asks | Role::Stands => "it does not lead",
         }
     }
 

@@ -3,13 +3,9 @@
 use crate::action::Deed;
 use crate::film::Film;
 use crate::group::{Broken, Flight, Group, Look, Place};
-use crate::json;
 use crate::paxos::PaxosGroup;
 use crate::raft::RaftGroup;
-use crate::rings;
-use crate::scenario::{Kind, Link, Story};
-use crate::situations::SITUATIONS;
-use crate::version;
+use crate::scenario::{DEEDS_MAX, Kind, Story};
 
 /// A play ends after ten minutes, because a world of the simulator ends after a million steps.
 pub(crate) const TICKS_MAX: u64 = 6_000_000;
@@ -43,7 +39,7 @@ pub(crate) struct Wish {
     pub(crate) at: u64,
     pub(crate) node: Option<usize>,
     pub(crate) fate: Fate,
-    /// Whether the visitor was told that it is on a majority of disks but not committed.
+    /// Whether the visitor was told why it stays undecided under a later leader.
     pub(crate) is_remarked: bool,
 }
 
@@ -65,13 +61,15 @@ pub struct Play {
     pub(crate) lanes: Vec<Vec<(u64, Look)>>,
     /// The members of the group, one bit each.
     pub(crate) members: u8,
+    /// The last index of each node's log, when the node was last up.
+    pub(crate) lasts: Vec<u64>,
     /// How many nodes believe to lead.
     pub(crate) leaders: usize,
     pub(crate) wishes: Vec<Wish>,
     pub(crate) news: Vec<(u64, String)>,
     pub(crate) ended: Option<Broken>,
-    /// Whether the link was made with other code.
-    pub(crate) is_foreign: bool,
+    /// How the run may differ from the link or the trace that it was made from.
+    pub(crate) notices: Vec<String>,
 }
 
 impl Default for Play {
@@ -82,11 +80,11 @@ impl Default for Play {
 
 impl Play {
     /// The initial state of a scenario: a group with an established leader.
-    pub fn new(story: Story) -> Play {
+    pub(crate) fn new(story: Story) -> Play {
         let group: Box<dyn Group> = match story.kind {
             Kind::Raft | Kind::Narrow => Box::new(RaftGroup::new(&story)),
             Kind::Paxos => Box::new(PaxosGroup::new(story.nodes, story.seed)),
-            Kind::Told => Box::new(Film::new(&story.text)),
+            Kind::Told => Box::new(Film::new(story.trace.clone())),
         };
         Play::with(story, group)
     }
@@ -110,11 +108,12 @@ impl Play {
             arrows: Vec::new(),
             lanes: vec![Vec::new(); nodes],
             members: (1 << nodes) - 1,
+            lasts: vec![u64::MAX; nodes],
             leaders: 1,
             wishes: Vec::new(),
             news: Vec::new(),
             ended: None,
-            is_foreign: false,
+            notices: Vec::new(),
         };
         play.look();
         if play.story.kind == Kind::Told {
@@ -126,71 +125,55 @@ impl Play {
         play
     }
 
-    /// Executes a line from the page, and writes the answer.
-    pub fn tell(&mut self, line: &str, answer: &mut String) {
-        *answer += &self.execute(line);
+    /// The actions up to now.
+    pub(crate) fn performed(&self) -> &[(u64, Deed)] {
+        &self.story.deeds[..self.done]
     }
 
-    fn execute(&mut self, line: &str) -> String {
-        let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
-        let numbers = || rest.split(' ').filter_map(|word| word.parse::<u64>().ok());
-        let number = |place: usize| numbers().nth(place);
-        match word {
-            "open" => self.open(&Link::parse(rest)),
-            "to" => self.go_to(number(0).unwrap_or(self.now)),
-            "step" => self.step(),
-            "do" => {
-                if let Some(deed) = Deed::parse(rest, self.story.nodes) {
-                    self.act(deed);
-                }
+    /// Why an action cannot be performed now.
+    pub(crate) fn obstacle(&self, deed: Deed) -> Option<String> {
+        match self.story.obstacle(self.performed(), deed) {
+            Some(cause) => Some(cause),
+            None if self.ended.is_some() => Some("this run has ended, so go back first".into()),
+            None if self.done == DEEDS_MAX => {
+                Some(format!("a run has at most {DEEDS_MAX} actions"))
             }
-            "watch" => {
-                let situation = number(0).and_then(|place| SITUATIONS.get(place as usize));
-                if let Some(story) = situation.and_then(|situation| situation.story()) {
-                    *self = Play::new(story);
-                }
-            }
-            "situations" => return json::situations(),
-            "past" => {
-                let (from, to) = (number(0).unwrap_or(0), number(1).unwrap_or(self.now));
-                return json::past(self, from, to);
-            }
-            "point" => {
-                let node = number(0).unwrap_or(0).min(self.story.nodes as u64 - 1) as usize;
-                return json::point(self, node, number(1).unwrap_or(0));
-            }
-            "told" => return json::text(&self.told()),
-            "rings" => return rings::tell(rest),
-            _ => {}
+            None => None,
         }
-        json::state(self)
     }
 
-    fn open(&mut self, link: &Link<'_>) {
-        let ours = version::of(link.story.kind);
-        *self = Play::new(link.story.clone());
-        self.is_foreign = link.version.is_some_and(|version| version != ours);
-        self.go_to(link.at);
-    }
-
-    /// Performs an action now, and discards all later actions.
-    pub fn act(&mut self, deed: Deed) {
-        if self.ended.is_some() || self.story.kind == Kind::Told {
-            return;
-        }
+    /// Adds an action to the story now, in place of all later ones.
+    ///
+    /// Only [`go_to`](Play::go_to) performs actions, so a replay and a link cannot give another run
+    /// than live play.
+    pub(crate) fn act(&mut self, deed: Deed) {
         self.story.deeds.truncate(self.done);
         self.story.deeds.push((self.now, deed));
-        self.done += 1;
-        self.perform(deed);
+        self.notices.clear();
+        self.go_to(self.now);
+    }
+
+    /// The action that heals the group if a link is cut. Otherwise it is the one that splits the
+    /// group, with the leader in the largest possible minority.
+    pub(crate) fn split_or_heal(&self) -> Deed {
+        let nodes = self.story.nodes;
+        let is_cut = |from| (0..nodes).any(|to| !self.group.reaches(from, to));
+        if (0..nodes).any(is_cut) {
+            return Deed::Heal;
+        }
+        let leader = self.group.leader().unwrap_or(0);
+        let minority = (0..(nodes - 1) / 2).map(|step| (leader + step) % nodes);
+        Deed::Split(minority.fold(0, |side, node| side | 1 << node))
     }
 
     /// Goes to a moment, forwards or back.
-    pub fn go_to(&mut self, time: u64) {
+    pub(crate) fn go_to(&mut self, time: u64) {
         let time = time.min(TICKS_MAX);
         if time < self.now {
-            let is_foreign = self.is_foreign;
-            *self = Play::new(core::mem::take(&mut self.story));
-            self.is_foreign = is_foreign;
+            *self = Play {
+                notices: core::mem::take(&mut self.notices),
+                ..Play::new(core::mem::take(&mut self.story))
+            };
         }
         while self.ended.is_none() {
             let deed = self.story.deeds.get(self.done).copied();
@@ -206,7 +189,7 @@ impl Play {
     }
 
     /// Goes to the next moment in which something other than a heartbeat happens.
-    fn step(&mut self) {
+    pub(crate) fn step(&mut self) {
         let (news, arrows) = (self.news.len(), self.arrows.len());
         let end = self.now + QUIET_MAX;
         while self.now < end.min(TICKS_MAX) && self.ended.is_none() {

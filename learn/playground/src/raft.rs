@@ -3,6 +3,7 @@
 use clocks::Duration;
 use raft_core::{EntryId, EntryKind, LogIndex, Role as RaftRole, Term};
 use simulator::Violation;
+use simulator::scenario::Scenario;
 use simulator::stage::{Setting, Stage};
 use simulator::world::clients::Outcome;
 use simulator::world::clock::Moment;
@@ -12,6 +13,7 @@ use simulator::world::swarm::FRAME_BYTES_MAX;
 use crate::action::BROKEN;
 use crate::group::{Answer, Broken, Cell, Flight, Group, Look, Place, Role, View};
 use crate::scenario::{Kind, Story};
+use crate::violation;
 
 const TICK: u64 = 100;
 /// Frames and commands of narrow links: a frame has room for one command, and for nothing else beside it.
@@ -38,7 +40,7 @@ impl RaftGroup {
         group
     }
 
-    /// The same group, recording its run for [`story`](Group::story). Its messages are not shown.
+    /// The same group, recording its [`scenario`](Group::scenario). Its messages are not shown.
     pub(crate) fn recorded(story: &Story) -> Self {
         RaftGroup::begin(story, Stage::recorded)
     }
@@ -71,7 +73,7 @@ impl RaftGroup {
 
     /// Keeps what an oracle found, and says it.
     fn heed<T>(&mut self, result: Result<T, Violation>) -> Result<T, Broken> {
-        result.map_err(|violation| broken(self.found.insert(violation)))
+        result.map_err(|found| violation::describe(self.found.insert(found)))
     }
 
     fn ticks(&self, at: Moment) -> u64 {
@@ -80,18 +82,6 @@ impl RaftGroup {
 
     fn moment(&self, ticks: u64) -> Moment {
         self.begins.plus(Duration::from_micros(ticks * TICK))
-    }
-}
-
-/// What an oracle says, in the words of the page.
-fn broken(violation: &Violation) -> Broken {
-    let words = violation.what.replace("EntryId { index: LogIndex(", "");
-    let words = words
-        .replace("), term: Term(", " of term ")
-        .replace(") }", "");
-    Broken {
-        rule: violation.oracle.name().replace('-', " "),
-        what: words.replace("host ", "node "),
     }
 }
 
@@ -150,9 +140,8 @@ impl Group for RaftGroup {
         }));
     }
 
-    fn story(&self) -> Option<String> {
-        let story = self.stage.story(self.seed, self.found.as_ref());
-        Some(story.to_string())
+    fn scenario(&self) -> Option<Scenario> {
+        Some(self.stage.story(self.seed, self.found.as_ref()))
     }
 
     fn look(&self, node: usize) -> Look {
@@ -168,6 +157,7 @@ impl Group for RaftGroup {
         Some(View {
             commit: raft.commit().value(),
             base: raft.base().index.value(),
+            last: raft.last().index.value(),
             votes: raft.grants().count(),
             deadline: self.stage.deadline(node).map(|at| self.ticks(at)),
         })
@@ -197,27 +187,41 @@ impl Group for RaftGroup {
         self.stage.leader()
     }
 
-    fn is_member(&self, node: usize) -> bool {
-        self.stage.is_member(node)
+    fn members(&self) -> Option<u8> {
+        let members = (0..self.nodes).filter(|node| self.stage.is_member(*node));
+        members.map(|node| 1 << node).reduce(|all, node| all | node)
     }
 
     fn fate(&self, place: Place) -> Option<bool> {
         let id = EntryId::new(LogIndex::new(place.index), Term::new(place.term));
         let mut machines = (0..self.nodes).filter_map(|node| self.stage.machine(node));
-        let raft = machines.find(|raft| raft.commit() >= id.index)?;
-        Some(match raft.entry(id.index) {
-            Some(entry) => entry.id == id,
-            None => (0..self.nodes).any(|node| self.stage.applied(node).contains(&id)),
-        })
+        if let Some(raft) = machines.clone().find(|raft| raft.commit() >= id.index) {
+            return Some(match raft.entry(id.index) {
+                Some(entry) => entry.id == id,
+                None => (0..self.nodes).any(|node| self.stage.applied(node).contains(&id)),
+            });
+        }
+        // Terms never fall along a log, so the entry cannot follow a committed one of a later term.
+        let is_overtaken = machines.any(|raft| {
+            let committed = raft.entry(raft.commit()).map_or(raft.base(), |it| it.id);
+            committed.term > id.term
+        });
+        is_overtaken.then_some(false)
     }
 
-    fn copies(&self, place: Place) -> usize {
-        let has = |node: &usize| {
-            let is_it =
-                |(index, cell): &(u64, Cell)| *index == place.index && cell.term == place.term;
-            self.stored(*node) >= place.index && self.cells(*node).iter().any(is_it)
-        };
-        (0..self.nodes).filter(has).count()
+    /// The trap of figure 8: most disks have an entry, and it can still be overwritten.
+    fn suspense(&self, place: Place, label: &str) -> Option<String> {
+        self.leader()
+            .filter(|leader| self.look(*leader).term > place.term)?;
+        let nodes = self.nodes;
+        let copies = (0..nodes).filter(|node| self.has_stored(*node, place));
+        let copies = copies.count();
+        (2 * copies > nodes).then(|| {
+            format!(
+                "{copies} of {nodes} disks have {label}, and it is not committed: \
+                 it is of an earlier term."
+            )
+        })
     }
 
     fn propose(&mut self, node: usize, label: &str) -> Result<Option<Place>, Broken> {

@@ -1,19 +1,24 @@
-//! The scenario encoded in a link: node count, seed, the visitor's timed actions, the playback
-//! position and the code version.
+//! What determines a run: the protocol, the node count, the seed and the visitor's timed actions.
 //!
-//! `5.7` is a group of five with seed 7. In `5.7~8000x1~9500w~20000s1` node 1 crashes after 800 ms, a client writes 150 ms later,
-//! and node 1 starts again. Times are tenths of a millisecond. `5.7~8000x1@9000!3f9ac1` shows the moment after 900 ms, and was
-//! made with the code whose [version](crate::version) is 3f9ac1.
+//! `5.7` is a group of five with seed 7. In `5.7~8000x1~9500w~20000s1` node 1 crashes after 800 ms,
+//! a client writes 150 ms later, and node 1 starts again. Times are tenths of a millisecond.
 
 use core::fmt;
-
-use simulator::scenario::Scenario;
+use core::ops::RangeInclusive;
+use std::rc::Rc;
 
 use crate::action::{Deed, NODES_MAX};
+use crate::film::Trace;
+use crate::play::TICKS_MAX;
+
+/// The most actions of a run. Going back replays all of them.
+pub(crate) const DEEDS_MAX: usize = 5_000;
+/// How much of a part that cannot be read is quoted, in characters.
+const QUOTED_MAX: usize = 24;
 
 /// What the nodes of a group run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// `raft-core`.
     #[default]
     Raft,
@@ -34,21 +39,28 @@ impl Kind {
         // The empty prefix matches every link, so it comes last.
         ("", Kind::Raft),
     ];
+
+    /// The node counts of a live group.
+    pub(crate) fn sizes(self) -> RangeInclusive<usize> {
+        match self {
+            // The members of a larger group do not fit into a narrow frame.
+            Kind::Narrow => 3..=5,
+            Kind::Raft | Kind::Paxos | Kind::Told => 3..=NODES_MAX,
+        }
+    }
 }
 
 /// A scenario: everything that determines a run.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Story {
-    /// What the nodes run.
-    pub kind: Kind,
-    /// How many nodes.
-    pub nodes: usize,
+#[derive(Clone, Debug)]
+pub(crate) struct Story {
+    pub(crate) kind: Kind,
+    pub(crate) nodes: usize,
     /// The seed of all random choices.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// The actions, with their times in tenths of a millisecond.
-    pub deeds: Vec<(u64, Deed)>,
-    /// The scenario's text for [`Kind::Told`], and otherwise empty.
-    pub text: String,
+    pub(crate) deeds: Vec<(u64, Deed)>,
+    /// The trace of [`Kind::Told`], and otherwise an empty one.
+    pub(crate) trace: Rc<Trace>,
 }
 
 impl Default for Story {
@@ -56,53 +68,125 @@ impl Default for Story {
         Story {
             kind: Kind::Raft,
             nodes: 5,
-            seed: 1,
+            seed: 7,
             deeds: Vec::new(),
-            text: String::new(),
+            trace: Rc::default(),
         }
     }
 }
 
 impl Story {
-    /// Parses a scenario, skipping any invalid parts.
-    pub fn parse(text: &str) -> Story {
+    /// Reads a story whole, or says which part cannot be read.
+    pub(crate) fn parse(text: &str) -> Result<Story, String> {
         let strip = |(letter, kind)| Some((kind, text.strip_prefix(letter)?));
         let (kind, rest) = Kind::ALL.into_iter().find_map(strip).unwrap_or_default();
-        let mut story = Story {
-            kind,
-            ..Story::default()
-        };
-        if story.kind == Kind::Told {
-            story.text = decoded(rest);
-            let read = Scenario::parse(&story.text);
-            story.nodes = read.map_or(3, |scenario| scenario.knobs.hosts);
-            return story;
+        if kind == Kind::Told {
+            return Story::of_trace(rest);
         }
         let mut parts = rest.split('~');
-        let mut head = parts.next().unwrap_or_default().split('.');
-        if let Some(nodes) = head.next().and_then(|word| word.parse().ok()) {
-            // The members of a larger group do not fit into a narrow frame.
-            let most = if story.kind == Kind::Narrow {
-                5
-            } else {
-                NODES_MAX
-            };
-            story.nodes = usize::clamp(nodes, 3, most);
+        let head = parts.next().unwrap_or_default();
+        let (nodes, seed) = group(head, kind)
+            .ok_or_else(|| format!("{} is not a node count and a seed", quoted(head)))?;
+        let deed = |part| {
+            timed_deed(part, nodes)
+                .ok_or_else(|| format!("{} is not an action of {nodes} nodes", quoted(part)))
+        };
+        let deeds: Vec<_> = parts.map(deed).collect::<Result<_, _>>()?;
+        if !deeds.is_sorted_by_key(|(at, _)| *at) {
+            return Err("its actions are not in the order of their times".into());
         }
-        if let Some(seed) = head.next().and_then(|word| word.parse().ok()) {
-            story.seed = seed;
+        if deeds.len() > DEEDS_MAX {
+            return Err(format!("it has more than {DEEDS_MAX} actions"));
         }
-        for part in parts {
-            let letter = part.find(|char: char| char.is_ascii_alphabetic());
-            let (time, deed) = part.split_at(letter.unwrap_or(part.len()));
-            let deed = Deed::parse(deed, story.nodes);
-            if let (Ok(time), Some(deed)) = (time.parse(), deed) {
-                story.deeds.push((time, deed));
+        Ok(Story {
+            kind,
+            nodes,
+            seed,
+            deeds,
+            trace: Rc::default(),
+        })
+    }
+
+    /// The playback of a simulator trace, or why there is none.
+    pub(crate) fn of_trace(text: &str) -> Result<Story, String> {
+        let trace = Trace::read(text)?;
+        Ok(Story {
+            kind: Kind::Told,
+            nodes: trace.hosts,
+            trace: Rc::new(trace),
+            ..Story::default()
+        })
+    }
+
+    /// Why this group cannot perform an action after the `earlier` ones.
+    pub(crate) fn obstacle(&self, earlier: &[(u64, Deed)], deed: Deed) -> Option<String> {
+        let is_off = |node| {
+            let mut deeds = earlier.iter().map(|(_, deed)| *deed);
+            let switch = deeds.rfind(|it| [Deed::Crash(node), Deed::Start(node)].contains(it));
+            switch == Some(Deed::Crash(node))
+        };
+        let all = (1 << self.nodes) - 1;
+        match (self.kind, deed) {
+            (Kind::Told, _) => Some("a trace can only be watched".into()),
+            (Kind::Paxos, Deed::Clock(_)) => Some("Paxos has no clock jumps here".into()),
+            (Kind::Paxos, Deed::Snapshot(_)) => Some("Paxos takes no snapshots on request".into()),
+            (Kind::Paxos, Deed::Break(_)) => Some("Paxos has no injected bugs here".into()),
+            (Kind::Paxos, Deed::Remove(_) | Deed::Admit(_)) => {
+                Some("Paxos has no membership changes here".into())
+            }
+            (_, Deed::Pause(node)) if is_off(node) => {
+                Some(format!("node {} cannot freeze while it is off", node + 1))
+            }
+            (_, Deed::Split(side)) if side & all == 0 || side & all == all => {
+                Some("a partition needs nodes on both sides".into())
+            }
+            _ if Deed::parse(&deed.to_string(), self.nodes).is_none() => {
+                Some(format!("the group has only {} nodes", self.nodes))
+            }
+            _ => None,
+        }
+    }
+
+    /// Removes the actions that this group cannot perform. Returns a sentence if there were any.
+    pub(crate) fn drop_impossible(&mut self) -> Option<String> {
+        let (mut kept, mut causes) = (Vec::new(), Vec::new());
+        for (at, deed) in self.deeds.iter().copied() {
+            match self.obstacle(&kept, deed) {
+                None => kept.push((at, deed)),
+                Some(cause) if causes.contains(&cause) => {}
+                Some(cause) => causes.push(cause),
             }
         }
-        story.deeds.sort_by_key(|(time, _)| *time);
-        story
+        let dropped = match self.deeds.len() - kept.len() {
+            0 => return None,
+            1 => "one action is".into(),
+            count => format!("{count} actions are"),
+        };
+        self.deeds = kept;
+        let causes = causes.join("; ");
+        Some(format!(
+            "This is another run, as {dropped} left out: {causes}."
+        ))
     }
+}
+
+/// Reads `5.7`.
+fn group(text: &str, kind: Kind) -> Option<(usize, u64)> {
+    let (nodes, seed) = text.split_once('.')?;
+    let nodes = nodes.parse().ok().filter(|it| kind.sizes().contains(it))?;
+    Some((nodes, seed.parse().ok()?))
+}
+
+/// Reads `8000x1`.
+fn timed_deed(text: &str, nodes: usize) -> Option<(u64, Deed)> {
+    let (time, deed) = text.split_at(text.find(|char: char| !char.is_ascii_digit())?);
+    let time = time.parse().ok().filter(|time| *time <= TICKS_MAX)?;
+    Some((time, Deed::parse(deed, nodes)?))
+}
+
+fn quoted(part: &str) -> String {
+    let start: String = part.chars().take(QUOTED_MAX).collect();
+    format!("\u{201c}{start}\u{201d}")
 }
 
 impl fmt::Display for Story {
@@ -110,58 +194,12 @@ impl fmt::Display for Story {
         let letter = Kind::ALL.iter().find(|(_, kind)| *kind == self.kind);
         let letter = letter.map_or("", |(letter, _)| letter);
         if self.kind == Kind::Told {
-            return write!(f, "{letter}{}", encoded(&self.text));
+            return write!(f, "{letter}{}", self.trace.text);
         }
         write!(f, "{letter}{}.{}", self.nodes, self.seed)?;
         for (time, deed) in &self.deeds {
             write!(f, "~{time}{deed}")?;
         }
         Ok(())
-    }
-}
-
-/// Escapes text for a URL. Bytes that are not alphanumeric are written in hexadecimal.
-fn encoded(text: &str) -> String {
-    let bytes = text.bytes().map(|byte| match byte {
-        byte if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
-        byte => format!("%{byte:02X}"),
-    });
-    bytes.collect()
-}
-
-/// The text of it. What is no byte stays as it is.
-fn decoded(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let digits = after.get(..2).filter(|_| *first == b'%');
-        let digits = digits.and_then(|digits| core::str::from_utf8(digits).ok());
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(*first));
-        rest = if byte.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// A scenario, the playback position, and the version of the code that made the link.
-#[derive(Debug)]
-pub(crate) struct Link<'a> {
-    pub(crate) story: Story,
-    pub(crate) at: u64,
-    pub(crate) version: Option<&'a str>,
-}
-
-impl<'a> Link<'a> {
-    pub(crate) fn parse(text: &'a str) -> Self {
-        let (text, version) = match text.split_once('!') {
-            Some((text, version)) => (text, Some(version)),
-            None => (text, None),
-        };
-        let (story, at) = text.split_once('@').unwrap_or((text, "0"));
-        Link {
-            story: Story::parse(story),
-            at: at.parse().unwrap_or(0),
-            version,
-        }
     }
 }

@@ -6,10 +6,11 @@
 
 mod eight;
 
+use crate::Play;
 use crate::action::Deed;
 use crate::group::{Place, Role};
 use crate::play::Fate;
-use crate::{Play, Story};
+use crate::scenario::Story;
 
 /// Seeds that are tried at most.
 const SEEDS: u64 = 200;
@@ -78,7 +79,7 @@ pub(crate) const SITUATIONS: [Situation; 11] = [
     },
     Situation {
         name: "a snapshot is sent",
-        about: "While a node was off the others dropped their old entries. It gets a snapshot instead, and then the rest.",
+        about: "While a node was off the leader dropped its old entries. The node gets a snapshot instead, and then the rest.",
         group: "3",
         plan: snapshot,
     },
@@ -100,7 +101,7 @@ impl Situation {
     /// Searches for a scenario in which this situation occurs.
     pub(crate) fn story(&self) -> Option<Story> {
         (1..=SEEDS).find_map(|seed| {
-            let mut play = Play::new(Story::parse(&format!("{}.{seed}", self.group)));
+            let mut play = Play::new(Story::parse(&format!("{}.{seed}", self.group)).ok()?);
             wait(&mut play, 500);
             (self.plan)(&mut play).map(|()| play.story)
         })
@@ -144,6 +145,14 @@ fn place(play: &Play) -> Option<Place> {
         Fate::Waits(place) => Some(place),
         _ => None,
     }
+}
+
+/// How many disks have an entry.
+fn copies(play: &Play, place: Place) -> usize {
+    let nodes = 0..play.story.nodes;
+    nodes
+        .filter(|node| play.group.has_stored(*node, place))
+        .count()
 }
 
 fn is_committed(play: &Play) -> bool {

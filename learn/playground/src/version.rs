@@ -6,7 +6,8 @@
 
 use std::sync::LazyLock;
 
-use crate::{Kind, Play, Story};
+use crate::Play;
+use crate::scenario::{Kind, Story};
 
 /// Elections, cuts, a pause, members that come and go, a snapshot, reads and writes.
 const RAFT: &str = "5.7~500w~900e2~3000x1~4000r~6500w~7000l2~9000a1~11000k4~12000s1~13000d12~16000h~17000p3~20000i5~24000j5";
@@ -23,11 +24,16 @@ pub(crate) fn of(kind: Kind) -> &'static str {
     }
 }
 
-/// FNV-1a of all that the page would draw of it.
+/// A hash of all that the page would draw of a story.
 fn print(story: &str) -> String {
-    let mut play = Play::new(Story::parse(story));
+    let mut play = Play::new(Story::parse(story).expect("a whole story"));
     play.go_to(END);
     let history = crate::json::past(&play, 0, END);
-    let mix = |print: u32, byte| (print ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    format!("{:06x}", history.bytes().fold(0x811c_9dc5, mix) & 0xff_ffff)
+    format!("{:06x}", hash(&history) & 0xff_ffff)
+}
+
+/// FNV-1a.
+pub(crate) fn hash(text: &str) -> u32 {
+    let mix = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    text.bytes().fold(0x811c_9dc5, mix)
 }

@@ -11,7 +11,8 @@ use crate::tools;
 /// Where the compiled program goes.
 const WORLD: &str = "<script type=\"text/plain\" id=\"world\">";
 const STYLE: (&str, &str) = ("<link rel=\"stylesheet\" href=\"", "\">");
-const SCRIPT: (&str, &str) = ("<script src=\"", "\"></script>");
+/// Where the scripts go. They are modules, which import each other by their names.
+const MODULES: &str = "<script type=\"importmap\">";
 
 /// The page of a directory, with its style sheets, its scripts and this program in it.
 pub(super) fn page(directory: &Path, world: &Path) -> Result<String> {
@@ -23,8 +24,8 @@ pub(super) fn page(directory: &Path, world: &Path) -> Result<String> {
     for line in read("index.html")?.lines() {
         if let Some(name) = between(line, STYLE) {
             page += &format!("<style>\n{}</style>", read(name)?);
-        } else if let Some(name) = between(line, SCRIPT) {
-            page += &format!("<script>\n{}</script>", read(name)?);
+        } else if let Some(rest) = line.strip_prefix(MODULES) {
+            page += &format!("{MODULES}{}{rest}", import_map(directory)?);
         } else if let Some(rest) = line.strip_prefix(WORLD) {
             let (bytes, is_packed) = packed(world)?;
             let packed = if is_packed {
@@ -40,6 +41,20 @@ pub(super) fn page(directory: &Path, world: &Path) -> Result<String> {
         page.push('\n');
     }
     Ok(page)
+}
+
+/// Maps the name of each script in a directory to a URL that holds its text.
+fn import_map(directory: &Path) -> Result<serde_json::Value> {
+    let mut imports = serde_json::Map::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if let Some(name) = entry.file_name().to_string_lossy().strip_suffix(".js") {
+            let text = base64(&fs::read(entry.path())?);
+            let url = format!("data:text/javascript;base64,{text}");
+            imports.insert(name.into(), url.into());
+        }
+    }
+    Ok(serde_json::json!({ "imports": imports }))
 }
 
 fn between<'a>(line: &'a str, (start, end): (&str, &str)) -> Option<&'a str> {
@@ -93,7 +108,7 @@ mod tests {
     #[test]
     fn page_holds_what_it_names() {
         let scratch = tools::Scratch::new("pack").unwrap();
-        let page = format!("{WORLD}</script>\n<script src=\"a.js\"></script>\n<p>\n");
+        let page = format!("{WORLD}</script>\n{MODULES}</script>\n<p>\n");
         for (name, text) in [
             ("index.html", page.as_str()),
             ("a.js", "a();\n"),
@@ -103,9 +118,8 @@ mod tests {
         }
         let page = super::page(scratch.path(), &scratch.path().join("w")).unwrap();
         assert!(page.starts_with("<script type=\"text/plain\" id=\"world\""));
-        assert!(
-            page.ends_with("</script>\n<script>\na();\n</script>\n<p>\n"),
-            "{page}"
-        );
+        let map = r#"{"imports":{"a":"data:text/javascript;base64,YSgpOwo="}}"#;
+        let end = format!("</script>\n{MODULES}{map}</script>\n<p>\n");
+        assert!(page.ends_with(&end), "{page}");
     }
 }

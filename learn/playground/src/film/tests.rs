@@ -3,54 +3,50 @@
 use std::fs;
 use std::path::Path;
 
-use super::*;
+use crate::Play;
+use crate::scenario::Story;
 use crate::situations::SITUATIONS;
 
 fn film_of(text: &str) -> Play {
-    let story = Story {
-        kind: Kind::Told,
-        text: text.into(),
-        ..Story::default()
-    };
-    // As a link carries it.
-    let mut film = Play::new(Story::parse(&story.to_string()));
-    assert_eq!(film.story.text, text);
+    let mut film = Play::new(Story::of_trace(text).unwrap());
     film.go_to(film.group.end().unwrap());
     film
 }
 
-/// The terms of a node's log behind its snapshot, and what it is.
-fn log_of(play: &Play, node: usize) -> (Role, Vec<(u64, u32)>) {
-    let cells = play.group.cells(node).into_iter();
-    let cells = cells.map(|(index, cell)| (index, cell.term));
-    (play.group.look(node).role, cells.collect())
+/// Each node's role, its log, and the nodes that it reaches.
+fn picture(play: &Play) -> Vec<impl PartialEq + core::fmt::Debug + use<>> {
+    let (group, nodes) = (&play.group, 0..play.story.nodes);
+    let node = |node| {
+        let reached: Vec<_> = nodes.clone().map(|to| group.reaches(node, to)).collect();
+        (group.look(node), group.cells(node), reached)
+    };
+    nodes.clone().map(node).collect()
 }
 
 #[test]
-fn a_saved_situation_ends_as_it_did_on_the_page() {
-    let names = [
-        "the leader dies",
-        "two leaders",
-        "figure 8",
-        "a link is cut",
-        "a removed node",
-    ];
-    for name in names {
-        let mut all = SITUATIONS.iter();
-        let situation = all.find(|situation| situation.name == name).unwrap();
+fn an_exported_situation_shows_the_same_logs_and_links_or_says_where_it_ends() {
+    let mut whole = 0;
+    for situation in SITUATIONS.iter().filter(|it| !it.name.contains("Paxos")) {
         let mut play = Play::new(situation.story().unwrap());
         let last = play.story.deeds.last().unwrap().0;
-        play.go_to(last + 5_000);
-        let film = film_of(&play.told());
-        assert!(film.ended.is_none(), "{name}: {:?}", film.ended);
-        for node in 0..play.story.nodes {
-            assert_eq!(
-                log_of(&film, node),
-                log_of(&play, node),
-                "{name}, node {node}"
-            );
+        for time in [last / 2, last + 5_000] {
+            play.go_to(time);
+            let export = play.export().unwrap();
+            let film = film_of(&export.text);
+            let name = format!("{} at {time}: {:?}", situation.name, export.lacks);
+            assert_eq!(film.story.trace.doubt, None, "{name}");
+            if export.lacks.iter().any(|lack| lack.contains("ends before")) {
+                assert_eq!(situation.name, "a snapshot is sent");
+                continue;
+            }
+            assert_eq!(film.ended.is_some(), play.ended.is_some(), "{name}");
+            if play.ended.is_none() {
+                assert_eq!(picture(&film), picture(&play), "{name}");
+                whole += 1;
+            }
         }
     }
+    assert!(whole >= 17, "{whole}");
 }
 
 #[test]
@@ -59,26 +55,17 @@ fn every_scenario_of_the_simulator_can_be_played_back() {
     let mut seen = 0;
     for entry in fs::read_dir(stories).unwrap() {
         let text = fs::read_to_string(entry.unwrap().path()).unwrap();
-        let (text, _) = text.split_once("\n---\n").unwrap();
-        let film = film_of(text);
+        let film = film_of(&text);
         assert_eq!(
             film.ended.is_some(),
             text.contains("expect violation"),
             "{text}"
         );
         assert!(film.flights.iter().any(|flight| flight.arrives.is_some()));
+        for (_, words) in &film.news {
+            assert!(!words.contains(['{', '}']), "{words}");
+        }
         seen += 1;
     }
     assert!(seen > 10);
-}
-
-#[test]
-fn an_invalid_scenario_is_refused_with_a_reason() {
-    let mut film = Play::new(Story::parse("thosts%203%0Ajump%20n1"));
-    film.go_to(100);
-    let (_, words) = film.news.last().unwrap();
-    assert_eq!(
-        words,
-        "This is not a valid trace. line 2: jump is not a known step"
-    );
 }

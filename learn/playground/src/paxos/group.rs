@@ -51,6 +51,7 @@ impl Group for PaxosGroup {
         Some(View {
             commit: machine.chosen().number(),
             base: 0,
+            last: self.stored(node),
             votes: 0,
             deadline: Some(self.ticks(machine.poll_timeout().as_micros())),
         })
@@ -75,6 +76,19 @@ impl Group for PaxosGroup {
     fn fate(&self, place: Place) -> Option<bool> {
         let chosen = self.chosen.get(&(place.index - 1))?;
         Some(*chosen == Entry::Command(place.term))
+    }
+
+    /// A vote outlives its ballot. Any later leader that finds it chooses it, until another command
+    /// is chosen for its slot.
+    fn suspense(&self, place: Place, label: &str) -> Option<String> {
+        let leader = self.nodes[self.leader()?].machine.as_ref()?;
+        let slot = place.index;
+        (leader.window().end.number() < slot).then(|| {
+            format!(
+                "{label} is undecided: the new leader does not have it, \
+                 and has not filled its slot {slot} with another write."
+            )
+        })
     }
 
     fn propose(&mut self, node: usize, label: &str) -> Result<Option<Place>, Broken> {
@@ -135,7 +149,7 @@ impl Group for PaxosGroup {
     }
 
     fn is_paused(&self, node: usize) -> bool {
-        self.nodes[node].paused_until > self.now
+        self.nodes[node].machine.is_some() && self.nodes[node].paused_until > self.now
     }
 
     fn hand_over(&mut self, to: usize) -> Result<bool, Broken> {

@@ -9,7 +9,7 @@ use crate::action::Deed;
 use crate::group::{Flight, Role};
 use crate::play::Fate;
 
-use super::{SECOND, leads, place, until, wait};
+use super::{SECOND, copies, leads, place, until, wait};
 
 pub(super) fn figure_8(play: &mut Play) -> Option<()> {
     let nodes = play.story.nodes;
@@ -21,7 +21,7 @@ pub(super) fn figure_8(play: &mut Play) -> Option<()> {
     wait(play, 100);
     play.act(Deed::Write(Some(first)));
     let (write, entry) = (play.wishes.len() - 1, place(play)?);
-    until(play, SECOND, |play| play.group.copies(entry) == 2)?;
+    until(play, SECOND, |play| copies(play, entry) == 2)?;
     wait(play, 100);
     play.act(Deed::Crash(first));
 
@@ -57,7 +57,7 @@ pub(super) fn figure_8(play: &mut Play) -> Option<()> {
     play.act(Deed::Heal);
     play.act(Deed::Isolate(fourth));
     play.act(Deed::Start(first));
-    until(play, 2 * SECOND, |play| play.group.copies(entry) == 3)?;
+    until(play, 2 * SECOND, |play| copies(play, entry) == 3)?;
     if play.group.stored(third) != entry.index {
         return None;
     }

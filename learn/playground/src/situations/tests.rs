@@ -7,7 +7,7 @@ fn opened(name: &str) -> (Play, u64) {
     let mut all = SITUATIONS.iter();
     let situation = all.find(|situation| situation.name == name).unwrap();
     let story = situation.story().expect("some seed shows it");
-    let story = Story::parse(&story.to_string());
+    let story = Story::parse(&story.to_string()).unwrap();
     let last = story.deeds.last().unwrap().0;
     println!("{name}: {story}");
     (Play::new(story), last)
@@ -86,7 +86,7 @@ fn in_figure_8_most_disks_have_an_entry_that_is_overwritten() {
         copies = copies.max(
             entry
                 .filter(|_| is_open)
-                .map_or(0, |entry| play.group.copies(entry)),
+                .map_or(0, |entry| super::copies(play, entry)),
         );
     });
     assert_eq!(copies, 3);
@@ -126,7 +126,7 @@ fn a_removed_node_disturbs_nobody() {
     });
     terms.dedup();
     assert_eq!(terms.len(), 1);
-    assert!(told(&play, "is out") && told(&play, "learns that it was removed"));
+    assert!(told(&play, "is outside the group") && told(&play, "learns that it was removed"));
     assert_eq!(play.members.count_ones(), 4);
 }
 
@@ -151,6 +151,11 @@ fn a_planned_handover_takes_no_time() {
 fn a_node_far_behind_gets_a_snapshot() {
     let play = watch("a snapshot is sent", |_| {});
     assert!(play.flights.iter().any(|flight| flight.kind == "chunk"));
+    let installs = play
+        .news
+        .iter()
+        .filter(|(_, it)| it.contains("installs a snapshot"));
+    assert_eq!(installs.count(), 1);
     assert!(is_one_log(&play));
 }
 

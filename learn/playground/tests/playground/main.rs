@@ -1,6 +1,12 @@
 //! Tests the behaviour that the page relies on, without a browser.
 
-use playground::{Play, Story};
+mod links;
+mod one_path;
+mod sentences;
+mod traces;
+
+use playground::Play;
+use serde_json::Value;
 
 fn tell(play: &mut Play, line: &str) -> String {
     let mut answer = String::new();
@@ -8,10 +14,34 @@ fn tell(play: &mut Play, line: &str) -> String {
     answer
 }
 
+fn ask(play: &mut Play, line: &str) -> Value {
+    serde_json::from_str(&tell(play, line)).unwrap()
+}
+
 fn open(link: &str) -> Play {
     let mut play = Play::default();
-    tell(&mut play, &format!("open {link}"));
+    let answer = ask(&mut play, &format!("open {link}"));
+    assert_eq!(answer["refused"], Value::Null, "{link}");
     play
+}
+
+fn words(value: &Value) -> String {
+    value.as_str().unwrap().into()
+}
+
+/// The link to the present moment.
+fn link_of(play: &mut Play) -> String {
+    let now = ask(play, "")["now"].clone();
+    words(&ask(play, &format!("link {now}")))
+}
+
+/// Sends a line that must be refused and must change nothing. Returns the cause.
+fn refusal(play: &mut Play, line: &str) -> String {
+    let before = (tell(play, ""), link_of(play));
+    let answer = ask(play, line);
+    assert!(answer["refused"].is_string(), "{line:.80} is accepted");
+    assert_eq!((tell(play, ""), link_of(play)), before);
+    words(&answer["refused"])
 }
 
 /// A bit of everything.
@@ -49,21 +79,7 @@ fn a_link_is_what_was_done() {
         tell(&mut play, &format!("do {deed}"));
     }
     let link = "5.7~1000x1~5000w~9000s1~9000c23~9500d124~9600h";
-    let state = tell(&mut play, "");
-    assert!(state.contains(&format!("\"story\":\"{link}\"")), "{state}");
-    assert_eq!(Story::parse(link).to_string(), link);
-}
-
-#[test]
-fn a_link_of_another_version_says_so() {
-    let state = tell(&mut open("5.7~1000x1@2000"), "");
-    let version = state.split("\"version\":\"").nth(1).unwrap();
-    let version = &version[..version.find('"').unwrap()];
-    let is_foreign = |link: &str| tell(&mut open(link), "").contains("\"foreign\":true");
-    assert!(!is_foreign("5.7~1000x1@2000"));
-    assert!(!is_foreign(&format!("5.7~1000x1@2000!{version}")));
-    assert!(is_foreign("5.7~1000x1@2000!ffffff0"));
-    assert!(state.contains("\"now\":2000"));
+    assert!(link_of(&mut play).starts_with(&format!("{link}@9600!")));
 }
 
 #[test]
@@ -171,8 +187,9 @@ fn nonsense_in_a_link_does_no_harm() {
         "3.1~1x1~1x2~1x3~2w~2r~2t1~2e1~2k1~3s1",
         "5@99!",
     ] {
-        let mut play = open(link);
+        let mut play = Play::default();
         for line in [
+            &format!("open {link}"),
             "to 30000",
             "to 100",
             link,
@@ -182,8 +199,13 @@ fn nonsense_in_a_link_does_no_harm() {
             "rings",
             "do",
             "do x",
+            "again 99",
+            "export",
         ] {
-            tell(&mut play, line);
+            assert!(
+                ask(&mut play, line).is_object() || line == "rings",
+                "{line}"
+            );
         }
     }
 }
@@ -241,10 +263,7 @@ fn the_browser_tells_the_same_histories() {
     let versions: Vec<&str> = versions.split(' ').collect();
     assert_eq!(versions.len(), 2);
     for (link, version) in ["5.7", "p5.7"].into_iter().zip(versions) {
-        let state = tell(&mut open(link), "");
-        assert!(
-            state.contains(&format!("\"version\":\"{version}\"")),
-            "{link}: {version}"
-        );
+        let link = link_of(&mut open(link));
+        assert!(link.contains(&format!("!{version}")), "{link}: {version}");
     }
 }

@@ -1,0 +1,93 @@
+//! A trace is read whole, or refused with its cause. An export says what it cannot hold.
+
+use playground::Play;
+use serde_json::{Value, json};
+
+use crate::{ask, link_of, open, refusal, tell, words};
+
+/// The text of a link's trace, and what it lacks.
+fn export(link: &str) -> (String, String) {
+    let export = ask(&mut open(link), "export");
+    (words(&export["text"]), words(&export["lacks"]))
+}
+
+/// The last moment of a trace.
+fn watch(text: &str) -> Value {
+    let mut play = Play::default();
+    let state = ask(&mut play, &format!("import {text}"));
+    assert_eq!(state["refused"], Value::Null);
+    ask(&mut play, &format!("to {}", state["end"]))
+}
+
+#[test]
+fn a_trace_that_cannot_be_played_is_refused_with_its_cause_and_the_run_stays() {
+    let (text, _) = export("5.7~100w@900");
+    let (_, steps) = text.split_once("\n\n").unwrap();
+    let mut play = open("3.2~100w@900");
+    for (text, cause) in [
+        (text.replace("beat 50ms", "beat 500ms"), "heartbeat"),
+        (text.replace("beat 50ms", "beat 0ms"), "heartbeat"),
+        (text.replace("frame 2048", "frame 20"), "frame"),
+        ("oops".into(), "line 1: oops is not a known step"),
+        (String::new(), "empty"),
+        ("hosts 5".into(), "no steps"),
+        (steps.into(), "header"),
+        (format!("{text}crash n7"), "n7 is not among"),
+        (format!("{text}read n1 4000000000"), "too long"),
+        (format!("{text}run 100000s"), "too long"),
+        (
+            format!("{text}heartbeat 1us\nelection-timeout 2us\ncalm"),
+            "too long",
+        ),
+        (text.repeat(1_000), "too long"),
+    ] {
+        let refusal = refusal(&mut play, &format!("import {text}"));
+        assert!(refusal.contains(cause), "{refusal}");
+    }
+}
+
+#[test]
+fn an_imported_run_has_its_cut_links_and_the_labels_of_its_writes() {
+    // Node 3 refuses A, so that the labels in the logs begin with B.
+    let link = "5.7~100w3~200w~900d12~1000w1~1100m14@1900";
+    let (live, film) = (ask(&mut open(link), ""), watch(&export(link).0));
+    assert_eq!(film["notice"], "");
+    assert_eq!(film["cuts"], live["cuts"]);
+    assert_eq!(film["nodes"][0]["log"], live["nodes"][0]["log"]);
+    assert_eq!(film["wishes"][0][0], "B");
+    assert_eq!(film["wishes"][0][1], "committed");
+}
+
+#[test]
+fn a_link_that_is_cut_one_way_is_shown() {
+    let film = watch("hosts 3\nmembers n1 n2 n3\ncut 3->1");
+    assert_eq!(film["cuts"], json!([[2, 0]]));
+}
+
+#[test]
+fn an_export_says_what_it_cannot_hold() {
+    for (link, lack) in [
+        ("3.1~100w~900k1~1000w@3000", "ends before it, at 0.090 s"),
+        ("3.1~100w~900b1~1000w@3000", "bug"),
+        ("3.1~100p2@9000", "frozen"),
+        ("5.7~0a1@600000", "too long"),
+    ] {
+        let (_, lacks) = export(link);
+        assert!(lacks.contains(lack), "{link}: {lacks}");
+    }
+    assert_eq!(export("5.7~100w~900x1@9000").1, "");
+}
+
+#[test]
+fn a_trace_with_a_line_that_cannot_happen_says_so() {
+    let film = watch("hosts 3\nmembers n1 n2 n3\nrestart n2");
+    assert!(words(&film["notice"]).contains("line 3 was skipped"));
+}
+
+#[test]
+fn the_link_of_a_trace_opens_it_at_the_same_moment() {
+    let mut play = Play::default();
+    tell(&mut play, &format!("import {}", export("3.1~100w@900").0));
+    let state = tell(&mut play, "to 2000");
+    assert_eq!(tell(&mut open(&link_of(&mut play)), ""), state);
+}

@@ -1,0 +1,36 @@
+/* Every sentence and mark follows from the run. An act that a protocol lacks is not offered. */
+const assert = require('node:assert/strict');
+
+module.exports = {
+  async 'Paxos neither offers nor announces what it lacks'(visitor) {
+    await visitor.open('');
+    await visitor.choose('clock');
+    await visitor.clickNode(2);
+    assert.match(await visitor.text('#news'), /clock/);
+    await visitor.page.selectOption('#protocol', 'paxos');
+    assert.match(await visitor.text('#notice'), /left out/);
+    for (const part of ['[value=clock]', '[value=member]', '#broken']) assert.equal(await visitor.page.isVisible(part), false);
+    await visitor.clickNode(2);
+    await visitor.choose('pause');
+    await visitor.clickNode(2);
+    assert.match(await visitor.text('#notice'), /cannot freeze/);
+    assert.doesNotMatch(await visitor.text('#news'), /clock|paused/);
+  },
+
+  async 'every scenario plays, and is told in plain words'(visitor) {
+    await visitor.open('');
+    const told = {};
+    for (const name of await visitor.texts('#situations a')) {
+      await visitor.watch(name);
+      await visitor.go(Number(await visitor.page.getAttribute('#when', 'max')));
+      told[name] = await visitor.text('#news');
+      assert.ok(await visitor.count('#news li') > 1, name);
+    }
+    assert.match(told['a snapshot is sent'], /installs a snapshot/);
+    await visitor.watch('a disk that forgets');
+    await visitor.go(20000);
+    await visitor.importTrace(await visitor.exportTrace());
+    await visitor.go(1000000);
+    assert.match(await visitor.text('#news li >> nth=-1'), /An invariant is violated[^{(]*$/);
+  },
+};
