@@ -154,7 +154,8 @@ struct Map {
 impl Map {
     /// Records a command if this outcome acknowledges it, and says whether it does.
     fn note(&mut self, command: &str, outcome: &str) -> bool {
-        let is_done = outcome.starts_with("Ok(");
+        // A `Member` prints the second word.
+        let is_done = outcome.starts_with("Ok(") || outcome.starts_with("Done(");
         if is_done {
             let (key, value) = command.split_once('=').expect("a key and a value");
             self.acknowledged.insert(key.into(), value.into());
@@ -180,8 +181,13 @@ impl Map {
     }
 
     fn start(program: &str) -> Self {
+        Self::start_in(program, "map")
+    }
+
+    /// `directory` is the name that the program gives to a node's directory, before its id.
+    fn start_in(program: &str, directory: &'static str) -> Self {
         let mut map = Map {
-            group: Group::start(program, "map"),
+            group: Group::start(program, directory),
             acknowledged: BTreeMap::new(),
         };
         map.execute(0, "first=write");

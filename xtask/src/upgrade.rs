@@ -106,6 +106,7 @@ const FULL_STOP: &[Program] = &[
     ]),
     program("typed_map", 3..=PREVIOUS, &["upgrade::full_stop::raft_servers_"]),
     program("paxos_map", 3..=PREVIOUS, &["upgrade::full_stop::paxos_servers_"]),
+    program("map", 2..=PREVIOUS, &["upgrade::full_stop::members_"]),
     program("service-counters", 4..=PREVIOUS, &["upgrade::full_stop_of_hosts_"]),
     program("mesh", 2..=PREVIOUS, &["processes::upgrade::full_stop_"]),
     program(FILES, 3..=PREVIOUS, &["upgrade::full_stop_of_files_"]),

@@ -24,7 +24,8 @@ fn pair() -> (Sim, Handle<'static, Old>, Events) {
     sim.commit(node, 1);
     sim.spawn(0, async move {
         loop {
-            if let event @ (Event::FlashWorn(_) | Event::FlashFailed) = node.next_any_event().await {
+            if let event @ (Event::FlashWorn(_) | Event::FlashFailed) = node.next_any_event().await
+            {
                 seen.borrow_mut().push(event);
             }
         }

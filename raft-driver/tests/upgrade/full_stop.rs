@@ -1,7 +1,11 @@
 //! Upgrades with a full stop: all nodes of a released service are killed, and today's programs
 //! take their directories. `cargo xtask full-stop` runs these tests for each release.
 
-use super::{Map, reserve_ports, variable};
+use std::collections::BTreeMap;
+
+use raft_driver::{Entry, Sink, Source, State, legacy};
+
+use super::{Map, others, reserve_ports, variable};
 
 /// Leaves two directories with a snapshot and a log after it, and a third that is far behind.
 fn write_and_stop(map: &mut Map) {
@@ -36,4 +40,42 @@ fn raft_servers_lose_no_acknowledged_write() {
 #[ignore = "cargo xtask full-stop"]
 fn paxos_servers_lose_no_acknowledged_write() {
     upgrade("PAXOS_MAP");
+}
+
+/// The state of the released example `map`, which ran on `Member`. It keeps each key's last command.
+#[derive(Default)]
+struct Commands(BTreeMap<String, String>);
+
+impl State for Commands {
+    type Answer = ();
+
+    fn apply(&mut self, command: &Entry<'_>) {
+        let line = str::from_utf8(command.payload).expect("a line of text");
+        let (key, _) = line.split_once('=').expect("a key and a value");
+        self.0.insert(key.into(), line.into());
+    }
+
+    fn save(&self, out: &mut Sink<'_>) {
+        out.value(&self.0);
+    }
+
+    fn load(from: &mut Source<'_>) -> Option<Self> {
+        from.value().map(Commands)
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask full-stop"]
+fn members_directories_have_every_acknowledged_write_in_any_majority() {
+    let _ports = reserve_ports();
+    let mut map = Map::start_in(&variable("MAP_RELEASED"), "node");
+    write_and_stop(&mut map);
+    for absent in 0..3 {
+        let directories = others(absent).map(|index| map.group.directory(index));
+        let (Commands(commands), _) = legacy::read_cluster(&directories).unwrap();
+        for (key, value) in &map.acknowledged {
+            let is_kept = commands.get(key) == Some(&format!("{key}={value}"));
+            assert!(is_kept, "without node {}, {key} is lost", absent + 1);
+        }
+    }
 }
