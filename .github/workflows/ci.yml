@@ -45,7 +45,7 @@ jobs:
           - name: models
             command: cargo xtask simulate simulate-long proof loom
           - name: firmware
-            command: cargo xtask bare-metal portability boards templates big-endian
+            command: cargo xtask bare-metal portability boards templates compat-long big-endian
           - name: mutation
             command: cargo xtask features mutation
           - name: coverage

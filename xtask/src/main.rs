@@ -127,7 +127,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "compat",
-        what: "the step, or with --write: adds what is new to the lists of the C header and the command lines",
+        what: "parts of the step: [header | programs | doctests | commands]...; --write adds new C items and flags to their lists",
         run: compat::main,
     },
     Command {

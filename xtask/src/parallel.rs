@@ -49,6 +49,7 @@ const APART: [(&str, &[&str]); 2] = [
             "big-endian",
             "loom",
             "templates",
+            "compat-long",
             "portability",
             "bare-metal",
         ],

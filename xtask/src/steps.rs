@@ -185,8 +185,13 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "compat",
-        what: "the C header and the servers' command lines still have all that was released",
+        what: "the previous release's manual, examples, doctests, C header and command lines work with today's code",
         run: compat::step,
+    },
+    Step {
+        word: "compat-long",
+        what: "so do its firmware templates and its gRPC example",
+        run: compat::long_step,
     },
     Step {
         word: "bench",
@@ -308,6 +313,7 @@ pub(crate) const LONG: &[&str] = &[
     "clients",
     "course",
     "doc",
+    "compat-long",
     "bench",
     "release",
     "lowest-versions",

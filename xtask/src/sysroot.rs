@@ -98,9 +98,12 @@ impl Sysroot {
         Ok(sysroot)
     }
 
-    /// Whether the compiler has the targets' libraries itself. Debian's has only this sysroot.
-    pub(crate) fn has_installed_targets(&self) -> bool {
-        self.rustc != Path::new(DEBIAN_RUSTC)
+    /// Skips the step unless the compiler has `alloc` for bare metal. Debian's has only this sysroot.
+    pub(crate) fn needs_alloc(&self) -> Result<()> {
+        if self.rustc == Path::new(DEBIAN_RUSTC) {
+            return skip("`alloc` for bare metal, from rustup target add");
+        }
+        Ok(())
     }
 
     /// The compiler, as it calls itself.

@@ -31,7 +31,7 @@ mod tests {
         "systempaths=unconfined",
     ];
     /// Each file that can skip a step, and the texts in `linux.yml` that prevent it.
-    const NEEDS: [(&str, &[&str]); 16] = [
+    const NEEDS: [(&str, &[&str]); 15] = [
         ("book/blocks", NAMESPACES),
         ("c_api", &[RUST]),
         // No job runs its step.
@@ -45,7 +45,6 @@ mod tests {
         ("monitoring", &[DEBIAN_12]),
         ("other_systems", &[RUST]),
         ("sysroot", &[RUST]),
-        ("templates/copy", &[RUST]),
         ("tools", &[RUST, DEBIAN_12]),
         ("upgrade", &["fetch-depth: 0"]),
         ("usable", &[env!("CARGO_PKG_RUST_VERSION")]),

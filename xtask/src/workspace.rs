@@ -75,6 +75,14 @@ impl Package {
         })
     }
 
+    /// The name by which programs use its library.
+    pub(crate) fn library_name(&self) -> String {
+        let mut targets = self.metadata["targets"].as_array().into_iter().flatten();
+        let library = targets.find(|target| target["kind"][0] == "lib");
+        let name = library.and_then(|library| library["name"].as_str());
+        name.unwrap_or(&self.name).replace('-', "_")
+    }
+
     /// Whether its library or programs depend on this package.
     pub(crate) fn depends_on(&self, name: &str) -> bool {
         let mut dependencies = self.metadata["dependencies"]

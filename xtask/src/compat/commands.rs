@@ -6,14 +6,14 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use super::LISTS;
 use crate::tools::{self, Context};
-use crate::unit;
+use crate::unit::{self, Tiers};
 
+const LISTS: &str = "xtask/promises/commands";
 const TEST: &str = "command_line_is_as_promised";
 
 pub(super) fn check(context: &Context) -> Result<()> {
-    let lists = fs::read_dir(context.root.join(LISTS).join("commands"))?.count();
+    let lists = fs::read_dir(context.root.join(LISTS))?.count();
     let mut passed = 0;
     for mut cargo in tests(context)? {
         passed += tools::passed_tests(&mut cargo)?.len();
@@ -34,9 +34,9 @@ pub(super) fn write(context: &Context) -> Result<()> {
     Ok(())
 }
 
-/// The file store is no default member, so its test is in the optimised build.
+/// Each test runs in the build that CI already has of it.
 fn tests(context: &Context) -> Result<[Command; 2]> {
-    let mut files = unit::slow_tests(context, unit::FILES)?;
-    files.arg(TEST);
-    Ok([context.cargo(&["test", "--lib", "--bins", TEST]), files])
+    let quick = context.cargo(&["test", "--bin=kv", "--bin=cache", TEST]);
+    let words = ["test", "--bin=mesh", "--test", unit::FILES, TEST];
+    Ok([quick, unit::optimised(context, Tiers::Slow, &words)?])
 }

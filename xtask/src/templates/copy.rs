@@ -36,9 +36,7 @@ impl<'a> TemplateCopy<'a> {
 
     /// Builds with the compiler's own libraries from now on, which include `alloc`.
     pub(super) fn allow_alloc(&self) -> Result<()> {
-        if !self.sysroot.has_installed_targets() {
-            return tools::skip("`alloc` for bare metal, from rustup target add".to_owned());
-        }
+        self.sysroot.needs_alloc()?;
         Ok(fs::remove_file(
             self.scratch.path().join(".cargo/config.toml"),
         )?)
