@@ -89,7 +89,8 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
         client.call(&["EXEC"])
     };
     assert_eq!(exec(), "-ERR node 2 is to be upgraded first");
-    assert!(greeter.next(READS_FIRST) > 0, "what is old it is sent");
+    // It is still sent what it can read.
+    greeter.wait_for_bytes(READS_FIRST);
     assert_eq!(node.call(&["SET", "old", "entry"]), "+OK");
 
     greeter.say(READS_SECOND);
@@ -132,10 +133,9 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
     try_until("+OK");
     assert_eq!(bound(), "proto-max-bulk-len\n16777216");
     assert_eq!(exec(), "+OK");
-    assert!(greeter.next(READS_ALL) > 0);
+    greeter.wait_for_bytes(READS_ALL);
     // The older program comes back: it would stop at the first entry that it does not know.
-    greeter.say(READS_FIRST);
-    assert_eq!(greeter.next(READS_FIRST), 0);
+    assert_eq!(greeter.say_until_refused(READS_FIRST), 0);
     assert!(
         node.log().contains("node 2 is sent nothing"),
         "{}",
@@ -348,7 +348,7 @@ fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protoc
     // Node 3 must not get the new entry, so a stand-in says that it reads everything.
     let status = nodes[2].call(&["RAFT.STATUS"]);
     let (_, rest) = status.split_once("3 Voter incarnation ").unwrap();
-    let incarnation = rest.split(' ').next().unwrap().parse().unwrap();
+    let incarnation = u64::from_str_radix(rest.split(' ').next().unwrap(), 16).unwrap();
     nodes[2].end();
     let greeter = Greeter::listen(&nodes[0], &nodes[2], incarnation, READS_ALL);
     wait_for("the new entry", || {

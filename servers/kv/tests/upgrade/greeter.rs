@@ -13,7 +13,7 @@ use quorum::NodeId;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use crate::support::{Node, block_on, wait_for};
+use crate::support::{Node, block_on, wait_for, wait_until};
 
 /// The first version of operations.
 pub(super) const READS_FIRST: u8 = 1;
@@ -22,8 +22,8 @@ pub(super) const READS_SECOND: u8 = 2;
 /// The version that has all there is in these tests.
 pub(super) const READS_ALL: u8 = 200;
 
-/// After this long it hangs up, and is dialled again.
-const CONNECTION_TIME: Duration = Duration::from_millis(500);
+/// How often it looks whether the test wants something else of it.
+const POLL_TIME: Duration = Duration::from_millis(100);
 
 /// A member that only greets, says what it reads, and notes how many bytes it is sent then.
 pub(super) struct Greeter {
@@ -34,7 +34,7 @@ pub(super) struct Greeter {
 #[derive(Default)]
 struct Shared {
     reads: Mutex<u8>,
-    /// For each connection that is over, what it said and how many bytes it was sent.
+    /// For each connection, what it said and how many bytes it was sent.
     sent: Mutex<Vec<(u8, usize)>>,
     is_over: AtomicBool,
 }
@@ -58,7 +58,7 @@ impl Greeter {
             let socket = TcpListener::bind(address).await.unwrap();
             let mut listener = Listener::new(&peers, socket).unwrap();
             while !here.is_over.load(Ordering::SeqCst) {
-                if let Ok(link) = timeout(CONNECTION_TIME, listener.next()).await {
+                if let Ok(link) = timeout(POLL_TIME, listener.next()).await {
                     here.greet(link.unwrap()).await;
                 }
             }
@@ -67,19 +67,29 @@ impl Greeter {
         Self { shared, thread }
     }
 
+    /// Hangs up, and says this from the next connection on.
     pub(super) fn say(&self, reads: u8) {
         *self.shared.reads.lock().unwrap() = reads;
     }
 
-    /// How many bytes come over the next connections on which it says this.
-    pub(super) fn next(&self, reads: u8) -> usize {
+    /// Waits until it is sent something on a connection on which it has said this.
+    pub(super) fn wait_for_bytes(&self, reads: u8) {
+        wait_until("bytes for the stand-in", || {
+            let sent = self.shared.sent.lock().unwrap();
+            sent.iter()
+                .any(|(said, count)| *said == reads && *count > 0)
+        });
+    }
+
+    /// Says this until the dialer has hung up three times. Returns how many bytes came meanwhile.
+    pub(super) fn say_until_refused(&self, reads: u8) -> usize {
         let known = self.shared.sent.lock().unwrap().len();
-        // The first one may have begun before.
-        wait_for("connections", || {
+        self.say(reads);
+        wait_for("refused connections", || {
             let sent = self.shared.sent.lock().unwrap();
             let later = sent[known..].iter().filter(|(said, _)| *said == reads);
-            let later: Vec<usize> = later.map(|(_, count)| *count).skip(1).collect();
-            (later.len() >= 3).then(|| later.iter().sum())
+            let later: Vec<usize> = later.map(|(_, count)| *count).collect();
+            (later.len() > 3).then(|| later.iter().sum())
         })
     }
 }
@@ -97,13 +107,13 @@ impl Shared {
         let reads = *self.reads.lock().unwrap();
         let [_, frames, messages] = Welcome::OWN.encode();
         link.accept(&[reads, frames, messages]);
-        let mut count = 0;
-        let receive = async {
-            while let Ok(frames) = link.receive().await {
-                count += frames.len();
+        self.sent.lock().unwrap().push((reads, 0));
+        while *self.reads.lock().unwrap() == reads && !self.is_over.load(Ordering::SeqCst) {
+            match timeout(POLL_TIME, link.receive()).await {
+                Ok(Ok(frames)) => self.sent.lock().unwrap().last_mut().unwrap().1 += frames.len(),
+                Ok(Err(_closed)) => return,
+                Err(_elapsed) => {}
             }
-        };
-        let _ = timeout(CONNECTION_TIME, receive).await;
-        self.sent.lock().unwrap().push((reads, count));
+        }
     }
 }
