@@ -11,7 +11,7 @@ use loopback::Process;
 const JOURNAL: &[u8] = include_bytes!("specimens/node-1.journal");
 
 /// After this a line is said again.
-const WAIT_TIME_MAX: Duration = Duration::from_secs(15);
+const WAIT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Waits for this line, without its number; not for ever.
 fn hears(node: &Process, line: &str) -> bool {
@@ -27,12 +27,16 @@ fn hears(node: &Process, line: &str) -> bool {
     }
 }
 
-/// The first of them says a line, again if it got lost with a leader, until all have heard it.
+/// The first of them says a line, again if no leader has taken it, and then all hear it.
 fn agree(nodes: &[&Process], line: &str) {
-    let mut waiting: Vec<_> = (0..nodes.len()).collect();
-    while !waiting.is_empty() {
+    loop {
         nodes[0].tell(line).expect("it listens");
-        waiting.retain(|place| !hears(nodes[*place], line));
+        if hears(nodes[0], line) {
+            break;
+        }
+    }
+    for node in &nodes[1..] {
+        while !hears(node, line) {}
     }
 }
 
