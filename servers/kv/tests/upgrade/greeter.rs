@@ -11,6 +11,7 @@ use node_io::peer::{Greeting, History, Peers, Settings};
 use node_io::{ClusterId, Folder};
 use quorum::NodeId;
 use tokio::net::TcpListener;
+use tokio::task::{LocalSet, spawn_local};
 use tokio::time::timeout;
 
 use crate::support::{Node, block_on, wait_for, wait_until};
@@ -59,11 +60,13 @@ impl Greeter {
             let mut listener = Listener::new(&peers, socket).unwrap();
             while !here.is_over.load(Ordering::SeqCst) {
                 if let Ok(link) = timeout(POLL_TIME, listener.next()).await {
-                    here.greet(link.unwrap()).await;
+                    spawn_local(Arc::clone(&here).greet(link.unwrap()));
                 }
             }
         };
-        let thread = Some(spawn(|| block_on(serve)));
+        let thread = Some(spawn(|| {
+            block_on(async { LocalSet::new().run_until(serve).await })
+        }));
         Self { shared, thread }
     }
 
@@ -103,14 +106,18 @@ impl Drop for Greeter {
 }
 
 impl Shared {
-    async fn greet(&self, mut link: Link) {
+    async fn greet(self: Arc<Self>, mut link: Link) {
         let reads = *self.reads.lock().unwrap();
         let [_, frames, messages] = Welcome::OWN.encode();
         link.accept(&[reads, frames, messages]);
-        self.sent.lock().unwrap().push((reads, 0));
-        while *self.reads.lock().unwrap() == reads && !self.is_over.load(Ordering::SeqCst) {
+        let index = {
+            let mut sent = self.sent.lock().unwrap();
+            sent.push((reads, 0));
+            sent.len() - 1
+        };
+        while *self.reads.lock().unwrap() == reads {
             match timeout(POLL_TIME, link.receive()).await {
-                Ok(Ok(frames)) => self.sent.lock().unwrap().last_mut().unwrap().1 += frames.len(),
+                Ok(Ok(frames)) => self.sent.lock().unwrap()[index].1 += frames.len(),
                 Ok(Err(_closed)) => return,
                 Err(_elapsed) => {}
             }
