@@ -256,6 +256,10 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Ranged for Ring<I, M, P> {
     ) -> Holders<I, K> {
         self.table.holders(position, Some(previous))
     }
+
+    fn pieces<const K: usize>(&self, position: u32) -> impl Iterator<Item = (u32, Holders<I, K>)> {
+        self.table.pieces(position)
+    }
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]>, P> fmt::Debug for Ring<I, M, P> {

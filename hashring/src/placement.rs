@@ -5,6 +5,8 @@
 //! changes. A placement that depends on the order takes a log index with each change. With gossip,
 //! machines see changes in different orders, and would silently route a key to different nodes.
 
+use core::iter;
+
 use crate::plan::Holders;
 use crate::{Identifier, Key};
 
@@ -126,6 +128,23 @@ pub trait Ranged: Placement {
         let _ = previous;
         self.holders(Key::at(position))
     }
+
+    /// The last position and the [holders](Placement::holders) of each range, from the one that
+    /// contains `position` to the end.
+    ///
+    /// The default looks up each range. A ring walks over its points instead.
+    fn pieces<const K: usize>(
+        &self,
+        position: u32,
+    ) -> impl Iterator<Item = (u32, Holders<Self::Node, K>)> {
+        // No range ends before it begins, whatever `piece_end` returns, so the walk always ends.
+        let last = |first: u32| self.piece_end(first).max(first);
+        let piece = (last(position), self.holders(Key::at(position)));
+        iter::successors(Some(piece), move |(end, holders)| {
+            let first = end.checked_add(1)?;
+            Some((last(first), self.holders_after(*holders, first)))
+        })
+    }
 }
 
 /// A reference to a placement is a placement too.
@@ -177,5 +196,13 @@ impl<P: Ranged> Ranged for &P {
         position: u32,
     ) -> Holders<P::Node, K> {
         P::holders_after(self, previous, position)
+    }
+
+    #[inline]
+    fn pieces<const K: usize>(
+        &self,
+        position: u32,
+    ) -> impl Iterator<Item = (u32, Holders<P::Node, K>)> {
+        P::pieces(self, position)
     }
 }

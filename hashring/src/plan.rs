@@ -50,7 +50,7 @@ use core::iter;
 
 use crate::{Key, Ranged};
 use change::Change;
-use sweep::Sweep;
+use sweep::sweep;
 use tally::Tally;
 
 pub use chosen::Chosen;
@@ -190,7 +190,7 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
 
     /// The move of the first replica, for the next change at or after `position`.
     pub(crate) fn move_from(&self, position: u32) -> Option<Move<Old::Node>> {
-        Sweep::new(self, position).find_map(|change| change.nth_move(0))
+        sweep(self, position).find_map(|change| change.nth_move(0))
     }
 
     /// Returns the move of the replica with this index, or `None` if fewer replicas move. The
@@ -207,6 +207,6 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
 
     /// Yields all ranges whose holders change, in order of position.
     fn changes(&self) -> impl Iterator<Item = Change<Old::Node, K>> {
-        Sweep::new(self, 0)
+        sweep(self, 0)
     }
 }

@@ -89,7 +89,13 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
     /// The node of the first point at or after `position`, wrapping around.
     #[inline]
     pub(crate) fn node(&self, position: u32) -> I {
-        match self.slots.as_ref().get(self.find(position)) {
+        self.node_at(self.find(position))
+    }
+
+    /// The node in this slot. After the last point, that is the node of the first one.
+    #[inline]
+    pub(super) fn node_at(&self, slot: usize) -> I {
+        match self.slots.as_ref().get(slot) {
             Some(slot) => slot.node,
             None => self.first,
         }
@@ -147,8 +153,13 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         without_gaps(after, None).chain(without_gaps(before, after.first()))
     }
 
+    /// The sentinel that follows the last point.
+    pub(super) fn sentinel(&self) -> Point<I> {
+        Point::new(u32::MAX, self.first)
+    }
+
     /// The slots up to the last point.
-    fn used_slots(&self) -> &[Point<I>] {
+    pub(super) fn used_slots(&self) -> &[Point<I>] {
         let slots = self.slots.as_ref();
         slots.get(..self.end).unwrap_or(slots)
     }
@@ -386,11 +397,6 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             let slots = self.slots.as_mut();
             slots.get_mut(self.end..).unwrap_or_default().fill(sentinel);
         }
-    }
-
-    /// The sentinel that follows the last point.
-    fn sentinel(&self) -> Point<I> {
-        Point::new(u32::MAX, self.first)
     }
 }
 
