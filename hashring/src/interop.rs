@@ -9,5 +9,6 @@
 //! Every function takes time in proportion to the key's length, and needs no memory of its own.
 
 pub mod cassandra;
+mod crc16;
 pub mod kafka;
 pub mod redis;

@@ -3,6 +3,8 @@
 //! Redis Cluster hashes each key to one of 16,384 slots, and assigns slots to nodes. A client that
 //! computes the slot can send its command straight to the right node.
 
+use super::crc16::crc16;
+
 /// The number of slots in every Redis Cluster.
 pub const SLOTS: u16 = 16_384;
 
@@ -25,18 +27,13 @@ pub fn slot(key: &[u8]) -> u16 {
 /// The bytes between the key's first `{` and the next `}`, unless they are empty.
 #[must_use]
 pub fn hash_tag(key: &[u8]) -> Option<&[u8]> {
+    // Most keys have no tag, and `contains` compares whole words. A board saves that code.
+    if cfg!(target_pointer_width = "64") && !key.contains(&b'{') {
+        return None;
+    }
     let mut bytes = key.iter();
     bytes.find(|byte| **byte == b'{')?;
     let rest = bytes.as_slice();
     let close = bytes.position(|byte| *byte == b'}')?;
     rest.get(..close).filter(|tag| !tag.is_empty())
-}
-
-/// CRC-16/XMODEM. Its polynomial x^16 + x^12 + x^5 + 1 is so sparse that shifts replace a table.
-fn crc16(bytes: &[u8]) -> u16 {
-    bytes.iter().fold(0, |crc, byte| {
-        let top_byte = (crc >> 8) ^ u16::from(*byte);
-        let quotient = top_byte ^ (top_byte >> 4);
-        (crc << 8) ^ (quotient << 12) ^ (quotient << 5) ^ quotient
-    })
 }
