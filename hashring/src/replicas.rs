@@ -18,18 +18,25 @@
 //!
 //! The only memory is the caller's slice, with one entry per replica. While there are enough zones,
 //! each replica takes a few offers. Beyond that, and for each fallback, it takes a scan of all
-//! nodes and at most one pass over the offers. Examining a node looks up its failure domains, and
-//! those of each node already chosen. A ring finds its `n` equal nodes among about `n * ln(n)`
-//! points, but `Maglev` scans its table for them, and `Partitions` does so once per node.
+//! nodes and at most one pass over the offers. [`Zones`] counts the zones once, which saves that
+//! scan until the racks or the nodes of a zone run out too.
+//!
+//! Examining a node looks up its failure domains, and those of each node already chosen. A ring
+//! finds its `n` equal nodes among about `n * ln(n)` points, but `Maglev` scans its table for them,
+//! and `Partitions` does so once per node.
 //!
 //! # Limits
 //!
 //! All zones count equally, so each node of a small zone gets more copies than a node of a large
 //! one. How many replicas must respond is up to your quorum.
 
+mod zones;
+
 use core::fmt;
 
 use crate::{Key, Placement};
+
+pub use zones::Zones;
 
 /// The number of offers to try before scanning all nodes to see whether any can still qualify.
 const OFFERS_BEFORE_SCAN: usize = 16;
@@ -68,6 +75,8 @@ pub struct Candidates<'a, P, F> {
     placement: &'a P,
     key: Key,
     domains_of: F,
+    /// No more zones than this exist.
+    zone_count_max: usize,
 }
 
 /// There are fewer zones than replicas. Request at most `zones` replicas, add zones, or use
@@ -87,7 +96,7 @@ where
     F: Fn(P::Node) -> [u32; LEVELS],
 {
     /// The candidates for `key` in `placement`. The function `place` returns a node's failure
-    /// domains.
+    /// domains. If there may be fewer zones than replicas, [`Zones::candidates`] is faster.
     #[inline]
     #[must_use]
     pub const fn new(placement: &'a P, key: Key, place: F) -> Self {
@@ -95,6 +104,7 @@ where
             placement,
             key,
             domains_of: place,
+            zone_count_max: usize::MAX,
         }
     }
 
@@ -165,7 +175,7 @@ where
     /// stops early if no unused node has a sharing of at most `sharing_max`.
     fn choose(&self, slots: &mut [P::Node], sharing_max: [usize; LEVELS]) -> usize {
         let mut offers = self.placement.offers(self.key);
-        // The lowest sharing that any unused node has. A node's sharing only grows as nodes are
+        // No unused node has a lower sharing than this. A node's sharing only grows as nodes are
         // chosen. So while this minimum is unchanged, skipped offers stay unsuitable and the search
         // can continue where it was.
         let mut minimum = [0; LEVELS];
@@ -179,13 +189,23 @@ where
                 is_unused(node) && self.sharing(*node, others()) <= minimum
             };
 
+            // Skipped offers may qualify once every zone has one more replica.
+            let floor = self.sharing_floor(others);
+            if floor > minimum {
+                if floor > sharing_max {
+                    return count;
+                }
+                minimum = floor;
+                offers = self.placement.offers(self.key);
+            }
+
             // Usually one of the next few offers qualifies, which saves a scan of all nodes.
             let mut found = offers
                 .by_ref()
                 .take(OFFERS_BEFORE_SCAN)
                 .find(|node| fits(node, minimum));
             if found.is_none() {
-                match self.min_sharing(is_unused, others) {
+                match self.min_sharing(is_unused, others, minimum) {
                     Some(sharing) if sharing <= sharing_max => {
                         if sharing != minimum {
                             // The minimum has risen, so skipped offers may qualify now.
@@ -219,19 +239,50 @@ where
         let is_eligible = |node: &P::Node| {
             !preferred.contains(node) && !acting.contains(&Some(*node)) && is_up(*node)
         };
-        let minimum = self.min_sharing(is_eligible, others)?;
+        let minimum = self.min_sharing(is_eligible, others, self.sharing_floor(others))?;
         let mut offers = self.placement.offers(self.key);
         offers.find(|node| is_eligible(node) && self.sharing(*node, others()) == minimum)
     }
 
-    /// The lowest [`sharing`](Self::sharing) with `others` of any eligible node.
+    /// The lowest [`sharing`](Self::sharing) with `others` of any eligible node. None is below
+    /// `floor`, so the scan ends at a node that reaches it.
     fn min_sharing<O: Iterator<Item = P::Node>>(
         &self,
         is_eligible: impl Fn(&P::Node) -> bool,
         others: impl Fn() -> O,
+        floor: [usize; LEVELS],
     ) -> Option<[usize; LEVELS]> {
-        let eligible = self.placement.nodes_with_repeats().filter(is_eligible);
-        eligible.map(|node| self.sharing(node, others())).min()
+        let mut minimum = None;
+        for node in self.placement.nodes_with_repeats().filter(is_eligible) {
+            let sharing = self.sharing(node, others());
+            if sharing <= floor {
+                return Some(sharing);
+            }
+            if minimum.is_none_or(|minimum| sharing < minimum) {
+                minimum = Some(sharing);
+            }
+        }
+        minimum
+    }
+
+    /// A lower bound on every node's [`sharing`](Self::sharing) with `others`. If they cover all
+    /// zones, each node shares its zone with at least as many as the emptiest zone has.
+    fn sharing_floor<O: Iterator<Item = P::Node>>(
+        &self,
+        others: impl Fn() -> O,
+    ) -> [usize; LEVELS] {
+        let mut floor = [0; LEVELS];
+        if let Some(fewest) = floor.first_mut()
+            && others().count() >= self.zone_count_max
+        {
+            let zones = || others().filter_map(|node| (self.domains_of)(node).first().copied());
+            let is_first = |(at, zone): &(usize, u32)| !zones().take(*at).any(|it| it == *zone);
+            if zones().enumerate().filter(is_first).count() >= self.zone_count_max {
+                let replicas_in = |zone| zones().filter(|it| *it == zone).count();
+                *fewest = zones().map(replicas_in).min().unwrap_or(0);
+            }
+        }
+        floor
     }
 
     /// How many of `others` share each failure domain with `node`: first its zone, then its rack,

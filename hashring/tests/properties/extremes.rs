@@ -13,7 +13,7 @@ use hashring::maglev::Maglev;
 use hashring::migration::{Migration, Pace, Progress};
 use hashring::partitions::Partitions;
 use hashring::plan::{Chosen, Plan};
-use hashring::replicas::Candidates;
+use hashring::replicas::{Candidates, Zones};
 use hashring::ring::{Point, slots};
 use hashring::{Key, Placement, Ranged, Weighted};
 
@@ -52,9 +52,10 @@ fn assert_linear(old: &impl Ranged<Node = Counted>, new: &impl Ranged<Node = Cou
     assert!(within(LOOKUP * ranges, || plan.moves().count()) > 0);
 }
 
-/// Compares both ways to find the holders with a plain walk over the candidates.
+/// Compares all ways to find the holders with a plain walk over the candidates.
 fn assert_holders<const K: usize>(placement: &impl Ranged<Node = Counted>) {
     let mut previous = None;
+    let mut pieces = placement.pieces::<K>(0);
     for first in starts(placement) {
         let mut expected = Vec::new();
         for node in placement.offers(Key::at(first)) {
@@ -71,7 +72,11 @@ fn assert_holders<const K: usize>(placement: &impl Ranged<Node = Counted>) {
         if let Some(previous) = previous.replace(holders) {
             assert_eq!(placement.holders_after(previous, first), holders);
         }
+        let last = placement.piece_end(first);
+        assert_eq!(pieces.next(), Some((last, holders)));
+        assert_eq!(placement.pieces(last).next(), Some((last, holders)));
     }
+    assert_eq!(pieces.next(), None);
 }
 
 #[test]
@@ -112,6 +117,21 @@ fn plan_is_linear_with_fewer_zones_than_copies() {
     let new = Chosen::new(equal(0..5, 300), spread);
     let plan = Plan::new(old, new).copies::<3>();
     assert!(within(2 * LOOKUP * 9 * 300, || plan.moves().count()) > 0);
+}
+
+#[test]
+fn counted_zones_find_replicas_and_fallbacks_without_a_scan() {
+    let ring = equal(0..1_000, 10);
+    let zones = Zones::new(&ring, |node| [u32::from(node.0 % 2)]);
+    for key in (0..100).map(Key::number) {
+        let (candidates, mut slots, mut acting) =
+            (zones.candidates(key), [Counted(0); 3], [None; 3]);
+        let list = within(LOOKUP, || candidates.preferred(&mut slots));
+        let is_up = |node: Counted| node.0 != list[1].0;
+        within(3 * LOOKUP, || candidates.acting(list, is_up, &mut acting));
+        assert!(acting.iter().all(Option::is_some));
+        assert!(within(LOOKUP, || candidates.apart(&mut slots)).is_err());
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::cmp::Reverse;
 
-use hashring::replicas::{Candidates, TooFewZones};
+use hashring::replicas::{Candidates, TooFewZones, Zones};
 use hashring::{Key, Placement, basis, hash};
 use proptest::prelude::*;
 
@@ -130,6 +130,28 @@ proptest! {
             prop_assert_eq!(different.len(), replicas);
             prop_assert_eq!(pairs(&list, &domains), fewest_pairs(&domains, replicas));
         }
+    }
+
+    /// Some cases have more zones than are counted.
+    #[test]
+    fn counted_zones_change_no_result(
+        domains in (1..24_u32).prop_flat_map(|zones| prop::collection::vec([0..zones, 0..3_u32], 1..=40)),
+        key: u64,
+        replicas in 0..=20_usize,
+        down: u64,
+    ) {
+        let (key, nodes) = (Key::new(key), Repeating(all_nodes(&domains)));
+        let place = |node: u16| domains[usize::from(node)];
+        let zones = Zones::new(&nodes, place);
+        let results = [Candidates::new(&&nodes, key, &place), zones.candidates(key)].map(|candidates| {
+            let mut slots = vec![0; replicas];
+            let apart = candidates.apart(&mut slots).map(<[u16]>::to_vec);
+            let list = candidates.preferred(&mut slots).to_vec();
+            let mut acting = vec![None; list.len()];
+            candidates.acting(&list, |node| down >> node & 1 == 0, &mut acting);
+            (apart, list, acting)
+        });
+        prop_assert_eq!(&results[0], &results[1]);
     }
 
     #[test]

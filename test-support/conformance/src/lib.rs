@@ -301,6 +301,7 @@ assert_all! { [Format]
     hashring::ketama::Ring<u8, Points, hashring::ketama::Nginx>,
     hashring::migration::Midway<Ring, Ring>,
     hashring::plan::Chosen<Ring, Opaque, 2>,
+    hashring::replicas::Zones<Ring, Opaque>,
     membership_core::Swim<u8, 8, [u8; 4]>,
     membership_core::swim::Member<u8, u32>,
     resilience_core::Bulkhead<8>,

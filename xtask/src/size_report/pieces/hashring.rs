@@ -216,6 +216,10 @@ pub(super) const PIECES: &[Piece] = &[
             "(|ring, key, slots| Candidates::new(ring, key, |node| [u32::from(node) / 8, u32::from(node)]).preferred(slots).len()) as fn(&Ring, Key, &mut [u8]) -> usize",
             "(|ring, key, slots| Candidates::new(ring, key, |node| [u32::from(node) / 8, u32::from(node)]).apart(slots).is_ok()) as fn(&Ring, Key, &mut [u8]) -> bool",
             "(|ring, key, preferred, acting| Candidates::new(ring, key, |node| [u32::from(node) / 8, u32::from(node)]).acting(preferred, |node| node % 2 == 0, acting)) as fn(&Ring, Key, &[u8], &mut [Option<u8>])",
+            "replicas::Zones::<&Ring, fn(u8) -> [u32; 2]>::new",
+            "replicas::Zones::<&Ring, fn(u8) -> [u32; 2]>::candidates",
+            "replicas::Zones::<&Ring, fn(u8) -> [u32; 2]>::placement",
+            "replicas::Zones::<&Ring, fn(u8) -> [u32; 2]>::into_placement",
             "(|ring, key| plan::Chosen::<_, _, 3>::new(ring, |_: &Ring, key, nodes: &mut [u8; 3]| nodes[0] = key.hash() as u8).offers(key).max()) as fn(Ring, Key) -> Option<u8>",
         ],
     )
