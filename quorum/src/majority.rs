@@ -9,7 +9,8 @@
 //! index [Ongaro14 Fig. 3.1].
 //!
 //! The state is one word, and votes are counted in constant time. [`Majority::committed`] visits
-//! each member once, with sorting networks for the common sizes and insertion sort for larger ones.
+//! each member once, with sorting networks for the common sizes. Larger ones take insertion sort,
+//! or selection on a 64-bit host.
 
 use crate::{Member, MemberSet, Outcome};
 
@@ -104,7 +105,8 @@ impl Majority {
     /// `value` is called exactly once for each member, in ascending order. Beyond that, up to five
     /// members take at most 10 `min` or `max` operations. A larger group of `n` takes
     /// `n * (n / 2 + 1)` steps of one `min` and one `max`: 45 for nine members, and 2,112 for 64.
-    /// It needs 5 words of scratch space for up to nine members, and otherwise 33.
+    /// It needs 5 words of scratch space for up to nine members, and otherwise 33. On a 64-bit
+    /// host, more than nine members take linear time instead, and 64 words.
     #[inline]
     #[must_use]
     pub fn committed(&self, value: impl Fn(Member) -> u64) -> u64 {
@@ -151,6 +153,8 @@ fn committed_beyond_5<F: Fn(Member) -> u64>(majority: &Majority, value: &F) -> u
     // A majority of up to nine members is at most five, so a smaller scratch array is enough.
     if rank <= 5 {
         nth_largest::<5, F>(members, rank, value)
+    } else if cfg!(target_pointer_width = "64") {
+        select_nth_largest(members, rank, value)
     } else {
         nth_largest::<SIZE_MAX, F>(members, rank, value)
     }
@@ -191,4 +195,17 @@ fn nth_largest<const RANK_MAX: usize, F: Fn(Member) -> u64>(
         }
     }
     largest.iter().take(rank).next_back().copied().unwrap_or(0)
+}
+
+/// As [`nth_largest`], in linear time. It takes more code and stack than a board should spend.
+fn select_nth_largest<F: Fn(Member) -> u64>(members: MemberSet, rank: usize, value: &F) -> u64 {
+    let mut values = [0; Member::COUNT_MAX];
+    for (slot, member) in values.iter_mut().zip(members) {
+        *slot = value(member);
+    }
+    let values = values.get_mut(..members.len()).unwrap_or_default();
+    match values.len().checked_sub(rank) {
+        Some(smaller) if smaller < values.len() => *values.select_nth_unstable(smaller).1,
+        _ => 0,
+    }
 }
