@@ -17,10 +17,15 @@
 //! either type. Without that attribute a time is serialised as a number.
 
 use core::fmt;
+use core::num::{IntErrorKind, ParseIntError};
 use core::str::FromStr;
 
 use super::{Stamp, Time};
 use crate::WallTime;
+
+/// The two numbers share 64 bits, so they have at most 21 digits. A buffer of whole words is
+/// checked as UTF-8 several times faster.
+const TEXT_BUFFER_BYTES: usize = 32;
 
 /// Why a text is not a timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -53,17 +58,25 @@ impl<const LOGICAL: u32> fmt::Display for Time<LOGICAL> {
         // Pad each number to the width of its maximum, so that the texts sort in time order.
         let wall_width = const { Self::HORIZON.as_micros().ilog10() as usize + 1 };
         let counter_width = const { Self::COUNTER_MAX.ilog10() as usize + 1 };
-        let wall = self.wall().as_micros();
-        let counter = self.logical();
-        write!(f, "{wall:0wall_width$}-{counter:0counter_width$}")
+        let mut buffer = [b'-'; TEXT_BUFFER_BYTES];
+        let len = wall_width + 1 + counter_width;
+        let wall = buffer.get_mut(..wall_width).ok_or(fmt::Error)?;
+        write_decimal(self.wall().as_micros(), wall);
+        let counter = buffer.get_mut(wall_width + 1..len).ok_or(fmt::Error)?;
+        write_decimal(self.logical(), counter);
+        let text = str::from_utf8(&buffer).ok().and_then(|it| it.get(..len));
+        f.write_str(text.ok_or(fmt::Error)?)
     }
 }
 
 impl<const LOGICAL: u32> FromStr for Time<LOGICAL> {
     type Err = ParseError;
 
+    #[inline]
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let (wall, counter) = split(text, b'-').ok_or(ParseError::Malformed)?;
+        // The counter is the shorter number, so search from the end.
+        let hyphen = text.bytes().rposition(|byte| byte == b'-');
+        let (wall, counter) = split_around(text, hyphen).ok_or(ParseError::Malformed)?;
         let wall = WallTime::from_micros(parse_decimal(wall)?);
         let counter = parse_decimal(counter)?;
 
@@ -83,31 +96,49 @@ impl<I: FromStr, const LOGICAL: u32> FromStr for Stamp<I, LOGICAL> {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let (time, id) = split(text, b'@').ok_or(ParseError::Id)?;
+        let at_sign = text.bytes().position(|byte| byte == b'@');
+        let (time, id) = split_around(text, at_sign).ok_or(ParseError::Id)?;
         let time = time.parse()?;
         let id = id.parse().map_err(|_| ParseError::Id)?;
         Ok(Self { time, id })
     }
 }
 
-/// Like `str::split_once`, which is avoided because it would link in code that can panic.
-fn split(text: &str, separator: u8) -> Option<(&str, &str)> {
-    let at = text.bytes().position(|byte| byte == separator)?;
+/// The text before and after the byte at `separator`. `str::split_once` is avoided because it would
+/// link in code that can panic.
+#[inline]
+fn split_around(text: &str, separator: Option<usize>) -> Option<(&str, &str)> {
+    let at = separator?;
     Some((text.get(..at)?, text.get(at + 1..)?))
 }
 
+/// Fills `digits` with `number`, padded with zeros. `write!` takes twice as long for that.
+#[inline]
+fn write_decimal(mut number: u64, digits: &mut [u8]) {
+    // Two digits share one wide division, and narrow ones are cheaper.
+    let (first, pairs) = digits.as_rchunks_mut();
+    for pair in pairs.iter_mut().rev() {
+        let low = (number % 100) as u8;
+        *pair = [b'0' + low / 10, b'0' + low % 10];
+        number /= 100;
+    }
+    first.fill(b'0' + (number % 10) as u8);
+}
+
 /// Parses ASCII digits. Unlike `str::parse`, it rejects a leading `+`.
+#[inline]
 fn parse_decimal(digits: &str) -> Result<u64, ParseError> {
-    if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+    if digits.starts_with('+') {
         return Err(ParseError::Malformed);
     }
-    // The low four bits of an ASCII digit are its value.
-    let append_digit =
-        |sum: u64, digit: u8| sum.checked_mul(10)?.checked_add(u64::from(digit & 15));
-    digits
-        .bytes()
-        .try_fold(0, append_digit)
-        .ok_or(ParseError::OutOfRange)
+    digits.parse().map_err(|error: ParseIntError| {
+        // An overflow is reported at the first digit too many, whatever follows it.
+        let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
+        match error.kind() {
+            IntErrorKind::PosOverflow if is_number => ParseError::OutOfRange,
+            _ => ParseError::Malformed,
+        }
+    })
 }
 
 /// Serialises a timestamp as its text.

@@ -9,6 +9,11 @@ const NEW_YEAR_2026: u64 = 1_767_225_600_000_000;
 fn keeps_order<const LOGICAL: u32>(first: u64, second: u64) {
     let [first, second] = [first, second].map(Time::<LOGICAL>::from_bits);
     assert_eq!(first.to_string().parse(), Ok(first));
+    let last = Time::<LOGICAL>::from_bits(u64::MAX);
+    let widths = [last.wall().as_micros(), last.logical()].map(|it| it.to_string().len());
+    let (wall, counter) = (first.wall().as_micros(), first.logical());
+    let plain = format!("{wall:00$}-{counter:01$}", widths[0], widths[1]);
+    assert_eq!(first.to_string(), plain);
     assert_eq!(
         first.to_string().cmp(&second.to_string()),
         first.cmp(&second)
