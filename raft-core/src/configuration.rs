@@ -284,7 +284,7 @@ impl<'a> Encoded<'a> {
         if bytes.len() > configuration_bytes_max(count) {
             return Err(Refused::Malformed);
         }
-        let (mut previous, mut has_voter) = (None, false);
+        let (mut previous, mut has_voter, mut has_witness) = (None, false, false);
         for _ in 0..count {
             let seat = read_member(&mut reader).ok_or(Refused::Malformed)?;
             if previous.is_some_and(|node| node >= seat.identity.node) {
@@ -295,8 +295,10 @@ impl<'a> Encoded<'a> {
                 return Err(Refused::Witnesses);
             }
             has_voter |= seat.standing.is_in_incoming();
+            has_witness |= seat.standing.is_witness();
         }
-        let has_witness_majority = |is_in| is_witness_quorum(encoded.members(), is_in);
+        let has_witness_majority =
+            |is_in| has_witness && is_witness_quorum(encoded.members(), is_in);
         if has_voter
             && reader.0.is_empty()
             && !has_witness_majority(Standing::is_in_incoming)

@@ -86,9 +86,11 @@ impl<'s> VarintReader<'s> {
     }
 
     pub(crate) fn number(&mut self) -> Option<u64> {
-        let (mut number, mut shift) = (0, 0);
-        loop {
-            let byte = self.byte()?;
+        let mut byte = self.byte()?;
+        let (mut number, mut shift) = (u64::from(byte & 0x7f), 0);
+        while byte >= 0x80 {
+            byte = self.byte()?;
+            shift += 7;
             let low_bits = u64::from(byte & 0x7f);
             let shifted = low_bits.checked_shl(shift)?;
             // Bits were shifted out, so the value does not fit in a `u64`.
@@ -96,11 +98,8 @@ impl<'s> VarintReader<'s> {
                 return None;
             }
             number |= shifted;
-            if byte < 0x80 {
-                return Some(number);
-            }
-            shift += 7;
         }
+        Some(number)
     }
 
     /// Reads a varint that must fit in a `u32`.

@@ -152,18 +152,20 @@ impl Node {
     }
 
     /// The largest value that a quorum of voters has reached. It must be some member's value, so
-    /// each of those is tried.
+    /// those are tried, unless an earlier trial has ruled them out.
     #[inline(never)]
     pub(super) fn quorum_max(&self, value: &dyn Fn(&Slot) -> u64) -> u64 {
-        let mut agreed = 0;
+        let (mut agreed, mut possible_max) = (0, u64::MAX);
         for slot in self.slots.iter() {
             let candidate = value(slot);
-            if candidate > agreed {
+            if candidate > agreed && candidate <= possible_max {
                 let bit = |(position, slot)| u64::from(value(slot) >= candidate) << (position & 63);
                 let reached = self.slots.iter().enumerate().map(bit);
                 let reached = MemberSet::from_bits(reached.fold(0, |all, one| all | one));
                 if self.membership.voters.is_quorum(reached) {
                     agreed = candidate;
+                } else {
+                    possible_max = candidate - 1;
                 }
             }
         }

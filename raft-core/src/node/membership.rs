@@ -119,9 +119,15 @@ impl Node {
         let encoded =
             Encoded::decode(bytes, self.slots.capacity()).map_err(|_| Fault::WindowDamaged)?;
         let (me, is_leader) = (self.storage.identity, self.is_leader());
+        // The table and the configuration are both sorted by node id, so one pass compares them.
+        let mut seats = encoded.members();
+        let mut next = seats.next();
         self.slots.retain(|slot| {
             let identity = slot.identity;
-            let stays = encoded.members().any(|seat| seat.identity == identity);
+            while next.is_some_and(|seat| seat.identity.node < identity.node) {
+                next = seats.next();
+            }
+            let stays = next.is_some_and(|seat| seat.identity == identity);
             if !stays && is_leader && identity != me {
                 // Tell the node that it was removed.
                 let replies = Replies::REMOVAL_NOTICE;
@@ -131,13 +137,14 @@ impl Node {
         });
         let initial_progress = Progress::unknown(self.window.last().index, self.now);
         let capacity = Capacity::unknown(self.frame_entry_bytes_max());
+        // The remaining members are in the order of their seats, and new ones are pushed after them.
+        let mut next_remaining = 0;
         for seat in encoded.members() {
-            let existing = self
-                .slots
-                .iter_mut()
-                .find(|slot| slot.identity == seat.identity);
-            if let Some(slot) = existing {
+            if let Some(slot) = self.slots.get_mut(next_remaining)
+                && slot.identity == seat.identity
+            {
                 slot.standing = seat.standing;
+                next_remaining += 1;
                 continue;
             }
             let Seat { identity, standing } = seat;
