@@ -77,16 +77,56 @@ fn spare(socket: &socket2::Socket, mut peer: SocketAddr) -> io::Result<socket2::
     if let Some(device) = socket.device()? {
         spare.bind_device(Some(&device))?;
     }
-    // Both sockets need this option for the `bind`. If it stayed, another program of the same user
-    // could bind the port too.
-    let was_shared = socket.reuse_port()?;
+    // Both sockets need this option for the `bind`.
     spare.set_reuse_port(true)?;
-    socket.set_reuse_port(true)?;
-    let bound = spare.bind(&own);
-    socket.set_reuse_port(was_shared)?;
-    bound?;
+    with_shared_port(socket, || spare.bind(&own))?;
     // This sends nothing. It also selects the source address, so it names the peer's machine.
     peer.set_port(SILENT_PORT);
     spare.connect(&peer.into())?;
     Ok(spare)
+}
+
+/// Runs `bind` while `socket` has `SO_REUSEPORT`. If the option stayed, another program of the same
+/// user could bind the port too.
+#[cfg(target_os = "linux")]
+fn with_shared_port(
+    socket: &socket2::Socket,
+    bind: impl FnOnce() -> io::Result<()>,
+) -> io::Result<()> {
+    use std::sync::{Mutex, PoisonError};
+
+    /// Without it, a second thread would take the first one's option for the user's, and keep it.
+    static OPTION: Mutex<()> = Mutex::new(());
+
+    let _alone = OPTION.lock().unwrap_or_else(PoisonError::into_inner);
+    let was_shared = socket.reuse_port()?;
+    socket.set_reuse_port(true)?;
+    let bound = bind();
+    socket.set_reuse_port(was_shared)?;
+    bound
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::net::UdpSocket;
+    use std::thread;
+
+    use super::*;
+
+    #[test]
+    fn port_is_exclusive_again_after_two_threads_have_shared_it() {
+        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let socket = SockRef::from(&socket);
+        let bind = || {
+            thread::yield_now();
+            assert!(socket.reuse_port()?);
+            Ok(())
+        };
+        thread::scope(|scope| {
+            for _ in 0..2 {
+                scope.spawn(|| (0..300).for_each(|_| with_shared_port(&socket, bind).unwrap()));
+            }
+        });
+        assert!(!socket.reuse_port().unwrap());
+    }
 }
