@@ -1,7 +1,8 @@
 //! When a snapshot is due, and when compaction waits for members.
 
 use quorum::NodeId;
-use raft_core::{LogIndex, Standing};
+use raft_core::error::{ChangeError, ReconfigureError};
+use raft_core::{Change, LogIndex, Standing};
 
 use crate::support::msg::Msg;
 use crate::support::past::{Past, seats};
@@ -269,4 +270,25 @@ fn command_that_no_frame_carries_needs_no_room() {
         commit(&mut solo);
     }
     assert!(solo.raft.snapshot_due(usize::MAX).is_some());
+}
+
+#[test]
+fn compaction_does_not_wait_for_a_member_whose_removal_has_no_room() {
+    const SHORT: [u8; 4] = [7; 4];
+    let mut refusals = 0;
+    for window in (900..2_000).step_by(20) {
+        let mut solo = Past::new(1).window(window).log(&[1]).establish();
+        while solo.raft.propose(&SHORT).is_ok() {
+            solo.drain();
+            solo.say(3, solo.term(), ack(solo.last().0, 0));
+            let removal = solo.raft.clone().force_change(&[Change::Remove(NodeId::new(2))]);
+            if removal == Err(ChangeError::Refused(ReconfigureError::Full)) {
+                refusals += 1;
+                let index = solo.raft.delivered();
+                assert_eq!(solo.raft.snapshot_due(SHORT.len()), Some(index), "{window}");
+                assert!(solo.raft.can_compact(index, SHORT.len()), "{window}");
+            }
+        }
+    }
+    assert!(refusals > 0);
 }

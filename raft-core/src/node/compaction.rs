@@ -18,6 +18,7 @@
 use quorum::NodeId;
 
 use super::Node;
+use crate::configuration::configuration_bytes_max;
 use crate::entry::ENTRY_HEADER_BYTES;
 use crate::slot::{Flow, Slot};
 use crate::types::LogIndex;
@@ -53,9 +54,12 @@ impl Node {
         })
     }
 
-    /// Whether `percent` of the window is used, or the longest command would be refused.
+    /// Whether `percent` of the window is used, or the longest command or a change of members would
+    /// be refused. Otherwise an idle group could wait for a dead member that it cannot remove.
     fn is_short_of_room(&self, percent: u8, command_bytes_max: usize) -> bool {
-        let entry_bytes = ENTRY_HEADER_BYTES + command_bytes_max.min(self.payload_bytes_max());
+        let members = self.slots.capacity().min(self.slots.len() + 1);
+        let payload_bytes = command_bytes_max.max(configuration_bytes_max(members));
+        let entry_bytes = ENTRY_HEADER_BYTES + payload_bytes.min(self.payload_bytes_max());
         self.window.is_filled(percent) || !self.window.has_room_for_proposal(entry_bytes)
     }
 

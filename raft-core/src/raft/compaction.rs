@@ -49,10 +49,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// On a leader it is false while a member lacks entries up to `index`, so that a lost frame
     /// costs a retransmission and not a snapshot. The wait ends when the log window is three
-    /// quarters full, or lacks room for a command of `command_bytes_max` bytes. A member that is
-    /// down delays only the first compaction. In a window of a few kilobytes, a change of members
-    /// can be refused as `Full` before the wait ends. Then compact without waiting, or an idle
-    /// group cannot remove a member that is down.
+    /// quarters full, or lacks room for a command of `command_bytes_max` bytes or for a change of
+    /// members. A member that is down delays only the first compaction.
     ///
     /// Takes O(members).
     pub fn can_compact(&self, index: LogIndex, command_bytes_max: usize) -> bool {

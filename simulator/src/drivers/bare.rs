@@ -25,8 +25,6 @@ pub(super) struct Bare<S> {
     waiting: Vec<(EntryId, u32)>,
     /// The snapshot that waits until the members have the entries that it covers.
     pub(super) next_snapshot: Option<Snapshot>,
-    /// A change of members has found no room in the window, so the next compaction cannot wait.
-    pub(super) is_window_full: bool,
     /// The length of the longest command that this node was asked to propose.
     command_bytes_max: usize,
 }
@@ -63,7 +61,6 @@ impl<S: Asked> Bare<S> {
             writing: None,
             waiting: Vec::new(),
             next_snapshot: None,
-            is_window_full: false,
             command_bytes_max: 0,
         })
     }
@@ -170,15 +167,11 @@ impl<S: Asked> Bare<S> {
             }
         }
         if let Some(name) = self.next_snapshot
-            && (self.is_window_full
-                || self
-                    .raft
-                    .can_compact(name.last.index, self.command_bytes_max))
+            && self.raft.can_compact(name.last.index, self.command_bytes_max)
         {
             let compacted = self.raft.compact(name.last.index, name.size, name.checksum);
             compacted.expect("the entry is applied and in the window, and nothing holds it");
             self.next_snapshot = None;
-            self.is_window_full = false;
         }
         Ok(())
     }

@@ -165,13 +165,7 @@ impl<S: Asked, P: Drivable> Loop<S, P> {
         if voters.count() < SEEDS {
             return Ok(());
         }
-        let changed = raft.change(now, &[change]);
-        if let (Loop::Bare(bare), Err(ChangeError::Refused(ReconfigureError::Full))) =
-            (self, changed)
-        {
-            bare.is_window_full = true;
-        }
-        match changed {
+        match raft.change(now, &[change]) {
             Err(ChangeError::Refused(ReconfigureError::Faulted(fault))) => {
                 Err(HandleError::Faulted(fault).into())
             }
