@@ -55,7 +55,8 @@ impl Config {
     /// Starts from defaults that suit servers on one network.
     ///
     /// The election timeout is 500 to 1,000 ms, the heartbeat interval 100 ms and the persist
-    /// timeout 10 s. Frames are at most 1 MiB, with at most 4,096 in flight to one member.
+    /// timeout 10 s. Frames are at most 1 MiB, and the number [in flight](ConfigBuilder::in_flight)
+    /// adapts to the link.
     pub const fn builder(id: NodeId) -> ConfigBuilder {
         ConfigBuilder {
             config: Config::defaults(id),
@@ -72,10 +73,7 @@ impl Config {
             persist_timeout: Duration::from_millis(10_000),
             frame_bytes_max: 1 << 20,
             lease_share: None,
-            in_flight: InFlight {
-                messages: 4096,
-                bytes: u32::MAX,
-            },
+            in_flight: InFlight::ADAPTIVE,
             uncommitted_bytes_max: u32::MAX,
             lends: false,
             hold_longest: Duration::ZERO,
@@ -197,8 +195,12 @@ impl ConfigBuilder {
     ///
     /// `messages` limits the appends that carry entries, and must be at least 1. `bytes` limits the
     /// size of those entries, and must be at least `frame_bytes_max`. The free space that the
-    /// member reports is a third limit. The default is 4,096 appends and no byte limit. Entries
-    /// that have to wait are batched into fuller frames.
+    /// member reports is a third limit. Entries that have to wait are batched into fuller frames.
+    ///
+    /// Without this call, bytes are not limited, and the limit on appends adapts between 48 and
+    /// 4,096. It grows while the member answers heartbeats in time, and halves while the answers
+    /// take more than about half of the shortest election timeout. Set a lower limit if 48 frames
+    /// for each member take your link longer than that.
     ///
     /// An append is in flight until it is acknowledged, it or an earlier one is rejected, or the
     /// driver reports the member as [unreachable](crate::Raft::handle_unreachable). The count is
@@ -207,6 +209,8 @@ impl ConfigBuilder {
     /// one entry per heartbeat that the leader sends to probe a follower that is short of space.
     #[doc(alias("max_inflight_msgs", "backpressure"))]
     pub const fn in_flight(mut self, messages: u16, bytes: u32) -> Self {
+        // Only the default has no limit on bytes, which is how a serialised `Config` shows it.
+        let bytes = if bytes == u32::MAX { bytes - 1 } else { bytes };
         self.config.in_flight = InFlight { messages, bytes };
         self
     }

@@ -13,6 +13,14 @@
 //! follower rejects the next heartbeat, which resets the counts.
 //!
 //! The counts take 16 bytes per member, and exist only while the leader pipelines to that member.
+//!
+//! # The default limit
+//!
+//! No fixed limit suits every link. With a high one, a member that catches up fills the queue of a
+//! slow uplink, the heartbeats wait behind it, and the group loses its leader. A low one wastes a
+//! fast link with a long round trip. So the default starts at 48 appends for each member, and
+//! follows the [`Delay`] of that member's heartbeats. A member answers a heartbeat without a write,
+//! so a slow disk does not count.
 
 use crate::types::LogIndex;
 
@@ -25,6 +33,64 @@ pub struct InFlight {
     pub messages: u16,
     /// The size of their entries in bytes, headers included.
     pub bytes: u32,
+}
+
+impl InFlight {
+    /// The default limit, which adapts. It never exceeds these numbers.
+    pub(crate) const ADAPTIVE: InFlight = InFlight {
+        messages: 4096,
+        bytes: u32::MAX,
+    };
+}
+
+/// How late a member answers heartbeats.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Delay {
+    /// It answers each heartbeat before the next one.
+    Short,
+    /// It answers later. The cause may be a queue, or just the distance.
+    Long,
+    /// It answers so late that twice the delay could cost the leadership.
+    Critical,
+}
+
+/// How far the default limit has grown for one member, in eighths of a doubling.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub(crate) struct Growth(pub(crate) u8);
+
+impl Growth {
+    const MESSAGES_MIN: u16 = 48;
+    const DOUBLING: u8 = 8;
+    /// Enough to reach [`InFlight::ADAPTIVE`].
+    const DOUBLINGS_MAX: u8 = 7;
+
+    /// The limit that applies to the member, given the one in the settings.
+    #[inline]
+    pub(crate) fn limit(self, configured: InFlight) -> InFlight {
+        if configured.bytes != InFlight::ADAPTIVE.bytes {
+            return configured;
+        }
+        let grown = Self::MESSAGES_MIN << ((self.0 / Self::DOUBLING) & Self::DOUBLINGS_MAX);
+        InFlight {
+            messages: grown.min(configured.messages),
+            ..configured
+        }
+    }
+
+    /// Adapts the limit at a heartbeat, with `messages` appends in flight.
+    ///
+    /// A limit grows only while half of it is used, because an idle link proves nothing. After a
+    /// long delay it doubles only at every eighth heartbeat, so that the effect shows first.
+    pub(crate) fn adapt(&mut self, delay: Delay, messages: u16) {
+        let is_used = messages >= self.limit(InFlight::ADAPTIVE).messages / 2;
+        let grown = match delay {
+            Delay::Critical => self.0.saturating_sub(Self::DOUBLING),
+            Delay::Short | Delay::Long if !is_used => self.0,
+            Delay::Short => self.0.saturating_add(Self::DOUBLING),
+            Delay::Long => self.0.saturating_add(1),
+        };
+        self.0 = grown.min(Self::DOUBLINGS_MAX * Self::DOUBLING);
+    }
 }
 
 /// Counts the appends in flight to one member.
@@ -120,6 +186,22 @@ mod tests {
     fn number_of_appends_is_bounded() {
         assert_eq!(sent(3).send_budget(LIMIT), 700);
         assert_eq!(sent(4).send_budget(LIMIT), 0);
+    }
+
+    #[test]
+    fn default_limit_follows_the_delay_between_48_and_4096_appends() {
+        let mut growth = Growth::default();
+        let mut after = |delay, heartbeats, messages| {
+            (0..heartbeats).for_each(|_| growth.adapt(delay, messages));
+            growth.limit(InFlight::ADAPTIVE).messages
+        };
+        assert_eq!(after(Delay::Short, 9, 23), 48);
+        assert_eq!(after(Delay::Short, 9, 24), 96);
+        assert_eq!(after(Delay::Long, 7, 96), 96);
+        assert_eq!(after(Delay::Long, 1, 96), 192);
+        assert_eq!(after(Delay::Short, 99, 4096), 4096);
+        assert_eq!(after(Delay::Critical, 2, 0), 1536);
+        assert_eq!(after(Delay::Critical, 99, 0), 48);
     }
 
     #[test]

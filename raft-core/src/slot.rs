@@ -17,7 +17,7 @@ use quorum::{Member, NodeId};
 use crate::capacity::Capacity;
 use crate::compiled;
 use crate::configuration::Standing;
-use crate::flight::Inflights;
+use crate::flight::{Growth, Inflights};
 use crate::node::Hint;
 use crate::types::{Identity, LogIndex, Round, low_half};
 
@@ -253,6 +253,9 @@ pub(crate) struct Slot {
     /// On a leader: how many more heartbeats ask for the member's capabilities, although they are
     /// known. This byte fills padding too.
     pub(crate) rechecks_left: u8,
+    /// On a leader: how far the default limit on appends in flight has grown. It takes the last
+    /// byte of padding.
+    pub(crate) growth: Growth,
 }
 
 impl Slot {

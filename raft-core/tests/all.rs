@@ -19,6 +19,7 @@ mod canonical_messages;
 #[cfg(feature = "reads")]
 mod canonical_reads;
 mod capacities;
+mod catching_up;
 mod compaction;
 mod damaged_snapshot;
 mod demotion;

@@ -127,11 +127,12 @@ impl Node {
         members: MemberSet,
     ) -> Option<(LogIndex, Entries<'m>)> {
         let rooms = members.iter().filter_map(|member| {
-            let progress = &self.slot(member)?.progress;
-            let Flow::Replicate(flight) = &progress.flow else {
+            let slot = self.slot(member)?;
+            let Flow::Replicate(flight) = &slot.progress.flow else {
                 return None;
             };
-            Some(progress.room.min(flight.send_budget(self.config.in_flight)))
+            let budget = flight.send_budget(slot.growth.limit(self.config.in_flight));
+            Some(slot.progress.room.min(budget))
         });
         let room = rooms.min()?;
         let header = broadcast_header_bytes(members);

@@ -18,7 +18,7 @@ use clocks::Duration;
 
 use super::{FollowerState, IncomingSnapshot, LeaderState, Node, Role, Timer, Votes};
 use crate::canonical::{Detail, Form, next_by_renamed_id};
-use crate::flight::{InFlight, Inflights};
+use crate::flight::{Growth, InFlight, Inflights};
 use crate::slot::{Flow, ForwardedStage, Replies};
 use crate::types::{RoleName, Round, low_half};
 use quorum::{Member, MemberSet, NodeId};
@@ -251,7 +251,8 @@ impl Node {
             messages: u16::MAX,
             ..self.config.in_flight
         }));
-        if u32::from(self.config.in_flight.messages) < self.window.entries_max() {
+        let limit_min = Growth::default().limit(self.config.in_flight).messages;
+        if u32::from(limit_min) < self.window.entries_max() {
             let (mark, older, newer) = flight.groups();
             form.index(mark);
             form.put(u64::from(older));
@@ -284,6 +285,10 @@ impl Node {
                 continue;
             }
             form.index(progress.next);
+            if slot.growth != Growth::default() {
+                // No state of the flow begins with such a number.
+                form.put(u64::from(slot.growth.0) << 8);
+            }
             match progress.flow {
                 Flow::Probe { sent } => form.put(u64::from(sent)),
                 Flow::Replicate(ref flight) => {

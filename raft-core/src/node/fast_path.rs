@@ -270,7 +270,7 @@ impl Node {
         let len = if prev < last {
             append.entries = self.window.run_after(memory, prev)?;
             let bytes = u32::try_from(append.entries.len()).ok()?;
-            let budget = flight.send_budget(self.config.in_flight);
+            let budget = flight.send_budget(slot.growth.limit(self.config.in_flight));
             if bytes > progress.room.min(slot.capacity.entry_bytes_max).min(budget) {
                 return None;
             }

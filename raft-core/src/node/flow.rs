@@ -24,7 +24,7 @@ use quorum::NodeId;
 
 use super::{Node, Role};
 use crate::error::{Fault, ProposeError};
-use crate::flight::InFlight;
+use crate::flight::{Delay, InFlight};
 use crate::message::Ack;
 use crate::slot::{AckAge, Flow, Progress};
 use crate::types::{LogIndex, Round, low_half};
@@ -156,6 +156,25 @@ impl Progress {
 }
 
 impl Node {
+    /// At a heartbeat: adapts the default limit on appends in flight to each member's delay.
+    pub(super) fn adapt_flight_limits(&mut self) {
+        // The latest round that a member has answered is one heartbeat old at best.
+        let short = self.config.heartbeat_interval.saturating_mul(2);
+        let timeout = self.with_backoff(self.config.election_timeout_min);
+        for slot in self.slots.iter_mut() {
+            let delay = match self.now.saturating_since(slot.progress.heard_at) {
+                age if age < short => Delay::Short,
+                age if age.saturating_mul(2) <= timeout => Delay::Long,
+                _ => Delay::Critical,
+            };
+            let messages = match &slot.progress.flow {
+                Flow::Replicate(flight) => flight.total().messages,
+                Flow::Probe { .. } | Flow::Fetch { .. } | Flow::Snapshot { .. } => 0,
+            };
+            slot.growth.adapt(delay, messages);
+        }
+    }
+
     /// Refuses a proposal of `size` bytes if it would exceed `limit` uncommitted bytes. If nothing
     /// is uncommitted, any size passes. Otherwise a command above the limit could never be
     /// proposed.

@@ -26,7 +26,7 @@ use crate::compiled;
 use crate::entry::EntryKind;
 use crate::error::Fault;
 use crate::event::{DropReason, Event};
-use crate::flight::Inflights;
+use crate::flight::{Growth, Inflights};
 use crate::message::{Ack, Reject};
 use crate::slot::{AckAge, Flow, Progress, Slot, Slots, find, find_identity};
 use crate::types::{Identity, LogIndex, Term};
@@ -49,6 +49,7 @@ impl Node {
         for slot in self.slots.iter_mut() {
             slot.progress = Progress::unknown(first, now);
             slot.overtaken.0 = 0;
+            slot.growth = Growth::default();
         }
         self.sending.vote_request_due = MemberSet::EMPTY;
         self.incoming = None;
@@ -113,6 +114,7 @@ impl Node {
                 let round = leader.round;
                 self.arm_heartbeat();
                 self.handshake_when_due();
+                self.adapt_flight_limits();
                 let cutoff = self.silence_cutoff();
                 for slot in self.slots.iter_mut() {
                     slot.progress.on_heartbeat(round, cutoff);

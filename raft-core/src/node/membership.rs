@@ -31,6 +31,7 @@ use crate::configuration::{Change, Encoded, Seat, Standing, configuration_bytes_
 use crate::entry::{ENTRY_HEADER_BYTES, EntryKind};
 use crate::error::{Fault, ReconfigureError};
 use crate::event::Event;
+use crate::flight::Growth;
 use crate::slot::{Progress, Replies, Slot, find_identity};
 use crate::types::{EntryId, LogIndex};
 use crate::wire::APPEND_HEADER_BYTES;
@@ -165,6 +166,7 @@ impl Node {
                 capacity,
                 overtaken: Hint(0),
                 rechecks_left: 0,
+                growth: Growth::default(),
             };
             self.slots.push(slot).map_err(|_| Fault::WindowDamaged)?;
         }

@@ -247,7 +247,7 @@ impl Node {
         if is_witness || matches!(progress.flow, Flow::Snapshot { .. } | Flow::Fetch { .. }) {
             return self.build_catch_up(memory, member, frame_bytes, out);
         }
-        let budget = progress.send_budget(self.config.in_flight)?;
+        let budget = progress.send_budget(slot.growth.limit(self.config.in_flight))?;
         let prev = progress.next.previous();
         // All entries from the leader's first one on have the current term.
         let prev_term = if prev < term_start {

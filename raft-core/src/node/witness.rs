@@ -183,14 +183,15 @@ impl Node {
             return None;
         };
         let round = leader.round;
-        let progress = &mut self.slots.get_mut(member.index())?.progress;
+        let slot = self.slots.get_mut(member.index())?;
+        let progress = &mut slot.progress;
         progress.maybe_catch_up(self.window.base().index, false);
         let budget = match &progress.flow {
             Flow::Snapshot { .. } | Flow::Fetch { .. } => {
                 return self.snapshot_to_witness(memory, member, out);
             }
             Flow::Probe { .. } | Flow::Replicate(_) => {
-                progress.send_budget(self.config.in_flight)?
+                progress.send_budget(slot.growth.limit(self.config.in_flight))?
             }
         };
         // Entries that were already sent cannot be taken back.

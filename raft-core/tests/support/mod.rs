@@ -9,6 +9,7 @@
 
 pub mod bounds;
 pub mod cases;
+pub mod links;
 pub mod mixed;
 pub mod msg;
 pub mod past;
