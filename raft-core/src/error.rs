@@ -28,7 +28,8 @@ pub use start::{RecoverError, RestoreError};
 
 /// A broken internal invariant or a violation of the driver's contract. The node has stopped.
 ///
-/// No message can cause this. Restart the node from storage, and report the bug.
+/// A message can cause only `Amnesia`. After another fault, restart the node from storage, and
+/// report the bug.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -37,6 +38,10 @@ pub enum Fault {
     WindowDamaged,
     /// The node was about to overwrite a committed entry.
     CommitOverwritten,
+    /// The leader has shown that this node lacks entries which it had acknowledged. Its storage is
+    /// an older copy, or has dropped its last record. Do not restart the node from that storage.
+    /// Remove it from the group, and let it [join](crate::Raft::join) with empty storage.
+    Amnesia,
 }
 
 impl fmt::Display for Fault {
@@ -44,6 +49,9 @@ impl fmt::Display for Fault {
         match self {
             Fault::WindowDamaged => f.write_str("the log window was changed from outside"),
             Fault::CommitOverwritten => f.write_str("a committed entry would be overwritten"),
+            Fault::Amnesia => {
+                f.write_str("acknowledged entries are lost; join again with empty storage")
+            }
         }
     }
 }

@@ -159,12 +159,13 @@ pub use message::{
     Ack, Append, Body, Broadcast, Chunk, ChunkAck, ChunkData, Hollow, Message, PreVote,
     PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest, Reject, Transmit, Vote, VoteReply,
 };
+pub use node::amnesia::Acknowledged;
 pub use node::outbox::{Draft, Outgoing, Ready, Wanted};
 pub use node::poll::Committed;
 pub use node::recover::Survivor;
 pub use node::restore::Recovered;
 pub use progress::{CatchingUp, MemberProgress};
-pub use raft::{Acknowledged, Raft, Status};
+pub use raft::{Raft, Status};
 pub use read::{ReadFailure, ReadOutcome, ReadTicket};
 pub use snapshot::{Piece, Receipt};
 pub use types::RoleName as Role;

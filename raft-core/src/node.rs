@@ -18,6 +18,7 @@
 //! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
 //! in the member table.
 
+pub(crate) mod amnesia;
 mod backoff;
 mod broadcast;
 mod canonical;

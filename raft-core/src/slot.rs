@@ -32,15 +32,20 @@ pub(crate) struct Replies {
     pub(crate) attempt: u32,
     /// A quiescence message. For members only.
     pub(crate) quiet: Option<QuietSignal>,
-    /// A capability handshake. For members only.
-    pub(crate) handshake: Option<WantsReply>,
+    /// A frame of version 2. For members only.
+    pub(crate) notice: Option<Notice>,
 }
 
-/// Whether a handshake requests one in return.
+/// A frame that is no [`Message`](crate::Message). Each is repeated as needed, so one pending
+/// notice for each member is enough.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum WantsReply {
-    No,
-    Yes,
+pub(crate) enum Notice {
+    /// A capability handshake.
+    HandshakeAnswer,
+    /// A capability handshake that requests one in return.
+    HandshakeRequest,
+    /// The leader's statement of what the member has acknowledged.
+    Acknowledged,
 }
 
 /// The state of the quiescence exchange with one member.
@@ -62,7 +67,7 @@ impl Replies {
         vote: false,
         pre_vote: Some(false),
         attempt: 0,
-        handshake: None,
+        notice: None,
         quiet: None,
     };
 

@@ -26,6 +26,7 @@
 //! - *Hollow* means without payloads, as sent to a witness (a voter that stores none).
 //! - *Quiet* messages ask an idle group to stop its heartbeats, or answer that request.
 
+mod amnesia;
 mod broadcast;
 mod capabilities;
 mod codec;
@@ -34,6 +35,7 @@ mod fields;
 
 use core::fmt;
 
+pub(crate) use amnesia::{decode_acknowledged, encode_acknowledged, is_acknowledged};
 pub use broadcast::{
     Frame, broadcast_header_bytes, decode_frame, encode_broadcast, encoded_broadcast_len,
 };
@@ -44,8 +46,8 @@ pub(crate) use fields::{decode_into, encode_without_chunk_data};
 
 /// The format version in the first byte of a frame.
 pub const VERSION: u8 = 1;
-/// The latest [`version`] that this build reads. Only the handshakes in which members exchange
-/// their capabilities have that version.
+/// The latest [`version`] that this build reads. Only capability handshakes and a leader's
+/// [`Acknowledged`](crate::Acknowledged) have that version.
 pub const VERSION_MAX: u8 = crate::capacity::VERSION_LATEST;
 /// The size of the header common to all frames.
 pub const HEADER_BYTES: usize = 20;

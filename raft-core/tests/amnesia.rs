@@ -1,8 +1,10 @@
 //! A member that has lost acknowledged entries learns that from its leader.
 
 use quorum::NodeId;
-use raft_core::{Acknowledged, GroupId, LogIndex, Term, wire};
+use raft_core::error::{Fault, FrameError};
+use raft_core::{Acknowledged, GroupId, LogIndex, Ready, Term, wire};
 
+use crate::support::links::Links;
 use crate::support::msg::{Msg, ack, entry_id, reject};
 use crate::support::past::{GROUP, Past, identity};
 
@@ -65,4 +67,63 @@ fn missing_entry_is_lost_unless_it_was_compacted_or_may_have_been_replaced() {
         ..statement()
     };
     assert!(!Past::new(2).start().raft.has_lost(&foreign));
+}
+
+#[test]
+fn member_stops_by_itself_only_if_it_has_lost_a_record() {
+    for (lost, fault) in [(0, None), (1, Some(Fault::Amnesia))] {
+        let mut links = Links::new(|builder| builder);
+        links.propose(1);
+        links.run(10);
+        let records = &mut links.machines[2].records;
+        records.truncate(records.len() - lost);
+        links.restart(2);
+        links.run(500);
+        assert_eq!(links.machines[2].fault, fault);
+        assert_eq!(links.raft(2).fault(), fault);
+        assert!(links.raft(0).is_leader());
+    }
+}
+
+/// The statement of [`statement`], as `docs/WIRE.md` has it.
+pub(crate) const FRAME: [u8; 44] = [
+    0x22, 0, 0, 0, 1, 0, 0, 0, 77, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 2, 0,
+    0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0,
+];
+
+#[test]
+fn leader_answers_a_late_rejection_with_its_statement() {
+    let solo = Past::new(1).log(&[1, 1]).establish();
+    let (mut leader, now) = (solo.raft, solo.now);
+    let statements = |leader: &mut crate::support::Machine| {
+        let mut frames = Vec::new();
+        while let Some(draft) = leader.poll_draft(now, Ready::All, &mut [0; 4096]).unwrap() {
+            frames.push(draft.fill(0, &[]).unwrap().bytes.to_vec());
+        }
+        frames.retain(|frame| frame[0] == FRAME[0]);
+        frames
+    };
+    assert!(statements(&mut leader).is_empty());
+    for (prev, expected) in [(4, &[][..]), (3, &[FRAME])] {
+        let rejection = frame(reject(0, 1, prev, (1, 1)), GROUP);
+        (leader.handle_frame(now, NodeId::new(2), &rejection)).unwrap();
+        assert_eq!(statements(&mut leader), expected);
+    }
+}
+
+#[test]
+fn statement_stops_only_the_member_that_lacks_its_entry() {
+    let handle = |past: Past, frame: &[u8]| {
+        let mut solo = past.start();
+        let handled = solo.raft.handle_frame(solo.now, NodeId::new(1), frame);
+        handled.map(|chunk| assert!(chunk.is_none()))
+    };
+    let lacking = || Past::new(2).log(&[1, 1]).term(2);
+    let stopped = FrameError::Faulted(Fault::Amnesia);
+    assert_eq!(handle(lacking(), &FRAME), Err(stopped));
+    assert_eq!(handle(lacking().term(3), &FRAME), Ok(()));
+    assert_eq!(handle(Past::new(2).log(&[1, 1, 2]), &FRAME), Ok(()));
+    assert_eq!(handle(Past::new(3), &FRAME), Ok(()));
+    let cut = handle(lacking(), &FRAME[..43]);
+    assert!(matches!(cut, Err(FrameError::Malformed(_))));
 }

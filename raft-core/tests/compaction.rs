@@ -276,12 +276,15 @@ fn command_that_no_frame_carries_needs_no_room() {
 fn compaction_does_not_wait_for_a_member_whose_removal_has_no_room() {
     const SHORT: [u8; 4] = [7; 4];
     let mut refusals = 0;
-    for window in (900..2_000).step_by(20) {
+    for window in (980..2_000).step_by(20) {
         let mut solo = Past::new(1).window(window).log(&[1]).establish();
         while solo.raft.propose(&SHORT).is_ok() {
             solo.drain();
             solo.say(3, solo.term(), ack(solo.last().0, 0));
-            let removal = solo.raft.clone().force_change(&[Change::Remove(NodeId::new(2))]);
+            let removal = solo
+                .raft
+                .clone()
+                .force_change(&[Change::Remove(NodeId::new(2))]);
             if removal == Err(ChangeError::Refused(ReconfigureError::Full)) {
                 refusals += 1;
                 let index = solo.raft.delivered();

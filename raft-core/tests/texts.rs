@@ -36,6 +36,7 @@ fn stopped_node_names_its_fault() {
     says(&LendError::Faulted(fault), text);
 
     says(&Fault::CommitOverwritten, "committed entry");
+    says(&Fault::Amnesia, "empty storage");
 }
 
 #[test]

@@ -277,6 +277,8 @@ fn every_kind_of_message_is_as_written() {
         written[1] = 1;
     }
     assert_same("greeting", &handshake(), &written);
+    let written = take(&mut vectors, "acknowledged");
+    assert_same("acknowledged", &crate::amnesia::FRAME, &written);
     assert!(vectors.is_empty(), "nobody checks {:?}", vectors.keys());
 }
 

@@ -341,10 +341,7 @@ impl Replies {
             form.flag(is_granted);
         });
         form.put(self.quiet.map_or(0, |signal| 1 + signal as u64));
-        form.put(
-            self.handshake
-                .map_or(0, |wants_reply| 1 + wants_reply as u64),
-        );
+        form.put(self.notice.map_or(0, |notice| 1 + notice as u64));
     }
 }
 

@@ -47,14 +47,13 @@
 use quorum::{Member, NodeId};
 
 use super::Node;
-use super::outbox::Ready;
 use super::quiescence::WakeReason;
 use super::state::FollowerState;
 use crate::capacity::{Capacity, VERSION_LATEST};
 use crate::compiled;
 use crate::configuration::Standing;
 use crate::entry::{ENTRY_HEADER_BYTES, PAYLOAD_BYTES_MAX};
-use crate::slot::{AckAge, Slot, WantsReply, find_identity};
+use crate::slot::{AckAge, Notice, Slot, find_identity};
 use crate::types::Identity;
 use crate::wire::{APPEND_HEADER_BYTES, Handshake};
 
@@ -202,7 +201,7 @@ impl Node {
             && let Some(member) = find_identity(&self.slots, leader)
             && let Some(slot) = self.slot_mut(member)
         {
-            slot.replies.handshake = Some(WantsReply::Yes);
+            slot.replies.notice = Some(Notice::HandshakeRequest);
             self.sending.reply_due.insert(member);
             return true;
         }
@@ -221,36 +220,19 @@ impl Node {
                 && let Some(member) = Member::new(position)
                 && Some(member) != self.membership.me
             {
-                slot.replies.handshake = Some(WantsReply::Yes);
+                slot.replies.notice = Some(Notice::HandshakeRequest);
                 self.sending.reply_due.insert(member);
             }
         }
     }
 
-    /// The next pending handshake.
-    #[inline(never)]
-    pub(super) fn next_handshake(&mut self, ready: Ready<'_>) -> Option<(NodeId, Handshake)> {
-        for member in self.sending.reply_due.iter() {
-            let Some(slot) = self.slots.get_mut(member.index()) else {
-                continue;
-            };
-            let to = slot.identity.node;
-            if ready.has(to)
-                && let Some(wants_reply) = slot.replies.handshake.take()
-            {
-                let wants_reply = wants_reply == WantsReply::Yes;
-                let capacity = self.own_capabilities();
-                return Some((
-                    to,
-                    Handshake {
-                        capacity,
-                        wants_reply,
-                        is_lease_waived: self.sending.failover.is_lease_waived(),
-                    },
-                ));
-            }
+    /// This node's handshake.
+    pub(super) fn handshake(&self, notice: Notice) -> Handshake {
+        Handshake {
+            capacity: self.own_capabilities(),
+            wants_reply: notice == Notice::HandshakeRequest,
+            is_lease_waived: self.sending.failover.is_lease_waived(),
         }
-        None
     }
 
     /// Records a member's capabilities. Handshakes from non-members are ignored.
@@ -278,7 +260,7 @@ impl Node {
             slot.capacity = handshake.capacity;
             slot.capacity.entry_bytes_max = handshake.capacity.entry_bytes_max.min(frame_limit);
             if should_reply {
-                slot.replies.handshake = Some(WantsReply::No);
+                slot.replies.notice = Some(Notice::HandshakeAnswer);
                 self.sending.reply_due.insert(member);
             }
         }

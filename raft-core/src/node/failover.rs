@@ -14,7 +14,7 @@ use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet, NodeId};
 
 use super::{Hint, Node, Role, Timer};
-use crate::slot::WantsReply;
+use crate::slot::Notice;
 use crate::types::{Identity, Round, Term};
 
 /// Two flags in one byte, since a second byte would add eight to the node.
@@ -62,7 +62,7 @@ impl Node {
             {
                 slot.progress.got_waiver = true;
                 // It asks for a reply, because only an answer may end the handshakes of a follower.
-                slot.replies.handshake = Some(WantsReply::Yes);
+                slot.replies.notice = Some(Notice::HandshakeRequest);
                 self.sending.reply_due.insert(member);
                 self.sending.is_idle = Hint(false);
             }

@@ -18,7 +18,9 @@ use crate::event::{DropReason, Event};
 use crate::message::{Body, Message, Sender};
 use crate::snapshot::Piece;
 use crate::types::{Identity, Term};
-use crate::wire::{decode_handshake, decode_into, is_handshake};
+use crate::wire::{
+    decode_acknowledged, decode_handshake, decode_into, is_acknowledged, is_handshake,
+};
 
 /// A term that is further ahead than this is forged or corrupt. No group holds that many elections
 /// while one member is offline.
@@ -82,6 +84,9 @@ impl Node {
                 self.on_handshake(Identity::new(from, sender.incarnation), &handshake);
             }
             return Ok(());
+        }
+        if is_acknowledged(frame) {
+            return Ok(self.on_acknowledged(memory, &decode_acknowledged(frame)?)?);
         }
         let mut message = Sender::default().placeholder();
         decode_into(frame, &mut message)?;

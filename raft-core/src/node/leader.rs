@@ -28,7 +28,7 @@ use crate::error::Fault;
 use crate::event::{DropReason, Event};
 use crate::flight::{Growth, Inflights};
 use crate::message::{Ack, Reject};
-use crate::slot::{AckAge, Flow, Progress, Slot, Slots, find, find_identity};
+use crate::slot::{AckAge, Flow, Notice, Progress, Slot, Slots, find, find_identity};
 use crate::types::{Identity, LogIndex, Term};
 
 impl Node {
@@ -328,6 +328,11 @@ impl Node {
             return Ok(());
         };
         let progress = &mut slot.progress;
+        if reject.prev <= progress.matched && self.sending.has_handshakes {
+            // The rejection is late, or the follower has lost entries. Only the follower can tell.
+            slot.replies.notice.get_or_insert(Notice::Acknowledged);
+            self.sending.reply_due.insert(member);
+        }
         let is_current = match progress.flow {
             Flow::Probe { .. } | Flow::Fetch { .. } => reject.prev == progress.next.previous(),
             Flow::Replicate(_) => reject.prev < progress.next,

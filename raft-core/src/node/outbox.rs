@@ -20,9 +20,10 @@ use crate::configuration::configuration_bytes_max;
 use crate::entry::Entries;
 use crate::message::{Body, Chunk, ChunkData, Transmit};
 use crate::slices::copy;
+use crate::slot::Notice;
 use crate::wire::{
-    APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, EncodeError, FRAME_BYTES_MIN, encode_handshake,
-    encode_without_chunk_data,
+    APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, EncodeError, FRAME_BYTES_MIN, encode_acknowledged,
+    encode_handshake, encode_without_chunk_data,
 };
 
 /// The peers whose connections are writable now (not etcd's `Ready`, a batch of pending work).
@@ -252,12 +253,40 @@ impl Node {
         if was_enabled
             && !self.sending.reply_due.is_empty()
             && self.storage.is_term_durable()
-            && let Some((to, handshake)) = self.next_handshake(ready)
+            && let Some(written) = self.write_notice(memory, ready, buffer)?
         {
-            let len = encode_handshake(self.sender(), &handshake, buffer)?.len();
-            return Ok(Some(Written::whole(to, len)));
+            return Ok(Some(written));
         }
         self.sending.is_idle = Hint(was_enabled && matches!(ready, Ready::All));
+        Ok(None)
+    }
+
+    /// Encodes the next pending [`Notice`], if there is one.
+    #[inline(never)]
+    fn write_notice(
+        &mut self,
+        memory: &[u8],
+        ready: Ready<'_>,
+        buffer: &mut [u8],
+    ) -> Result<Option<Written>, EncodeError> {
+        for member in self.sending.reply_due.iter() {
+            let slot = self.slots.get_mut(member.index());
+            let Some(slot) = slot.filter(|slot| ready.has(slot.identity.node)) else {
+                continue;
+            };
+            let to = slot.identity.node;
+            let frame = match slot.replies.notice.take() {
+                None => continue,
+                Some(Notice::Acknowledged) => match self.acknowledged_by(memory, to) {
+                    Some(statement) => encode_acknowledged(self.sender(), &statement, buffer)?,
+                    None => continue,
+                },
+                Some(notice @ (Notice::HandshakeAnswer | Notice::HandshakeRequest)) => {
+                    encode_handshake(self.sender(), &self.handshake(notice), buffer)?
+                }
+            };
+            return Ok(Some(Written::whole(to, frame.len())));
+        }
         Ok(None)
     }
 }

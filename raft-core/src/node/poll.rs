@@ -112,7 +112,7 @@ impl Node {
         self.is_read_confirmed(member)
             || self.is_timeout_now_due(member)
             || self.slot(member).is_some_and(|slot| {
-                slot.replies.has_quiet_signal() || slot.replies.handshake.is_some()
+                slot.replies.has_quiet_signal() || slot.replies.notice.is_some()
             })
     }
 

@@ -1,5 +1,5 @@
-//! The encoding of the handshake in which members exchange their versions and size limits. It is
-//! the only frame with format version 2.
+//! The encoding of the handshake in which members exchange their versions and size limits. It has
+//! format version 2.
 //!
 //! A member's `Capacity` is its capabilities: its versions and size limits.
 

@@ -9,7 +9,7 @@ use raft_core::{Change, Config, ConfigBuilder, LogIndex, Raft, Ready, Recovered}
 
 /// The most that a datagram carries on Ethernet, with room to spare for tunnels.
 pub(crate) const FRAME: usize = 1_400;
-const WINDOW: usize = 32 << 20;
+const WINDOW: usize = 64 << 20;
 /// Linux drops a packet that finds this many in the queue of an interface.
 const QUEUE_MAX: usize = 1_000;
 

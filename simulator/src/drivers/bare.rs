@@ -167,7 +167,9 @@ impl<S: Asked> Bare<S> {
             }
         }
         if let Some(name) = self.next_snapshot
-            && self.raft.can_compact(name.last.index, self.command_bytes_max)
+            && self
+                .raft
+                .can_compact(name.last.index, self.command_bytes_max)
         {
             let compacted = self.raft.compact(name.last.index, name.size, name.checksum);
             compacted.expect("the entry is applied and in the window, and nothing holds it");

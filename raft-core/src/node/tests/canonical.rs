@@ -11,7 +11,7 @@ use crate::canonical::{AsTheyAre, Detail, Names};
 use crate::flight::Inflights;
 use crate::node::transfer::Transfer;
 use crate::node::{IncomingSnapshot, NonMember, Timer, Votes};
-use crate::slot::{AckAge, Flow, ForwardedRead, ForwardedStage, QuietSignal, Replies, WantsReply};
+use crate::slot::{AckAge, Flow, ForwardedRead, ForwardedStage, Notice, QuietSignal, Replies};
 use crate::window::Window;
 use crate::{
     ChunkAck, EntryId, EntryKind, Fault, ReadFailure, Reject, Snapshot, Standing, Term, compiled,
@@ -188,12 +188,13 @@ fn settings_storage_and_pending_replies_are_in_the_form() {
             },
         ],
     );
-    let greeted = edited(&follower(), |node| node.slots[1].replies.handshake = None);
+    let greeted = edited(&follower(), |node| node.slots[1].replies.notice = None);
     all_differ(
         &greeted,
         &[
-            |node| node.slots[1].replies.handshake = Some(WantsReply::No),
-            |node| node.slots[1].replies.handshake = Some(WantsReply::Yes),
+            |node| node.slots[1].replies.notice = Some(Notice::HandshakeAnswer),
+            |node| node.slots[1].replies.notice = Some(Notice::HandshakeRequest),
+            |node| node.slots[1].replies.notice = Some(Notice::Acknowledged),
         ],
     );
 }
@@ -431,6 +432,7 @@ fn replication_state_is_in_the_form() {
     // The window cannot hold enough entries to reach this limit, so only bytes count.
     let unlimited = edited(&leader(), |node| {
         node.config.in_flight.messages = node.window.entries_max() as u16;
+        node.config.in_flight.bytes = u32::MAX - 1;
         replicate(node, &[1], 20);
     });
     is_ignored(&unlimited, |node| replicate(node, &[1, 2], 10));

@@ -40,9 +40,9 @@ fn heartbeat_counts_towards_a_handshake_only_after_a_response() {
     node.sending.has_handshakes = true;
     peer(node).last_ack = AckAge::Current;
     for is_due in [true, false] {
-        node.slots[1].replies.handshake = None;
+        node.slots[1].replies.notice = None;
         node.on_heartbeat_timeout();
-        assert_eq!(node.slots[1].replies.handshake.is_some(), is_due);
+        assert_eq!(node.slots[1].replies.notice.is_some(), is_due);
         assert_eq!(peer(node).acked_heartbeats, 1);
     }
 }

@@ -8,7 +8,7 @@
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::LogIndex;
-use raft_core::error::{FrameError, HandleError};
+use raft_core::error::{Fault, FrameError, HandleError};
 
 use super::closing::Closing;
 use super::proposals::{Proposal, Queued};
@@ -178,6 +178,7 @@ impl Replica {
                     // The previous snapshot is still being restored. The leader resends the chunk.
                     Ok(Some(piece)) if self.applying.is_restoring() => drop(piece),
                     Ok(Some(piece)) => self.incoming.handle_piece(env, raft, piece)?,
+                    Err(FrameError::Faulted(Fault::Amnesia)) => return Err(Stop::Amnesia),
                     Err(FrameError::Faulted(fault)) => Err(HandleError::Faulted(fault))?,
                 }
 

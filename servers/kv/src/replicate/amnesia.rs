@@ -15,11 +15,11 @@ use quorum::NodeId;
 
 use crate::io::storage::Storage;
 
-/// Retires the directory of node `own`, which lacks entries up to `index` that it had acknowledged
-/// to `leader`. Returns the error with which the node stops.
-pub(crate) fn stop(storage: &Storage, own: NodeId, leader: NodeId, index: u64) -> anyhow::Error {
+/// Retires the directory of node `own`, which lacks entries that it had acknowledged to `leader`.
+/// Returns the error with which the node stops.
+pub(crate) fn stop(storage: &Storage, own: NodeId, leader: NodeId) -> anyhow::Error {
     let reason = format!(
-        "this node has lost entries up to {index} that it had acknowledged to node {leader}: its directory \
+        "this node has lost entries that it had acknowledged to node {leader}: its directory \
          is an older copy, or the end of its journal was damaged; remove it with `RAFT.NODE REMOVE \
          {own}`, and let it join again with an empty directory"
     );

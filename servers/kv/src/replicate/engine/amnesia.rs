@@ -42,12 +42,7 @@ pub(super) fn intercept(
     // On the member: compare the leader's notice with the log.
     let own = raft.identity().node;
     match decode(frame, own) {
-        Some(notice) if raft.has_lost(&notice) => Err(amnesia::stop(
-            storage,
-            own,
-            from,
-            notice.entry.index.value(),
-        )),
+        Some(notice) if raft.has_lost(&notice) => Err(amnesia::stop(storage, own, from)),
         notice => Ok(notice.is_some()),
     }
 }

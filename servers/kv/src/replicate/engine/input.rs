@@ -9,13 +9,14 @@
 
 use anyhow::bail;
 use quorum::NodeId;
-use raft_core::error::FrameError;
+use raft_core::error::{Fault, FrameError};
 use raft_core::{Body, EntryId, LogIndex, Piece, wire};
 use tracing::{debug, error, warn};
 
 use super::readiness::Room;
 use super::{Engine, amnesia};
 use crate::io::storage::Done;
+use crate::replicate::amnesia::stop;
 use crate::replicate::decided::Run;
 
 /// The precision of `Engine::leader_contact`. Within this time, further frames of the leader are
@@ -57,6 +58,10 @@ impl Engine {
             Err(FrameError::Malformed(damage)) => {
                 warn!("a frame of node {from} is damaged: {damage}");
                 self.common.metrics.bad_frames.inc();
+            }
+            Err(FrameError::Faulted(Fault::Amnesia)) => {
+                let own = self.raft.identity().node;
+                return Err(stop(&self.common.disk.storage, own, from));
             }
             Err(stopped @ FrameError::Faulted(_)) => bail!(stopped),
         }

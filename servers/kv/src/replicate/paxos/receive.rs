@@ -138,7 +138,6 @@ impl Engine {
                         &self.common.disk.storage,
                         self.own.node,
                         from,
-                        held - 1,
                     ));
                 }
             }
