@@ -75,10 +75,9 @@
 //!
 //! # Features
 //!
-//! None is on by default.
-//!
-//! - `lamport`, `hybrid`, `vector`, `version`, `itc`, `bounded`, `sync`, `atomic`, `trace`: the
-//!   module of that name.
+//! - `lamport`, `hybrid`, `vector`, `version`, `itc`, `bounded`, `sync`: the module of that name.
+//!   Only these are on by default.
+//! - `atomic`, `trace`: the module of that name.
 //! - `std`: `From<SystemTime>` for [`WallTime`].
 //! - `serde`: `Serialize` and `Deserialize`.
 //! - `defmt`: `defmt::Format`, for logging on microcontrollers.

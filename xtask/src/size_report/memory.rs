@@ -40,7 +40,7 @@ name = "pieces"
 edition = "2024"
 [dependencies]
 quorum.path = "../quorum"
-clocks.path = "../clocks"
+clocks = { path = "../clocks", default-features = false }
 hashring = { path = "../hashring", optional = true }
 membership-core = { path = "../membership-core", optional = true }
 resilience-core = { path = "../resilience-core", optional = true, features = ["atomic"] }
