@@ -38,6 +38,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 
     examples(&user, &promise)?;
     println!("   it accepts their examples");
+    lowest_indirect_versions(&user)?;
+    println!("   it accepts the drivers with the lowest versions of all that they depend on");
 
     user.front_page_shows_the_driver()?;
     for library in &promise.libraries {
@@ -64,4 +66,19 @@ fn examples(user: &User, promise: &Promise) -> Result<()> {
         }
     }
     user.context.run(&mut cargo)
+}
+
+/// A user's lock file may hold any version that the manifests allow, also of an indirect dependency.
+/// The step `lowest-versions` lowers only the direct ones.
+fn lowest_indirect_versions(user: &User) -> Result<()> {
+    let project = user.empty_program("lowest", "lowest")?;
+    for driver in ["raft-driver", "paxos-driver"] {
+        let mut add = user.cargo(&["add", "--features=std", "--path"], &project);
+        user.context.run(add.arg(user.checkout().join(driver)))?;
+    }
+    for command in ["generate-lockfile", "check"] {
+        let mut cargo = user.cargo(&[command, "-Zminimal-versions"], &project);
+        user.context.run(cargo.env("RUSTC_BOOTSTRAP", "1"))?;
+    }
+    Ok(())
 }
