@@ -4,7 +4,7 @@
 use clocks::Instant;
 use proof_kit::Out;
 use quorum::NodeId;
-use raft_core::error::{FrameError, HandleError, ProposeError};
+use raft_core::error::{Fault, FrameError, HandleError, ProposeError};
 use raft_core::{
     Committed, EntryId, GroupId, RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, Snapshot, Ticket,
 };
@@ -69,6 +69,7 @@ impl<S: Asked> Bare<S> {
         let piece = match self.raft.handle_frame(now, from, frame) {
             Ok(Some(piece)) => piece,
             Ok(None) | Err(FrameError::Malformed(_)) => return Ok(()),
+            Err(FrameError::Faulted(Fault::Amnesia)) => return Err(Failure::Amnesia),
             Err(FrameError::Faulted(fault)) => return Err(HandleError::Faulted(fault).into()),
         };
         let (of, offset, bytes) = (piece.snapshot(), piece.offset(), piece.data());
