@@ -13,7 +13,7 @@ use quorum::NodeId;
 use crate::compiled;
 use crate::error::Fault;
 use crate::slices::move_to_end;
-use crate::types::{LogIndex, RoleName, Term};
+use crate::types::{LogIndex, Role, Term};
 
 /// A notification from [`poll_event`](crate::Raft::poll_event).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -23,7 +23,7 @@ pub enum Event {
     /// This node changed its role.
     RoleChanged {
         /// The new role.
-        role: RoleName,
+        role: Role,
         /// The term of the change.
         term: Term,
     },
@@ -160,7 +160,7 @@ enum Kind {
 pub(crate) struct Events {
     /// The pending kinds, oldest first.
     pending: heapless::Vec<Kind, KINDS, u8>,
-    role: Option<RoleName>,
+    role: Option<Role>,
     role_term: Term,
     leader: Option<NodeId>,
     leader_term: Term,
@@ -305,7 +305,7 @@ mod tests {
             term: Term::new(1),
         },
         Event::RoleChanged {
-            role: RoleName::Leader,
+            role: Role::Leader,
             term: Term::new(2),
         },
         Event::ConfigurationChanged {

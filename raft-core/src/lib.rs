@@ -168,7 +168,7 @@ pub use progress::{CatchingUp, MemberProgress};
 pub use raft::{Raft, Status};
 pub use read::{ReadFailure, ReadOutcome, ReadTicket};
 pub use snapshot::{Piece, Receipt};
-pub use types::RoleName as Role;
+pub use types::Role;
 pub use types::{
     EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Round, Snapshot, Term,
 };

@@ -67,7 +67,7 @@ use crate::error::Fault;
 use crate::event::{DropReason, Event, Events};
 use crate::read::{ReadFailure, Reads};
 use crate::slot::{Slot, Slots};
-use crate::types::{LogIndex, RoleName, Snapshot, Term};
+use crate::types::{LogIndex, Role as RoleName, Snapshot, Term};
 use crate::window::Window;
 pub(crate) use state::*;
 

@@ -26,7 +26,7 @@ use core::sync::atomic::{AtomicU32, Ordering, fence};
 use quorum::NodeId;
 
 use crate::raft::Status;
-use crate::types::{LogIndex, RoleName, Term};
+use crate::types::{LogIndex, Role, Term};
 
 /// The maximum number of attempts per read.
 #[cfg(not(quorate_loom))]
@@ -189,10 +189,10 @@ const IS_QUIET: u32 = 8;
 
 fn to_words(status: &Status) -> Words {
     let role = match status.role {
-        RoleName::Follower => 0,
-        RoleName::PreCandidate => 1,
-        RoleName::Candidate => 2,
-        RoleName::Leader => 3,
+        Role::Follower => 0,
+        Role::PreCandidate => 1,
+        Role::Candidate => 2,
+        Role::Leader => 3,
     };
     let has_leader = if status.leader.is_some() {
         HAS_LEADER
@@ -223,10 +223,10 @@ fn from_words(words: Words) -> Status {
         commit_high,
     ] = words;
     let role = match flags & ROLE_MASK {
-        0 => RoleName::Follower,
-        1 => RoleName::PreCandidate,
-        2 => RoleName::Candidate,
-        _ => RoleName::Leader,
+        0 => Role::Follower,
+        1 => Role::PreCandidate,
+        2 => Role::Candidate,
+        _ => Role::Leader,
     };
     let leader = NodeId::new(join_u64(leader_low, leader_high));
     Status {
@@ -267,10 +267,10 @@ mod tests {
         let (mut writer, reader) = cell.split();
         assert_eq!(reader.read(), Some(Status::default()));
         for role in [
-            RoleName::Follower,
-            RoleName::PreCandidate,
-            RoleName::Candidate,
-            RoleName::Leader,
+            Role::Follower,
+            Role::PreCandidate,
+            Role::Candidate,
+            Role::Leader,
         ] {
             for value in [0, 1, u64::from(u32::MAX), 1 << 32, u64::MAX] {
                 for leader in [None, Some(NodeId::new(value))] {

@@ -274,7 +274,7 @@ impl Round {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub enum RoleName {
+pub enum Role {
     /// Follows a leader, or waits for one.
     Follower,
     /// Is running a pre-vote.

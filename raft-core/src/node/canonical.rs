@@ -20,7 +20,7 @@ use super::{FollowerState, IncomingSnapshot, LeaderState, Node, Role, Timer, Vot
 use crate::canonical::{Detail, Form, next_by_renamed_id};
 use crate::flight::{Growth, InFlight, Inflights};
 use crate::slot::{Flow, ForwardedStage, Replies};
-use crate::types::{RoleName, Round, low_half};
+use crate::types::{Role as RoleName, Round, low_half};
 use quorum::{Member, MemberSet, NodeId};
 
 impl Node {

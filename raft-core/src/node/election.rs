@@ -38,7 +38,7 @@ use crate::event::{DropReason, Event};
 use crate::message::{Body, PreVote, PreVoteReply, Transmit, Vote, VoteReply};
 use crate::slices::move_to_end;
 use crate::slot::{Replies, find_identity};
-use crate::types::{EntryId, Identity, LogIndex, RoleName, Round, Term};
+use crate::types::{EntryId, Identity, LogIndex, Role as RoleName, Round, Term};
 
 impl Node {
     /// Whether this node leads, or has heard from a leader within the stickiness period.

@@ -14,7 +14,7 @@ use clocks::{Instant, TimerKey};
 use super::{Hint, Node, Timer};
 use crate::error::Fault;
 use crate::event::Event;
-use crate::types::RoleName;
+use crate::types::Role as RoleName;
 
 impl Node {
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> Result<(), Fault> {

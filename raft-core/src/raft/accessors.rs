@@ -19,10 +19,10 @@ use crate::configuration::Seat;
 use crate::entry::Entry;
 use crate::error::Fault;
 use crate::flight::InFlight;
-use crate::node::Role;
+use crate::node;
 use crate::progress::{CatchingUp, MemberProgress};
 use crate::slot::{Flow, find};
-use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, RoleName, Snapshot, Term};
+use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, Role, Snapshot, Term};
 
 /// A summary of a node's state, see [`Raft::status`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -30,7 +30,7 @@ use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, RoleName, Sn
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Status {
     /// The node's role.
-    pub role: RoleName,
+    pub role: Role,
     /// The latest term that it has seen.
     pub term: Term,
     /// The leader of that term, if known.
@@ -46,7 +46,7 @@ pub struct Status {
 impl Default for Status {
     fn default() -> Self {
         Status {
-            role: RoleName::Follower,
+            role: Role::Follower,
             term: Term::ZERO,
             leader: None,
             commit: LogIndex::ZERO,
@@ -78,7 +78,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     }
 
     /// This node's current role.
-    pub fn role(&self) -> RoleName {
+    pub fn role(&self) -> Role {
         self.view().role_name()
     }
 
@@ -122,8 +122,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// id. Otherwise empty.
     pub fn grants(&self) -> impl Iterator<Item = Identity> + '_ {
         let granted = match &self.node.role {
-            Role::PreCandidate(votes) | Role::Candidate(votes) => votes.granted,
-            Role::Follower(_) | Role::Leader(_) => MemberSet::EMPTY,
+            node::Role::PreCandidate(votes) | node::Role::Candidate(votes) => votes.granted,
+            node::Role::Follower(_) | node::Role::Leader(_) => MemberSet::EMPTY,
         };
         self.identities(granted)
     }
@@ -136,8 +136,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// timeout.
     pub fn refusals(&self) -> impl Iterator<Item = Identity> + '_ {
         let refused = match &self.node.role {
-            Role::PreCandidate(votes) | Role::Candidate(votes) => votes.refused,
-            Role::Follower(_) | Role::Leader(_) => MemberSet::EMPTY,
+            node::Role::PreCandidate(votes) | node::Role::Candidate(votes) => votes.refused,
+            node::Role::Follower(_) | node::Role::Leader(_) => MemberSet::EMPTY,
         };
         self.identities(refused)
     }
@@ -152,8 +152,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// match the leader's, durable or not.
     pub fn verified(&self) -> Option<LogIndex> {
         match &self.node.role {
-            Role::Follower(follower) => follower.as_ref().map(|follower| follower.verified),
-            Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => None,
+            node::Role::Follower(follower) => follower.as_ref().map(|follower| follower.verified),
+            node::Role::PreCandidate(_) | node::Role::Candidate(_) | node::Role::Leader(_) => None,
         }
     }
 

@@ -7,7 +7,7 @@ use core::fmt;
 use core::num::ParseIntError;
 use core::str::FromStr;
 
-use super::{GroupId, Identity, Incarnation, LogIndex, RoleName, Term, low_half};
+use super::{GroupId, Identity, Incarnation, LogIndex, Role, Term, low_half};
 
 /// Why a text is not a [`GroupId`], an [`Incarnation`] or an [`Identity`]. Pass the text that `{}`
 /// prints, without spaces or a line break around it.
@@ -110,13 +110,13 @@ impl FromStr for Identity {
     }
 }
 
-impl fmt::Display for RoleName {
+impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            RoleName::Follower => "follower",
-            RoleName::PreCandidate => "pre-candidate",
-            RoleName::Candidate => "candidate",
-            RoleName::Leader => "leader",
+            Role::Follower => "follower",
+            Role::PreCandidate => "pre-candidate",
+            Role::Candidate => "candidate",
+            Role::Leader => "leader",
         })
     }
 }
