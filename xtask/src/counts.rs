@@ -4,8 +4,10 @@
 //! busy machine because [`measure`] leaves nothing to timers, disks or the scheduler.
 
 mod measure;
+mod operations;
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -47,14 +49,12 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     }
     tools::program("valgrind", "valgrind")?;
     let kv = unit::program(context, "kv")?;
-    let mut cargo = unit::slow_tests(context, "all")?;
-    let driver = unit::test_programs(&mut cargo, |artifact| {
-        (artifact["manifest_path"].as_str())
-            .is_some_and(|it| it.ends_with("/raft-driver/Cargo.toml"))
-    })?;
-    let driver = driver.first().context("raft-driver has no test program")?;
-    let mut rows = count_driver(driver.get_program().as_ref())?;
+    let mut rows = count_driver(&test_program(context, "raft-driver")?)?;
     rows.extend(count_kv(context, &kv)?);
+    rows.extend(operations::count(&test_program(
+        context,
+        operations::PACKAGE,
+    )?)?);
     let table: String = rows.iter().map(line).collect();
     print!("{HEADER}{table}");
 
@@ -71,7 +71,17 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     }
 }
 
-fn count_driver(program: &std::path::Path) -> Result<Vec<Row>> {
+/// The optimised test program `all` of the package in this folder.
+fn test_program(context: &Context, folder: &str) -> Result<PathBuf> {
+    let manifest = format!("/{folder}/Cargo.toml");
+    let programs = unit::test_programs(&mut unit::slow_tests(context, "all")?, |artifact| {
+        (artifact["manifest_path"].as_str()).is_some_and(|it| it.ends_with(&manifest))
+    })?;
+    let program = programs.first().map(|it| it.get_program().into());
+    program.with_context(|| format!("{folder} has no test program"))
+}
+
+fn count_driver(program: &Path) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for (name, command, loads) in DRIVER_LOADS {
         let (data, address) = (Scratch::in_memory("counts")?, loopback::free_address()?);
@@ -87,7 +97,7 @@ fn count_driver(program: &std::path::Path) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-fn count_kv(context: &Context, kv: &std::path::Path) -> Result<Vec<Row>> {
+fn count_kv(context: &Context, kv: &Path) -> Result<Vec<Row>> {
     let (data, address) = (Scratch::in_memory("counts")?, loopback::free_address()?);
     let mut init = Command::new(kv);
     init.args(["init", "--id", "1", "--listen", &address.to_string()]);

@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Valgrind counts each byte that `rep movsb` moves as an instruction, and glibc uses it for large
 /// copies on some CPUs.
-const GLIBC_WITHOUT_REP: &str =
+pub(super) const GLIBC_WITHOUT_REP: &str =
     "glibc.cpu.x86_rep_movsb_threshold=1000000000:glibc.cpu.x86_rep_stosb_threshold=1000000000";
 
 /// What all threads do for one request.
