@@ -1,4 +1,4 @@
-//! Read-only accessors of [`Raft`], and its `Clone`, `Eq`, `Hash` and `Debug`.
+//! The details of a [`Raft`] for monitoring and tests, and its `Clone`, `Eq`, `Hash` and `Debug`.
 //!
 //! Vocabulary:
 //!
@@ -15,78 +15,15 @@ use clocks::{Duration, Instant};
 use quorum::{MemberSet, NodeId};
 
 use super::Raft;
-use crate::configuration::Seat;
 use crate::entry::Entry;
-use crate::error::Fault;
 use crate::flight::InFlight;
 use crate::node;
 use crate::progress::{CatchingUp, MemberProgress};
 use crate::slot::{Flow, find};
-use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, Role, Snapshot, Term};
+use crate::types::{EntryId, HardState, Identity, LogIndex};
 
-/// A summary of a node's state, see [`Raft::status`].
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub struct Status {
-    /// The node's role.
-    pub role: Role,
-    /// The latest term that it has seen.
-    pub term: Term,
-    /// The leader of that term, if known.
-    pub leader: Option<NodeId>,
-    /// The commit index.
-    pub commit: LogIndex,
-    /// Whether it is quiescent: it has no timer, and does not watch the leader.
-    #[doc(alias = "is_quiescent")]
-    pub is_quiet: bool,
-}
-
-/// A follower in term zero, with no leader.
-impl Default for Status {
-    fn default() -> Self {
-        Status {
-            role: Role::Follower,
-            term: Term::ZERO,
-            leader: None,
-            commit: LogIndex::ZERO,
-            is_quiet: false,
-        }
-    }
-}
-
+/// # Inspection, for monitoring and tests
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// This node's id and incarnation.
-    pub fn identity(&self) -> Identity {
-        self.node.storage.identity
-    }
-
-    /// The group id, which a new member needs to [`join`](Raft::join).
-    pub fn group(&self) -> GroupId {
-        self.node.storage.group
-    }
-
-    /// A summary of role, term, leader, commit index and quiescence.
-    pub fn status(&self) -> Status {
-        Status {
-            role: self.role(),
-            term: self.term(),
-            leader: self.leader(),
-            commit: self.commit(),
-            is_quiet: self.is_quiet(),
-        }
-    }
-
-    /// This node's current role.
-    pub fn role(&self) -> Role {
-        self.view().role_name()
-    }
-
-    /// Whether this node leads.
-    pub fn is_leader(&self) -> bool {
-        self.view().is_leader()
-    }
-
     /// Whether this node leads and has committed an entry of its own term.
     pub fn is_established(&self) -> bool {
         self.view().is_established()
@@ -96,16 +33,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     #[doc(alias = "is_quiescent")]
     pub fn is_quiet(&self) -> bool {
         self.view().is_quiet()
-    }
-
-    /// The leader of this term, if known.
-    pub fn leader(&self) -> Option<NodeId> {
-        self.node.leader
-    }
-
-    /// The latest term seen.
-    pub fn term(&self) -> Term {
-        self.view().term()
     }
 
     /// Term and vote, durable or not.
@@ -157,44 +84,14 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         }
     }
 
-    /// The last entry of the log, durable or not.
-    pub fn last(&self) -> EntryId {
-        self.node.window.last()
-    }
-
     /// The last compacted entry, which is the last one that the snapshot covers.
     pub fn base(&self) -> EntryId {
         self.node.window.base()
     }
 
-    /// The snapshot that precedes the log window.
-    pub fn snapshot(&self) -> Snapshot {
-        self.node.snapshot
-    }
-
-    /// The commit index.
-    pub fn commit(&self) -> LogIndex {
-        self.node.commit
-    }
-
-    /// The applied index: the last entry that [`poll_committed`](Raft::poll_committed) returned, or
-    /// skipped because it is internal to Raft.
-    #[doc(alias = "applied")]
-    pub fn delivered(&self) -> LogIndex {
-        self.node.delivered
-    }
-
     /// The last index that is durable on this node.
     pub fn durable(&self) -> LogIndex {
         self.node.storage.log_durable().get()
-    }
-
-    /// The members of the active configuration, in order of node id.
-    pub fn members(&self) -> impl Iterator<Item = Seat> + '_ {
-        self.node.slots.iter().map(|slot| Seat {
-            identity: slot.identity,
-            standing: slot.standing,
-        })
     }
 
     /// The index of the active configuration's entry; at or before the base if it comes from the
@@ -206,11 +103,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Whether the active configuration is a joint one.
     pub fn is_joint(&self) -> bool {
         self.node.membership.voters.is_joint()
-    }
-
-    /// Whether this node is a voter in the active configuration.
-    pub fn is_voter(&self) -> bool {
-        self.view().is_voter()
     }
 
     /// Whether this node is a witness, which votes but never applies entries, leads or serves
@@ -280,11 +172,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.node.window.entry(self.memory.as_ref(), index)
     }
 
-    /// The longest payload that the log window and frame size allow, in bytes.
-    pub fn payload_bytes_max(&self) -> usize {
-        self.view().payload_bytes_max()
-    }
-
     /// Whether at least `percent` of the log window is used, or another entry as long as its
     /// longest would not fit. To decide when to compact, use
     /// [`snapshot_due`](Raft::snapshot_due), which also considers the other members.
@@ -314,11 +201,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// The target of the leadership transfer in progress.
     pub fn transferring_to(&self) -> Option<NodeId> {
         self.view().transferring_to()
-    }
-
-    /// Why the node has stopped, if it has.
-    pub fn fault(&self) -> Option<Fault> {
-        self.node.fault
     }
 
     /// Checks the node's invariants, for tests and simulators. Takes O(log window).

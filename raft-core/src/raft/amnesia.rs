@@ -7,6 +7,7 @@ use crate::message::{Ack, Body};
 use crate::node::amnesia::Acknowledged;
 use crate::wire;
 
+/// # Lost entries, in a message of the driver's own
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// On a leader: checks whether a frame contradicts an earlier acknowledgement. It does if its
     /// sender rejects an append for lack of an entry that it had acknowledged.

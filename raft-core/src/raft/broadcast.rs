@@ -8,6 +8,7 @@ use crate::error::HandleError;
 use crate::message::Broadcast;
 use crate::node::outbox::Ready;
 
+/// # Broadcast media
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// The next append that serves two or more members at once, for a shared channel such as radio.
     ///

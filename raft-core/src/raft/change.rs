@@ -3,7 +3,7 @@
 //! A member's `Capacity` is its capabilities: its versions and size limits. The *window* holds the
 //! uncompacted log.
 
-use clocks::{Duration, Instant};
+use clocks::Duration;
 use quorum::NodeId;
 
 use super::Raft;
@@ -12,34 +12,8 @@ use crate::configuration::Change;
 use crate::error::ChangeError;
 use crate::types::EntryId;
 
+/// # Forced changes of members, and their capabilities
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Changes the membership in one step, if this node leads and the group would stay available.
-    ///
-    /// A change of voters goes through a joint configuration, which the leader leaves
-    /// automatically. Add a node as a learner first, and promote it once it responds. The change is
-    /// refused if:
-    ///
-    /// - Too few of the resulting voters have responded recently, or a new voter has not responded
-    ///   yet.
-    /// - A voter cannot hold the new configuration.
-    /// - It adds a member while a remaining voter has never reported how many members it can hold.
-    ///   Bring that voter back, remove it, or declare that
-    ///   [members are alike](crate::ConfigBuilder::members_alike).
-    /// - A voter lacks an entry that is too long for some voter's window or frames
-    ///   ([`ReconfigureError::Pending`](crate::error::ReconfigureError::Pending)). Retry after
-    ///   compacting the log, so that the lagging voter gets the snapshot instead.
-    ///
-    /// Takes O(members² + entries in the window).
-    ///
-    /// # Errors
-    ///
-    /// [`ChangeError`]; nothing changed.
-    #[doc(alias = "propose_conf_change")]
-    pub fn change(&mut self, now: Instant, changes: &[Change]) -> Result<EntryId, ChangeError> {
-        let (node, memory) = self.node_and_memory();
-        node.change(memory, now, changes)
-    }
-
     /// As [`change`](Raft::change), but without checking that the voters have responded.
     ///
     /// This is for an operator who knows that the silent voters will return. If a majority never

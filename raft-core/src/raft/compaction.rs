@@ -3,8 +3,10 @@
 use quorum::NodeId;
 
 use super::Raft;
-use crate::types::LogIndex;
+use crate::error::CompactError;
+use crate::types::{LogIndex, Snapshot};
 
+/// # Snapshots
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// The index at which to take a snapshot, if one is due. It is the last
     /// [delivered](Raft::delivered) entry, so apply all delivered commands first.
@@ -55,6 +57,31 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Takes O(members).
     pub fn can_compact(&self, index: LogIndex, command_bytes_max: usize) -> bool {
         self.view().can_compact(index, command_bytes_max)
+    }
+
+    /// Compacts the log up to `index`, which the driver's snapshot of `size` bytes covers.
+    /// [`snapshot_due`](Raft::snapshot_due) and [`can_compact`](Raft::can_compact) say when.
+    ///
+    /// Keep the snapshot's data until a later one is durable, because a follower may need it. A
+    /// witness has no snapshot and compacts only to free space, so it ignores `size` and
+    /// `checksum`.
+    ///
+    /// # Errors
+    ///
+    /// [`CompactError`]; nothing changed.
+    pub fn compact(
+        &mut self,
+        index: LogIndex,
+        size: u64,
+        checksum: u32,
+    ) -> Result<(), CompactError> {
+        let (node, memory) = self.node_and_memory();
+        node.compact(memory, index, size, checksum)
+    }
+
+    /// The snapshot that precedes the log window.
+    pub fn snapshot(&self) -> Snapshot {
+        self.node.snapshot
     }
 
     /// On a leader: a member that responds but cannot catch up, because writes fill the log window

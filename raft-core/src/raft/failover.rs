@@ -4,9 +4,50 @@ use clocks::Instant;
 use quorum::NodeId;
 
 use super::Raft;
+use crate::error::{CampaignError, HandleError};
 use crate::node::Node;
 
+/// # Leadership and fast failover
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
+    /// Starts an election now instead of at the timeout.
+    ///
+    /// It begins with a pre-vote, so it does not disturb a working leader. A node that is already
+    /// campaigning resends its request to all voters that have not granted it. The call does
+    /// nothing on a non-voter, on a leader, or within the [stickiness period](Raft::stickiness)
+    /// after hearing from a leader.
+    ///
+    /// # Errors
+    ///
+    /// [`CampaignError`]; nothing changed.
+    pub fn campaign(&mut self, now: Instant) -> Result<(), CampaignError> {
+        self.node_and_memory().0.campaign(now)
+    }
+
+    /// Cancels a [`transfer`](Raft::transfer) and returns its target, if one was in progress.
+    ///
+    /// This node accepts proposals again. A target that was already told to campaign may still take
+    /// over.
+    pub fn cancel_transfer(&mut self) -> Option<NodeId> {
+        self.node_and_memory().0.cancel_transfer()
+    }
+
+    /// Ends quiescence. Call it on any member after a long silence, when the group does not
+    /// respond, or when this node was offline.
+    ///
+    /// A leader sends a heartbeat to all members. A follower notifies the leader, and campaigns if
+    /// it hears nothing within its election timeout. A node that could not lead, such as a learner
+    /// or a voter with a full log window, notifies all voters; call again if those frames may be
+    /// lost. If the group is awake, the call only costs a message.
+    ///
+    /// # Errors
+    ///
+    /// [`HandleError::Faulted`] only.
+    #[doc(alias = "unquiesce")]
+    pub fn wake(&mut self, now: Instant) -> Result<(), HandleError> {
+        let node = self.node_and_memory().0;
+        node.wake(now).map_err(|fault| node.fail(fault).into())
+    }
+
     /// On a leader without [leases](crate::ConfigBuilder::lease): tells the members so, which lets
     /// them act on [`handle_peer_down`](Raft::handle_peer_down). On other nodes it does nothing.
     ///

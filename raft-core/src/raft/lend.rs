@@ -12,6 +12,7 @@ use crate::lend::Fetch;
 use crate::message::Transmit;
 use crate::types::{EntryId, Snapshot};
 
+/// # A log longer than the window
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Serves old entries from storage to a lagging member, and returns the message to send.
     ///

@@ -8,6 +8,7 @@ use crate::error::RecoverError;
 use crate::node::restore::Recovered;
 use crate::types::LogIndex;
 
+/// # Recovery after the loss of a majority
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Forces a new cluster after the permanent loss of a majority of the voters. **This can lose
     /// committed entries**, so only an operator should decide it.

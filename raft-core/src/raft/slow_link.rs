@@ -15,6 +15,7 @@ use quorum::NodeId;
 use super::Raft;
 use crate::wire;
 
+/// # Slow links
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// The factor, from 1 to 16, by which this node has lengthened its timeouts.
     ///
