@@ -127,7 +127,7 @@ mod hollow;
 mod lend;
 #[cfg(feature = "defmt")]
 mod logging;
-mod message;
+pub mod message;
 mod node;
 mod progress;
 mod raft;
@@ -153,12 +153,8 @@ pub use entry::{ENTRY_HEADER_BYTES, Entries, Entry, EntryIter, EntryKind, PAYLOA
 pub use error::Fault;
 pub use event::{DropReason, Event};
 pub use flight::InFlight;
-pub use hollow::{HollowEntries, HollowIter, HollowRun};
 pub use lend::Fetch;
-pub use message::{
-    Ack, Append, Body, Broadcast, Chunk, ChunkAck, ChunkData, Hollow, Message, PreVote,
-    PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest, Reject, Transmit, Vote, VoteReply,
-};
+pub use message::{Message, Transmit};
 pub use node::amnesia::Acknowledged;
 pub use node::outbox::{Draft, Outgoing, Ready, Wanted};
 pub use node::poll::Committed;
@@ -168,9 +164,8 @@ pub use progress::{CatchingUp, MemberProgress};
 pub use raft::{Raft, Status};
 pub use read::{ReadFailure, ReadOutcome, ReadTicket};
 pub use snapshot::{Piece, Receipt};
-pub use types::Role;
 pub use types::{
-    EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Round, Snapshot, Term,
+    EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Role, Snapshot, Term,
 };
 
 // Nearly every call takes a time or a node id, so these crates are re-exported.

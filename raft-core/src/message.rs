@@ -1,4 +1,4 @@
-//! The messages between members.
+//! The messages between members. A driver that passes frames needs none of these types.
 //!
 //! Every message carries the group id and the sender's incarnation and term. The node can build a
 //! vote or an acknowledgement only from durable state.
@@ -16,10 +16,10 @@
 
 use crate::durable::Durable;
 use crate::entry::Entries;
-use crate::hollow::HollowEntries;
-use crate::types::{
-    EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Round, Snapshot, Term,
-};
+use crate::types::{EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Snapshot, Term};
+
+pub use crate::hollow::{HollowEntries, HollowIter, HollowRun};
+pub use crate::types::Round;
 
 /// A Raft message. It borrows from the sender's log window or from a received frame.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

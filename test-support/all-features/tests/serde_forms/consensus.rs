@@ -28,6 +28,7 @@ fn quorum_keeps_its_forms() {
 
 #[test]
 fn raft_core_keeps_its_forms() {
+    use raft_core::message::*;
     use raft_core::*;
     let mut fixture = Fixture::open("raft-core");
     check_types!(fixture;
