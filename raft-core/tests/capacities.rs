@@ -430,8 +430,7 @@ fn member_that_comes_back_smaller_tells_its_leader() {
     group.elect(1);
     group.run(50);
     assert_eq!(group.peer(1).payload_bytes_max(), 4096 - 48);
-    let past = Past::new(2).frame(1000);
-    group.peers[1] = Driven::<3>::boxed(&past, past.config());
+    group.peers[1].restart(Past::new(2).frame(1000).config(), group.now);
     group.run(100);
     assert_eq!(group.leader(), Some(1));
     assert_eq!(group.peer(1).payload_bytes_max(), 1000 - 48);

@@ -59,6 +59,7 @@ fn rates(settings: Settings, round_trip_millis: u64, commands: usize) -> Vec<u64
     rates
 }
 
+#[slow]
 #[test]
 fn long_fast_link_reaches_the_rate_of_a_fixed_limit_in_ten_round_trips() {
     let [adapted, fixed] = [DEFAULT, FIXED].map(|settings| rates(settings, 80, 23_000));
@@ -66,6 +67,7 @@ fn long_fast_link_reaches_the_rate_of_a_fixed_limit_in_ten_round_trips() {
     assert!(adapted[9] * 10 >= best * 9, "{adapted:?} {fixed:?}");
 }
 
+#[slow]
 #[test]
 fn limit_grows_although_a_round_trip_is_longer_than_a_heartbeat() {
     let rates = rates(DEFAULT, 150, 6_000);
