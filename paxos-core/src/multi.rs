@@ -9,8 +9,9 @@
 //! proposes again whatever may have been chosen, and fills the gaps with no-ops.
 //!
 //! The window holds `W` slots. It advances when the application has made its state durable and
-//! calls [`Multi::compact`]. It is an array inside the node, or memory that the caller passes to
-//! [`Recovered::blank_in`]. On a server, start with [`ServerLog`].
+//! calls [`Multi::compact`], and [`Multi::snapshot_due`] says when. It is an array inside the node,
+//! or memory that the caller passes to [`Recovered::blank_in`]. On a server, start with
+//! [`ServerLog`].
 //!
 //! # Terms
 //!
@@ -59,6 +60,7 @@ mod poll;
 mod prepare;
 mod read;
 mod server_log;
+mod snapshot;
 mod stop;
 mod storage;
 mod survey;

@@ -19,16 +19,12 @@ use super::interface::{Event, Id, Output, Packet, Refusal, Storage};
 use super::state::{Decision, Identity, Result, State, StateMachine, Value, encode};
 
 const MEMBERS_MAX: usize = 5;
+/// A snapshot is due after half of these slots, so a large state needs a large window.
 pub(crate) const WINDOW: usize = 1_024;
 /// The payload of a packet. It must be at least `Log::FRAME_BYTES_MIN`.
 pub(crate) const PACKET_BYTES: usize = 1_400;
 /// The timeout of `Multi`, and the time between two statuses. The other timeouts are multiples.
 const TIMEOUT: Duration = Duration::from_millis(50);
-/// The slots between two snapshots. A large state needs a large window, to make snapshots rare.
-const SNAPSHOT_INTERVAL: u64 = WINDOW as u64 / 4;
-/// The slots before a snapshot that stay in the window, from which a leader repeats lost frames.
-/// They should last for five timeouts.
-const SLOTS_KEPT: u64 = WINDOW as u64 / 4;
 /// After this many timeouts without a reply, a node looks for another source.
 const RETRIES_MAX: u32 = 10;
 /// A node that has sent no status for this long counts as down.
@@ -300,7 +296,11 @@ impl<S: StateMachine> Node<S> {
                 applied,
             } => {
                 self.heard.insert(from, Heard { at: now, applied });
-                let is_behind = epoch > self.epoch.number() || window_start > self.state.applied;
+                // A follower compacts sooner than its leader, which may still repeat those slots.
+                let leader = self.leader().filter(|it| self.heard.contains_key(it));
+                let is_compacted =
+                    window_start > self.state.applied && leader.is_none_or(|it| it == from);
+                let is_behind = epoch > self.epoch.number() || is_compacted;
                 if is_behind && self.fetch.is_none() {
                     self.request_entries(from);
                 }
@@ -452,7 +452,7 @@ impl<S: StateMachine> Node<S> {
         self.events.drain(..).map(Output::Event).for_each(output);
     }
 
-    /// Stores a snapshot if one is due, and then moves the log up to it. Returns whether it has.
+    /// Stores a snapshot if one is due, or moves the log up to the last one. Returns whether it has.
     fn checkpoint(&mut self, disk: &mut impl Storage, now: Instant) -> Result<bool> {
         let applied = Slot::new(self.state.applied);
         let is_new_epoch = self.state.epoch()? > self.epoch;
@@ -461,10 +461,10 @@ impl<S: StateMachine> Node<S> {
             // One snapshot at the end of the fetch covers all its entries.
             false
         } else {
-            is_log_behind || applied.number() - self.history.snapshot.end >= SNAPSHOT_INTERVAL
+            is_log_behind || self.is_snapshot_due()
         };
         if !is_due && !is_new_epoch {
-            return Ok(false);
+            return self.compact(disk, now);
         }
 
         // The state is durable before the window moves, and before the next epoch begins. This
@@ -479,18 +479,46 @@ impl<S: StateMachine> Node<S> {
             self.has_led = self.leading().is_ok();
             self.open_log(disk, now)?;
             self.send_status();
-        } else if let Some(log) = &mut self.log {
-            if is_log_behind {
-                log.install(applied);
-            }
-            log.compact(Slot::new(applied.number().saturating_sub(SLOTS_KEPT)));
-            if let Some(write) = log.persist_everything() {
-                disk.replace_records(write.record(&mut self.buffer)?)?;
-                let ticket = write.into_ticket();
-                log.handle_persisted(now, &ticket)?;
-            }
+        } else if is_log_behind && let Some(log) = &mut self.log {
+            log.install(applied);
+            self.replace_records(disk, now)?;
         }
         Ok(true)
+    }
+
+    fn is_snapshot_due(&self) -> bool {
+        let stored = Slot::new(self.history.snapshot.end);
+        match &self.log {
+            // The last snapshot may still wait for its compaction.
+            Some(log) => stored <= log.window().start && log.snapshot_due() > Some(stored),
+            None => self.state.applied - stored.number() >= WINDOW as u64 / 2,
+        }
+    }
+
+    /// Moves the log up to the stored snapshot, unless that should wait. Returns whether it has.
+    fn compact(&mut self, disk: &mut impl Storage, now: Instant) -> Result<bool> {
+        let stored = Slot::new(self.history.snapshot.end);
+        let Some(log) = self.log.as_mut().filter(|log| log.can_compact(stored)) else {
+            return Ok(false);
+        };
+        let start = log.window().start;
+        if log.compact(stored) == start {
+            return Ok(false);
+        }
+        self.replace_records(disk, now)?;
+        Ok(true)
+    }
+
+    /// Replaces the stored records with one that has no compacted slots.
+    fn replace_records(&mut self, disk: &mut impl Storage, now: Instant) -> Result {
+        if let Some(log) = &mut self.log
+            && let Some(write) = log.persist_everything()
+        {
+            disk.replace_records(write.record(&mut self.buffer)?)?;
+            let ticket = write.into_ticket();
+            log.handle_persisted(now, &ticket)?;
+        }
+        Ok(())
     }
 
     fn status(&self) -> Packet {

@@ -96,20 +96,6 @@ where
         }
     }
 
-    /// On a leader: the members that need slots which it has compacted. The driver sends each a
-    /// snapshot of the application's state, which they [`install`](Self::install).
-    #[must_use]
-    pub fn lagging(&self) -> MemberSet {
-        let Phase::Leading { .. } = self.phase else {
-            return MemberSet::EMPTY;
-        };
-        let is_lagging = |member: &Member| {
-            let peer = self.peers.get(member.index());
-            peer.is_some_and(|peer| peer.has_replied() && peer.acked_end < self.log.base())
-        };
-        self.others.iter().filter(is_lagging).collect()
-    }
-
     /// On a leader: the first slot that `member` has not acknowledged in this ballot (Raft's
     /// `matchIndex` + 1). It never decreases. A driver can send it to that member, which passes it
     /// to [`has_lost`](Self::has_lost) to detect lost storage.
@@ -134,16 +120,6 @@ where
             .any(|slot| self.log.vote(Slot::new(slot)).is_none())
     }
 
-    /// The member whose snapshot this one needs before it can lead, because that member has
-    /// compacted slots that are missing here. The driver fetches the snapshot and
-    /// [installs](Self::install) it.
-    #[inline]
-    #[must_use]
-    pub fn ahead(&self) -> Option<Member> {
-        let gap = self.gap.filter(|_| self.is_behind())?;
-        Some(gap.member)
-    }
-
     /// Whether this member cannot lead yet, because it needs a snapshot or must compact its window.
     #[inline]
     pub(super) fn is_behind(&self) -> bool {
@@ -151,24 +127,6 @@ where
             self.log.chosen() < gap.chosen
                 || self.log.window_end() < gap.chosen.plus(gap.len.into())
         })
-    }
-
-    /// Reports that the application has installed a snapshot that covers all slots before `slot`.
-    ///
-    /// If the snapshot contains an [`Entry::Stop`](super::Entry::Stop), this epoch is over. Start
-    /// the next one with [`enter`](Self::enter) instead.
-    ///
-    /// A leader steps down if the snapshot has slots that it does not know to be chosen. A higher
-    /// ballot may have chosen other entries there, while its followers would apply its own.
-    #[doc(alias = "InstallSnapshot")]
-    pub fn install(&mut self, slot: Slot) {
-        if matches!(self.phase, Phase::Leading { .. }) && slot > self.log.chosen() {
-            self.become_following();
-        }
-        self.log.install(slot);
-        self.applied = self.applied.max(slot);
-        self.pending.accepted = true;
-        self.maybe_propose_stop();
     }
 
     /// Handles phase 2b: `from` has accepted all slots before `end`, and those in `ack_bitmap`.

@@ -355,13 +355,6 @@ where
         Some(Chosen { slot, entry })
     }
 
-    /// Reports that the application's durable state covers all slots before `slot`, so that the
-    /// window can advance. Returns the new start of the window.
-    pub fn compact(&mut self, slot: Slot) -> Slot {
-        self.log
-            .compact(slot.min(self.log.first_to_keep(self.applied)))
-    }
-
     /// Handles a received frame. A late or duplicate one is harmless and returns `Ok`.
     ///
     /// # Errors

@@ -78,6 +78,12 @@ impl Peer {
         !matches!(self.contact, Contact::Awaited)
     }
 
+    /// Whether the peer has left so many heartbeats unanswered that it gets no more slots.
+    #[inline]
+    pub(super) const fn is_silent(&self) -> bool {
+        self.stalls >= SILENT
+    }
+
     /// Whether the peer is known to be so close to `slot` that an acknowledgement can describe it.
     #[inline]
     const fn can_ack(&self, slot: Slot) -> bool {
@@ -124,7 +130,7 @@ impl Peer {
     /// The slots that the next frame may carry, if the leader's window holds `base..end`.
     #[inline]
     pub(super) fn next_slots(&self, base: Slot, end: Slot) -> Range<Slot> {
-        if self.stalls >= SILENT {
+        if self.is_silent() {
             return end..end;
         }
         if self.stalls >= PROBING && self.retransmitted_len == 0 {
@@ -194,7 +200,7 @@ impl Peer {
             (self.acked_end, self.ack_bitmap) = (acked_end, ack_bitmap);
             self.next = self.next.max(acked_end);
         }
-        let is_news = is_progress || self.stalls >= SILENT;
+        let is_news = is_progress || self.is_silent();
         if self.stalls >= PROBING {
             self.stalls = PROBING;
             if !is_news || !self.can_ack(base) {

@@ -8,6 +8,7 @@ mod bytes;
 mod canonical;
 mod chain;
 mod cluster;
+mod compaction;
 mod contention;
 mod deletion;
 #[cfg(feature = "egalitarian")]

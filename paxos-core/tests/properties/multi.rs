@@ -22,6 +22,8 @@ struct Host {
     journal: Vec<Vec<u8>>,
     /// The state of the application, which keeps all commands, as if each were durable at once.
     applied: Vec<Entry<u32>>,
+    /// The end of a snapshot that waits for its compaction.
+    snapshot: Option<Slot>,
     survey: Survey,
     /// A pending read, and the most slots that any member had applied when it started.
     read: Option<(Read, usize)>,
@@ -49,6 +51,9 @@ struct Simulation {
     /// Whether leaders are lent time.
     has_leases: bool,
     is_proposing: bool,
+    /// Whether members compact only as `snapshot_due` and `can_compact` say, or at random.
+    follows_advice: bool,
+    advised_compactions: u32,
 }
 
 impl Simulation {
@@ -65,6 +70,8 @@ impl Simulation {
             reads: [0; 3],
             has_leases: seed.is_multiple_of(10),
             is_proposing: true,
+            follows_advice: false,
+            advised_compactions: 0,
         };
         for index in 0..count {
             let node = sim.started(index, &[], 0);
@@ -73,6 +80,7 @@ impl Simulation {
                 survey: Survey::new(sim.random.next_u64()),
                 journal: Vec::new(),
                 applied: Vec::new(),
+                snapshot: None,
                 read: None,
             });
         }
@@ -138,7 +146,14 @@ impl Simulation {
             host.applied.push(*chosen.entry);
         }
         let applied = Slot::new(host.applied.len() as u64);
-        if self.random.below(3) == 0 {
+        if self.follows_advice {
+            host.snapshot = host.snapshot.or(host.node.snapshot_due());
+            if let Some(slot) = host.snapshot.take_if(|slot| host.node.can_compact(*slot)) {
+                assert!(slot <= applied, "a snapshot of slots that are not applied");
+                host.node.compact(slot);
+                self.advised_compactions += 1;
+            }
+        } else if self.random.below(3) == 0 {
             host.node.compact(applied);
         }
     }
@@ -284,6 +299,24 @@ fn converged(seed: u64) -> Simulation {
     run_until(&mut sim, seed, |sim| sim.decided.len() > 10);
     catch_up(&mut sim, seed);
     sim
+}
+
+#[test]
+fn group_that_compacts_only_as_advised_outlives_faults_and_many_windows() {
+    for seed in 0..100 {
+        let count = 1 + seed as usize % 5;
+        let mut sim = Simulation::new(count, 1 + seed as usize / 5 % count, seed);
+        sim.follows_advice = true;
+        for _ in 0..3 {
+            (0..1_000).for_each(|_| sim.step(false));
+            (0..1_000).for_each(|_| sim.step(true));
+        }
+        sim.advised_compactions = 0;
+        run_until(&mut sim, seed, |sim| {
+            sim.decided.len() > 5 * WINDOW && sim.advised_compactions > 10
+        });
+        catch_up(&mut sim, seed);
+    }
 }
 
 /// Ends the proposals, because a leader that is a write quorum alone can stay ahead of its

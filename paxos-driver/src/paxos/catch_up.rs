@@ -279,7 +279,6 @@ where
         let was_behind_as_candidate = self.multi().is_some_and(|multi| multi.ahead().is_some());
         if let Some(Acceptor { multi, .. }) = &mut self.acceptor {
             multi.install(slot_after(commit));
-            multi.compact(slot_after(commit));
         }
         self.note_committed();
 

@@ -255,6 +255,8 @@ pub(super) const PIECES: &[Piece] = &[
             "set_persist_timeout",
             "is_stalled",
             "enter",
+            "snapshot_due",
+            "can_compact",
             "lagging",
             "held",
             "has_lost",

@@ -277,7 +277,6 @@ impl Engine {
             return self.enter(state.members);
         }
         self.machine.install(self.applied);
-        self.machine.compact(self.applied);
         Ok(())
     }
 
