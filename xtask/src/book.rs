@@ -151,7 +151,7 @@ fn mdbook(context: &Context) -> Result<PathBuf> {
             return Ok(program);
         }
         let package = format!("mdbook={MDBOOK_VERSION}");
-        crate::install::conda(&home, &[package], "cargo install mdbook")?;
+        crate::install::conda(&home, &[package], "cargo install mdbook --locked")?;
     }
     Ok(program)
 }

@@ -1,5 +1,5 @@
-//! Finds broken links, pages that the book lacks, Rust blocks that no test compiles, and dependency
-//! lines that are not safe to package.
+//! Finds broken links, pages that the book lacks, Rust blocks that no test compiles, dependency
+//! lines that are not safe to package, and installations that ignore a lock file.
 
 use super::{Files, SUMMARY, chapters, files_in, markdown};
 use crate::release::MARKER;
@@ -26,6 +26,9 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
         let is_shown = |line: &&str| is_page || line.starts_with("//!");
         for line in text.lines().filter(is_shown).filter(is_unmarked) {
             report(format!("add the feature {MARKER} to `{line}`"));
+        }
+        for line in text.lines().filter(is_shown).filter(is_unlocked) {
+            report(format!("add --locked to `{line}`"));
         }
         if !is_page || text.is_empty() {
             continue;
@@ -61,6 +64,13 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
 fn is_unmarked(line: &&str) -> bool {
     let is_local = line.contains("--path ") || line.contains("--git ");
     line.contains("cargo add ") && is_local && !line.contains(MARKER)
+}
+
+/// Whether a line installs a program with the newest versions of its dependencies, which may need
+/// a newer compiler than the reader has.
+fn is_unlocked(line: &&str) -> bool {
+    let mut commands = line.split("cargo install ").skip(1);
+    commands.any(|arguments| !arguments.contains("--locked"))
 }
 
 fn untested_blocks(files: &Files, page: &str) -> usize {
@@ -118,6 +128,7 @@ mod tests {
             ("docs/a.md", "[a](../b#hidden)", "no heading #hidden"),
             ("docs/a.md", "cargo add --dev --path b", "add the feature"),
             ("b/src/c.rs", "//! cargo add --git URL b", "add the feature"),
+            ("docs/a.md", "cargo install b", "add --locked"),
             ("docs/new.md", "# New", "docs/new.md: add it to"),
             (GUIDE_TESTS, "", "docs/a.md: a Rust block"),
             ("b/src/lib.rs", "", "b/README.md: a Rust block"),
