@@ -65,7 +65,12 @@
 //!     while let Some((to, frame)) = replica.poll_transmit(buffer) {
 //!         network.push((to, frame.to_vec()));
 //!     }
-//!     while let Some(Committed::Execute(_, Some(request))) = replica.poll_committed() {
+//!     while let Some(committed) = replica.poll_committed() {
+//!         let request = match committed {
+//!             Committed::Execute(_, Some(request)) => request,
+//!             Committed::Execute(_, None) => continue, // the null request
+//!             Committed::Checkpoint | Committed::Save(_) => panic!("no checkpoint is due yet"),
+//!         };
 //!         assert_eq!(request.command, b"x=1");
 //!         executed += 1;
 //!     }

@@ -1,24 +1,40 @@
 //! The front page's example of a core without `std`. It is a library, so the compiler checks that.
 
 #![no_std]
-use raft_core::{Committed, RECORD_HEADER_BYTES_MAX, Raft, clocks::Instant, error::HandleError};
+use raft_core::{Committed, Piece, RECORD_HEADER_BYTES_MAX, Raft, Snapshot};
+use raft_core::{clocks::Instant, error::HandleError, quorum::NodeId};
+
+/// Your storage and your state.
+pub trait Application {
+    fn store(&mut self, record: &[&[u8]]);
+    fn store_chunk(&mut self, chunk: &Piece<'_>);
+    fn apply(&mut self, command: &[u8]);
+    fn load(&mut self, snapshot: Snapshot);
+}
 
 /// One turn of a node that has 4 KiB for its log, and room for three members.
 pub fn turn(
     raft: &mut Raft<[u8; 4096], 3>,
     now: Instant,
-    mut store: impl FnMut(&[&[u8]]),
-    mut apply: impl FnMut(&[u8]),
+    received: Option<(NodeId, &[u8])>,
+    application: &mut impl Application,
 ) -> Result<(), HandleError> {
+    if let Some((from, frame)) = received
+        && let Ok(Some(chunk)) = raft.handle_frame(now, from, frame)
+    {
+        application.store_chunk(&chunk); // a part of the leader's snapshot
+        raft.handle_stored(now, chunk.into_receipt())?;
+    }
     raft.handle_timeout(now)?;
     if let Some(write) = raft.poll_persist() {
-        store(&write.record(&mut [0; RECORD_HEADER_BYTES_MAX]));
+        application.store(&write.record(&mut [0; RECORD_HEADER_BYTES_MAX]));
         let ticket = write.into_ticket(); // without it, no vote or acknowledgement can be built
         raft.handle_persisted(now, ticket)?;
     }
     while let Some(committed) = raft.poll_committed() {
-        if let Committed::Command(entry) = committed {
-            apply(entry.payload);
+        match committed {
+            Committed::Command(entry) => application.apply(entry.payload),
+            Committed::Snapshot(snapshot) => application.load(snapshot),
         }
     }
     Ok(())
@@ -26,34 +42,52 @@ pub fn turn(
 
 #[cfg(test)]
 mod tests {
-    use raft_core::{Config, quorum::NodeId};
+    use raft_core::Config;
 
     use super::*;
+
+    #[derive(Default)]
+    struct Observer {
+        is_stored: bool,
+        applied: usize,
+    }
+
+    impl Application for Observer {
+        fn store(&mut self, record: &[&[u8]]) {
+            let mut windows = record.iter().flat_map(|part| part.windows(3));
+            self.is_stored |= windows.any(|bytes| bytes == b"x=1");
+        }
+
+        fn store_chunk(&mut self, _: &Piece<'_>) {
+            panic!("a lone node receives no snapshot");
+        }
+
+        fn apply(&mut self, command: &[u8]) {
+            assert_eq!(command, b"x=1");
+            self.applied += 1;
+        }
+
+        fn load(&mut self, _: Snapshot) {
+            panic!("a lone node receives no snapshot");
+        }
+    }
 
     #[test]
     fn lone_node_stores_a_command_and_applies_it_once() {
         let builder = Config::builder(NodeId::new(1)).frame_bytes_max(1500);
         let config = builder.build().unwrap();
         let mut raft = Raft::<_, 3>::found(config, [0; 4096], 42, Instant::ZERO).unwrap();
-        let (mut is_stored, mut applied) = (false, 0);
+        let mut observer = Observer::default();
 
         for millisecond in 1..=2_000 {
             if millisecond == 1_500 {
                 raft.propose(b"x=1").unwrap();
             }
-            let store = |parts: &[&[u8]]| {
-                let mut windows = parts.iter().flat_map(|part| part.windows(3));
-                is_stored |= windows.any(|bytes| bytes == b"x=1");
-            };
-            let apply = |command: &[u8]| {
-                assert_eq!(command, b"x=1");
-                applied += 1;
-            };
             let now = Instant::from_micros(millisecond * 1_000);
-            turn(&mut raft, now, store, apply).unwrap();
+            turn(&mut raft, now, None, &mut observer).unwrap();
         }
 
-        assert!(is_stored);
-        assert_eq!(applied, 1);
+        assert!(observer.is_stored);
+        assert_eq!(observer.applied, 1);
     }
 }

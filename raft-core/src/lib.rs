@@ -37,11 +37,19 @@
 //! let seed = 42; // take it from an entropy source at every start
 //! // Bootstrap a cluster of one, with 4 KiB for the log and room for three members.
 //! let mut raft = Raft::<_, 3>::found(config, [0; 4096], seed, Instant::ZERO)?;
-//! let (mut wal, mut applied, mut buffer) = (Vec::new(), Vec::new(), [0; 1500]);
+//! let (mut wal, mut snapshot, mut state) = (Vec::new(), Vec::new(), Vec::new());
+//! let (mut inbox, mut buffer) = (Vec::<(NodeId, Vec<u8>)>::new(), [0; 1500]);
 //!
 //! for millisecond in 1..=2_000 {
 //!     let now = Instant::from_micros(millisecond * 1_000);
-//!     // Pass received messages to `raft.handle_frame(now, from, bytes)` here.
+//!     for (from, frame) in inbox.drain(..) {
+//!         // A frame can bring a chunk of the leader's snapshot. A malformed one is dropped.
+//!         if let Ok(Some(chunk)) = raft.handle_frame(now, from, &frame) {
+//!             snapshot.truncate(usize::try_from(chunk.offset())?);
+//!             snapshot.extend_from_slice(chunk.data()); // and fsync
+//!             raft.handle_stored(now, chunk.into_receipt())?;
+//!         }
+//!     }
 //!     raft.handle_timeout(now)?;
 //!     if millisecond == 1_500 {
 //!         raft.propose(b"x=1")?; // only the leader accepts proposals
@@ -50,8 +58,9 @@
 //!         // Send the encoded message. A cluster of one has no messages.
 //!     }
 //!     while let Some(committed) = raft.poll_committed() {
-//!         if let Committed::Command(entry) = committed {
-//!             applied.push(entry.payload.to_vec());
+//!         match committed {
+//!             Committed::Command(entry) => state.extend_from_slice(entry.payload),
+//!             Committed::Snapshot(_) => state.clone_from(&snapshot),
 //!         }
 //!     }
 //!     // Store last, so that the followers store at the same time. A real loop then polls again.
@@ -61,7 +70,7 @@
 //!         raft.handle_persisted(now, ticket)?;
 //!     }
 //! }
-//! assert_eq!(applied, [b"x=1"]);
+//! assert_eq!(state, b"x=1");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!

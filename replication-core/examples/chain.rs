@@ -75,8 +75,9 @@ impl Host {
             network.push((me, to, Packet::Raft(frame.bytes.to_vec())));
         }
         while let Some(committed) = self.raft.poll_committed() {
-            let Committed::Command(entry) = committed else {
-                return Err(NO_SNAPSHOTS.into());
+            let entry = match committed {
+                Committed::Command(entry) => entry,
+                Committed::Snapshot(_) => return Err(NO_SNAPSHOTS.into()),
             };
             // Only the first change for a view applies, and it is the same one on all hosts.
             if self

@@ -4,6 +4,7 @@
 //! tells the reader the reason.
 
 mod advice;
+mod example_loops;
 mod extremes;
 mod foreign_source;
 mod length;
@@ -79,6 +80,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(no_panic::check(&files, &no_std));
     findings.extend(extremes::check(&files, &CORE_CRATES));
     findings.extend(advice::check(&files));
+    findings.extend(example_loops::check(&files));
     findings.extend(logs::check(&files));
     findings.extend(secrets::check(&files));
     findings.extend(seeds::check(&files));

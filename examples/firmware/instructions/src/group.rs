@@ -193,7 +193,9 @@ impl Group<'_, '_> {
         let (count, handled) = self
             .counter
             .count(|| node.handle_frame(now, from, frame.bytes));
-        handled.map_err(|_| "a frame was refused")?;
+        if handled.map_err(|_| "a frame was refused")?.is_some() {
+            return Err("a member has received a snapshot");
+        }
         self.spend(receiver, Call::Receive, count);
         self.awake[receiver] = true;
         Ok(true)
@@ -204,7 +206,11 @@ impl Group<'_, '_> {
         let (count, applied) = self.counter.count(|| {
             let mut applied = 0;
             while let Some(committed) = node.poll_committed() {
-                applied += usize::from(matches!(committed, Committed::Command(_)));
+                match committed {
+                    Committed::Command(_) => applied += 1,
+                    // There is none, because a chunk ends the run.
+                    Committed::Snapshot(_) => {}
+                }
             }
             while node.poll_event().is_some() {}
             applied

@@ -116,10 +116,12 @@ impl<'b> Group<'_, 'b> {
             wanted = true;
         }
         while let Some(committed) = self.nodes[index].poll_committed() {
-            if let Committed::Command(entry) = committed
-                && entry.payload == COMMAND
-            {
-                self.applied[index] = Some(entry.id);
+            match committed {
+                Committed::Command(entry) if entry.payload == COMMAND => {
+                    self.applied[index] = Some(entry.id);
+                }
+                Committed::Command(_) => {}
+                Committed::Snapshot(_) => return Err("a member has received a snapshot"),
             }
             wanted = true;
         }
@@ -146,9 +148,12 @@ impl<'b> Group<'_, 'b> {
             .iter_mut()
             .find(|node| node.identity().node == to);
         let receiver = receiver.ok_or("a message went to a non-member")?;
-        receiver
+        let chunk = receiver
             .handle_frame(self.now, from, frame)
             .map_err(|_| "a frame was not understood, or a node is faulted")?;
+        if chunk.is_some() {
+            return Err("a member has received a snapshot");
+        }
         Ok(true)
     }
 

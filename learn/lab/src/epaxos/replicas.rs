@@ -303,7 +303,8 @@ impl Replica for RaftLog {
     }
 
     fn receive(&mut self, now: Instant, from: usize, frame: &[u8]) -> Result<()> {
-        self.node.handle_frame(now, node_id(from), frame)?;
+        let chunk = self.node.handle_frame(now, node_id(from), frame)?;
+        ensure!(chunk.is_none(), "a Raft follower has received a snapshot");
         Ok(())
     }
 
@@ -334,7 +335,11 @@ impl Replica for RaftLog {
             let to = frame.to.value() as usize - 1;
             outputs.frames.push((to, frame.bytes.into()));
         }
-        while let Some(Committed::Command(entry)) = node.poll_committed() {
+        while let Some(committed) = node.poll_committed() {
+            let entry = match committed {
+                Committed::Command(entry) => entry,
+                Committed::Snapshot(_) => bail!("a Raft follower has received a snapshot"),
+            };
             let request = Request::from_bytes(entry.payload)?;
             let value = &mut self.state[usize::from(request.key)];
             outputs.executed.push(request.write(value));

@@ -129,15 +129,20 @@ impl Field {
             .handle_frame(self.now, bytes)
             .expect("the traitors sign what they say");
         store(general, self.now);
-        if let Some(Committed::Execute(1, Some(request))) = general.poll_committed() {
-            let order = if request.command == ATTACK.as_bytes() {
-                ATTACK
-            } else {
-                RETREAT
-            };
-            self.orders[lane] = Some(order);
-            self.picture.acts(lane, order);
-        }
+        let request = match general.poll_committed() {
+            Some(Committed::Execute(1, Some(request))) => request,
+            // The lesson ends with the first order, long before a checkpoint.
+            Some(Committed::Execute(..) | Committed::Checkpoint | Committed::Save(_)) | None => {
+                return;
+            }
+        };
+        let order = if request.command == ATTACK.as_bytes() {
+            ATTACK
+        } else {
+            RETREAT
+        };
+        self.orders[lane] = Some(order);
+        self.picture.acts(lane, order);
     }
 
     fn speak(&mut self, me: u8) {
