@@ -54,6 +54,7 @@ mod frame;
 mod lead;
 mod lease;
 mod node;
+mod pace;
 mod peer;
 mod phase;
 mod poll;

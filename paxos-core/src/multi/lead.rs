@@ -133,6 +133,7 @@ where
     #[inline]
     pub(super) fn on_accepted(
         &mut self,
+        now: Instant,
         from: Member,
         ballot: Ballot,
         (end, ack_bitmap): (Slot, u64),
@@ -143,15 +144,17 @@ where
             Phase::Leading { .. } | Phase::Preparing { .. } | Phase::Following => return,
         }
         let (current_round, base, log_end) = (self.round, self.log.base(), self.log.end());
-        let Some(peer) = self.peer(from) else {
+        let Some(peer) = self.peers.get_mut(from.index()) else {
             return;
         };
         // Round numbers wrap, so compare their distances from the current round.
         if current_round.wrapping_sub(round) < current_round.wrapping_sub(peer.round) {
             peer.round = round;
         }
-        let is_news = peer.record_ack(end, ack_bitmap, base);
-        let has_unsent = peer.next < log_end || peer.first_lost(base).is_some();
+        let (timeout, advance) = (self.config.patience, end.since(peer.acked_end));
+        peer.pace.record_ack(now, timeout, advance, ack_bitmap != 0);
+        let is_news = peer.record_ack(end, ack_bitmap, base..log_end);
+        let has_unsent = peer.has_unsent(base, log_end);
         self.maybe_renew_lease();
         if is_news {
             if has_unsent {

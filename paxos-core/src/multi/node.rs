@@ -455,7 +455,7 @@ where
                 ack_bitmap,
                 round,
             } => {
-                self.on_accepted(from, ballot, (end, ack_bitmap), round);
+                self.on_accepted(now, from, ballot, (end, ack_bitmap), round);
             }
             Header::Refused => self.on_refused(ballot),
             Header::ReadQuery { round, end } => self.on_read_query(from, round, end),

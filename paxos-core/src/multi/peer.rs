@@ -18,10 +18,13 @@
 //! nor probes, because the leader does not know what it lacks. It is silent after about nine
 //! heartbeats with unacknowledged slots. Its first reply brings it what it lacks at once, unless
 //! the reply comes before the first heartbeat and those slots may all be in flight.
+//!
+//! Wherever a peer is sent more than eight slots again, [`pace`](super::pace) spreads them out.
 
 use core::ops::Range;
 
 use super::Slot;
+use super::pace::Pace;
 
 /// How many slots after its first hole an acknowledgement describes.
 pub(super) const ACK_BITMAP_SLOTS: u64 = 64;
@@ -69,6 +72,7 @@ pub(super) struct Peer {
     /// The heartbeats since the peer last acknowledged a new slot. A reply without progress takes
     /// it back to `PROBING`.
     pub(super) stalls: u8,
+    pub(super) pace: Pace,
 }
 
 impl Peer {
@@ -142,13 +146,29 @@ impl Peer {
         let unsent = || self.first_unacked(self.next.max(base), end);
         let first = self.first_lost(base).unwrap_or_else(unsent);
         // If this frame is lost, the bitmap of an acknowledgement must reach into the next one.
-        first..first.plus(ACK_BITMAP_SLOTS)
+        let limit = self.pace.limit(end).max(self.next);
+        first..first.plus(ACK_BITMAP_SLOTS).min(limit)
     }
 
-    /// Records a frame whose entries end before `end`.
+    /// Whether the peer is due more slots, if the leader's window holds `base..end`.
     #[inline]
-    pub(super) fn record_sent(&mut self, end: Slot) {
+    pub(super) fn has_unsent(&self, base: Slot, end: Slot) -> bool {
+        self.next < self.pace.limit(end) || self.first_lost(base).is_some()
+    }
+
+    /// Sends the unacknowledged slots again, if the leader's log ends at `end`.
+    fn rewind(&mut self, end: Slot) {
+        self.next = self.acked_end;
+        self.pace.restart(end.since(self.next));
+    }
+
+    /// Records a frame whose entries end before `end`, if the leader's log ends at `log_end`.
+    #[inline]
+    pub(super) fn record_sent(&mut self, end: Slot, log_end: Slot) {
+        let before = self.next.since(self.acked_end);
         self.next = self.next.max(end);
+        let in_flight = (before, self.next.since(self.acked_end));
+        self.pace.record_sent(in_flight, log_end.since(self.next));
         if self.stalls >= PROBING {
             // Nothing more is retransmitted until the next heartbeat.
             self.retransmitted_len = u8::MAX;
@@ -175,14 +195,19 @@ impl Peer {
         if !self.can_ack(base) {
             self.stalls = self.stalls.max(PROBING);
         } else if self.stalls < PROBING {
-            self.next = self.acked_end;
+            self.rewind(end);
         }
     }
 
     /// Records that the peer has accepted all slots before `acked_end` and those in `ack_bitmap`.
-    /// Returns whether that is progress, or ends a silence. The leader's window begins at `base`.
+    /// Returns whether that is progress, or ends a silence. `window` is the leader's.
     #[inline]
-    pub(super) fn record_ack(&mut self, acked_end: Slot, ack_bitmap: u64, base: Slot) -> bool {
+    pub(super) fn record_ack(
+        &mut self,
+        acked_end: Slot,
+        ack_bitmap: u64,
+        window: Range<Slot>,
+    ) -> bool {
         let is_first = !self.has_replied();
         if is_first {
             // The peer lacks slots that were never sent to it, or has missed a heartbeat interval's
@@ -203,10 +228,11 @@ impl Peer {
         let is_news = is_progress || self.is_silent();
         if self.stalls >= PROBING {
             self.stalls = PROBING;
-            if !is_news || !self.can_ack(base) {
+            if !is_news || !self.can_ack(window.start) {
                 return is_news;
             }
-            (self.next, self.retransmitted_len) = (self.acked_end, 0);
+            (self.pace, self.retransmitted_len) = (Pace::default(), 0);
+            self.rewind(window.end);
             // If the peer cannot use these slots either, the next heartbeat is a probe again.
             self.stalls = PROBING - 1;
         }
@@ -229,7 +255,7 @@ mod tests {
     #[test]
     fn bitmap_covers_the_64_slots_after_the_first_hole() {
         let mut peer = Peer::default();
-        peer.record_ack(Slot::new(2), 0b101 | 1 << 63, Slot::ZERO);
+        peer.record_ack(Slot::new(2), 0b101 | 1 << 63, Slot::ZERO..Slot::new(200));
         let acked = (0..200).filter(|slot| peer.has_acked(Slot::new(*slot)));
         assert!(acked.eq([0, 1, 3, 5, 66]));
     }
@@ -250,7 +276,7 @@ mod tests {
             ((5, 0), true, (5, 0)),
         ] {
             peer.stalls = 1;
-            let is_news = peer.record_ack(Slot::new(end), bitmap, Slot::ZERO);
+            let is_news = peer.record_ack(Slot::new(end), bitmap, Slot::ZERO..Slot::new(9));
             assert_eq!(is_news, is_progress);
             assert_eq!((peer.acked_end.number(), peer.ack_bitmap), kept);
             assert_eq!(peer.stalls == 0, is_progress);

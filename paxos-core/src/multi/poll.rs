@@ -322,9 +322,9 @@ where
             (unused, slot) = (rest.len(), slot.plus(1));
         }
         if let Some(peer) = self.peer(to) {
-            peer.record_sent(slot);
+            peer.record_sent(slot, end);
             peer.asks_for_reply = false;
-            if first < slot && (peer.next < end || peer.first_lost(base).is_some()) {
+            if first < slot && peer.has_unsent(base, end) {
                 self.request_due.insert(to);
             }
         }

@@ -89,7 +89,9 @@ fn member_that_needs_a_snapshot_gets_the_window_right_after_it() {
         let counted = count(&mut group);
         let base = group.nodes[0].window().start;
         group.nodes[2].install(base);
-        assert_catches_up(&mut group, 2 * ROUND_TRIP_MS);
+        // The whole window takes five bursts.
+        let bursts = if commands == WINDOW { 5 } else { 1 };
+        assert_catches_up(&mut group, (1 + bursts) * ROUND_TRIP_MS);
         counted
     });
     assert_eq!(many, (few.0, 0));

@@ -246,14 +246,14 @@ fn first_reply_does_not_make_a_new_leader_repeat_the_frames_in_flight() {
 
 #[test]
 fn follower_that_lags_at_an_election_gets_its_slots_with_its_first_reply() {
-    for lacking in [1, 100] {
+    for (lacking, bursts) in [(1, 1), (8, 1), (100, 4)] {
         let mut group = Group::new(1);
         (group.cut, group.compacts) = (&[(0, 2)], [false; 3]);
         assert_eq!(group.propose(lacking), lacking);
         group.pass(2 * ROUND_TRIP_MS);
         group.elect(1);
         assert!(group.nodes[2].chosen() < group.nodes[1].chosen());
-        group.pass(2 * ROUND_TRIP_MS);
+        group.pass((1 + bursts) * ROUND_TRIP_MS);
         assert_eq!(group.nodes[2].chosen(), group.nodes[1].chosen());
     }
 }

@@ -43,6 +43,7 @@ mod roles;
 #[cfg(feature = "serde")]
 mod serde_checks;
 mod sizes;
+mod slow_uplink;
 mod stable_leader;
 mod stalled;
 mod stored;
