@@ -4,7 +4,9 @@
 //! the new placement to find the replicas that move. `I` is the node identifier, and `K` the number
 //! of copies.
 
-/// Up to `K` distinct nodes that store a key, starting with the owner.
+use core::ops::Deref;
+
+/// Up to `K` distinct nodes that store a key, starting with the owner. It dereferences to a slice.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Holders<I, const K: usize>(
@@ -96,5 +98,25 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
     pub(crate) fn same_nodes(self, others: Self) -> bool {
         let mut pairs = self.0.iter().zip(&others.0);
         pairs.all(|(own, other)| others.contains(*own) && self.contains(*other))
+    }
+}
+
+/// The same slice as [`nodes`](Holders::nodes).
+impl<I: Copy + PartialEq, const K: usize> Deref for Holders<I, K> {
+    type Target = [I];
+
+    fn deref(&self) -> &[I] {
+        self.nodes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slice_has_each_node_once_without_the_padding() {
+        let holders = Holders::<u8, 3>::first(7, || [7, 9]);
+        assert_eq!((holders.len(), &holders[..]), (2, &[7, 9][..]));
     }
 }
