@@ -36,6 +36,7 @@ impl Slot {
     /// The index of the slot.
     #[inline]
     #[must_use]
+    #[doc(alias = "value")]
     pub const fn number(self) -> u64 {
         self.0
     }

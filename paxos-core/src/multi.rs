@@ -45,27 +45,37 @@
 //! is ahead, from which it fetches a snapshot ([`Multi::ahead`]). The cost is that lagging members
 //! need snapshots more often.
 
+// Rustdoc shows the methods of `Multi` in the order of these modules. Every loop needs the first
+// five.
+mod node;
+
+mod lead;
+mod poll;
+mod snapshot;
+mod storage;
+
+mod status;
+
+mod read;
+mod stop;
+
+mod lease;
+mod prepare;
+
+mod failover;
+mod transport;
+mod vectored;
+
 mod canonical;
 mod chain;
 mod clock;
 mod error;
-mod failover;
 mod frame;
-mod lead;
-mod lease;
-mod node;
 mod pace;
 mod peer;
 mod phase;
-mod poll;
-mod prepare;
-mod read;
 mod server_log;
-mod snapshot;
-mod stop;
-mod storage;
 mod survey;
-mod vectored;
 
 pub use crate::durable::log::{Recovered, SlotVote, WindowMemory, Write};
 pub use crate::entry::{Entry, Slot};

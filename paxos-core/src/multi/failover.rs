@@ -14,6 +14,7 @@ use super::node::Multi;
 use super::phase::Phase;
 use crate::Ballot;
 
+/// # Fast failover
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where

@@ -17,11 +17,12 @@ use clocks::{Canonical, Instant};
 use quorum::{Member, MemberSet, System};
 
 use super::node::Multi;
-use super::peer::{Contact, Peer};
+use super::peer::Peer;
 use super::phase::{Gap, Phase};
 use super::{Slot, WindowMemory};
 use crate::Ballot;
 
+/// # Timers
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where
@@ -65,26 +66,6 @@ where
         }
     }
 
-    /// Reports that the transport still has frames queued for this member, so that the next
-    /// heartbeat does not retransmit its unacknowledged values.
-    pub fn handle_backlog(&mut self, to: Member) {
-        if let Some(peer) = self.peer(to).filter(|peer| peer.has_replied()) {
-            peer.contact = Contact::Backlog;
-        }
-    }
-
-    /// Reports progress of a long transfer between this node and `peer`, which may delay that
-    /// peer's heartbeat replies.
-    ///
-    /// For the current election round, this stands in for a reply: a leader counts `peer` as its
-    /// follower, and a follower of `peer` considers it a working leader. It does not count towards
-    /// leases or reads.
-    pub fn handle_contact(&mut self, peer: Member) {
-        if self.others.contains(peer) {
-            self.elector.handle_contact(self.config.me, peer);
-        }
-    }
-
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[inline]
     #[must_use]
@@ -94,30 +75,6 @@ where
             Phase::Following => election,
             Phase::Preparing { .. } | Phase::Leading { .. } => election.min(self.next_heartbeat),
         }
-    }
-
-    /// On a leader: the first slot that `member` has not acknowledged in this ballot (Raft's
-    /// `matchIndex` + 1). It never decreases. A driver can send it to that member, which passes it
-    /// to [`has_lost`](Self::has_lost) to detect lost storage.
-    #[doc(alias = "matchIndex")]
-    #[must_use]
-    pub fn held(&self, member: Member) -> Option<Slot> {
-        let is_leading = matches!(self.phase, Phase::Leading { .. });
-        let peer = self.peers.get(member.index())?;
-        (is_leading && self.others.contains(member) && peer.has_replied()).then_some(peer.acked_end)
-    }
-
-    /// Whether this member has lost votes that it acknowledged, given a leader's
-    /// [`held`](Self::held) for it in this epoch.
-    ///
-    /// If so, its storage is an older copy or has dropped its last record, and it must be stopped
-    /// permanently. The answer is correct however late `held` arrives.
-    #[doc(alias = "amnesia")]
-    #[must_use]
-    pub fn has_lost(&self, held: Slot) -> bool {
-        // A vote may be replaced, but is only dropped once its slot is known to be chosen.
-        (self.log.chosen().number()..held.number())
-            .any(|slot| self.log.vote(Slot::new(slot)).is_none())
     }
 
     /// Whether this member cannot lead yet, because it needs a snapshot or must compact its window.

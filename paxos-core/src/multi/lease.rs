@@ -44,6 +44,7 @@ impl Lease {
     }
 }
 
+/// # Leases and resignation
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where

@@ -1,9 +1,8 @@
-//! The Multi-Paxos node: its state, its accessors, proposals, and the dispatch of incoming frames.
+//! The Multi-Paxos node: its state, proposals, and the dispatch of incoming frames.
 //!
 //! A *frame* is one encoded message. The *window* holds the uncompacted log slots. An *epoch* is a
 //! period of fixed membership, which a *stop* entry ends. `config.patience` is the timeout.
 
-use core::ops::Range;
 use core::{fmt, iter};
 
 use clocks::{Canonical, Instant, Latest};
@@ -68,19 +67,20 @@ pub struct Chosen<'a, V> {
 /// stack several times during a start. For a window of more than about 64 KiB, provide the memory
 /// with [`Recovered::blank_in`]. [`ServerLog`](super::ServerLog) is a short name for such a node.
 ///
-/// - *Inputs*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout),
-///   [`handle_persisted`](Self::handle_persisted),
-///   [`handle_persist_failed`](Self::handle_persist_failed),
-///   [`handle_persist_abandoned`](Self::handle_persist_abandoned).
-/// - *Requests*: [`propose`](Self::propose), [`read`](Self::read), [`compact`](Self::compact),
-///   [`install`](Self::install), [`stop`](Self::stop), [`campaign`](Self::campaign).
-/// - *Outputs, returned once*: [`poll_frame`](Self::poll_frame) or
-///   [`poll_frame_vectored`](Self::poll_frame_vectored), [`poll_chosen`](Self::poll_chosen).
-/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
-///   [`poll_timeout`](Self::poll_timeout).
-/// - *Queries*: [`role`](Self::role), [`is_leader`](Self::is_leader), [`leader`](Self::leader),
-///   [`chosen`](Self::chosen), [`read_state`](Self::read_state), [`lagging`](Self::lagging),
-///   [`ahead`](Self::ahead), [`is_stalled`](Self::is_stalled).
+/// Every loop needs these calls, which the first five sections below have:
+///
+/// | To | Call |
+/// |---|---|
+/// | start | [`restore`](Self::restore) |
+/// | pass inputs | [`propose`](Self::propose), [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout) |
+/// | send and apply | [`poll_frame`](Self::poll_frame), [`poll_chosen`](Self::poll_chosen) |
+/// | store | [`poll_persist`](Self::poll_persist), [`handle_persisted`](Self::handle_persisted) |
+/// | free the window | [`snapshot_due`](Self::snapshot_due), [`can_compact`](Self::can_compact), [`compact`](Self::compact) |
+/// | help a member that lags | [`lagging`](Self::lagging), [`ahead`](Self::ahead), [`install`](Self::install) |
+/// | sleep | [`poll_timeout`](Self::poll_timeout) |
+///
+/// A frame or a chosen entry is returned once. A write and a timeout are returned until they are
+/// handled.
 ///
 /// After any input, send the frames and apply the chosen entries before you store, and again after
 /// [`handle_persisted`](Self::handle_persisted). Every order is safe, but with this one a leader
@@ -149,6 +149,7 @@ pub struct Multi<V, P, A, const N: usize, const W: usize, M = [SlotVote<V>; W]> 
     pub(super) clock: Latest,
 }
 
+/// # Starting, proposing, applying and receiving
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where
@@ -223,90 +224,6 @@ where
         })
     }
 
-    /// Stops the node and returns its memory, which [`Recovered::blank_in`] can use again.
-    #[must_use]
-    pub fn into_memory(self) -> M {
-        self.log.into_memory()
-    }
-
-    /// This member's current role.
-    #[inline]
-    #[must_use]
-    pub const fn role(&self) -> Role {
-        match self.phase {
-            Phase::Following => Role::Follower,
-            Phase::Preparing { .. } => Role::Candidate,
-            Phase::Leading { .. } => Role::Leader,
-        }
-    }
-
-    /// Whether this member's role is [`Role::Leader`]. Another member may have taken over without
-    /// its knowledge, so a linearizable read still needs [`read`](Self::read).
-    #[inline]
-    #[must_use]
-    pub const fn is_leader(&self) -> bool {
-        matches!(self.role(), Role::Leader)
-    }
-
-    /// The leader or candidate that this member currently recognises, if any.
-    #[inline]
-    #[must_use]
-    pub fn leader(&self) -> Option<Member> {
-        let (me, promised) = (self.config.me, self.log.promised().map(Ballot::member));
-        if matches!(self.phase, Phase::Following) && promised == Some(me) {
-            // This member's own ballot is no longer active, but it may know whose superseded it.
-            let latest = self.elector.highest_seen().map(Ballot::member);
-            return latest.filter(|latest| *latest != me);
-        }
-        promised
-    }
-
-    /// The promised ballot. Like a Raft term, it distinguishes two periods of leadership of one
-    /// member.
-    #[inline]
-    #[must_use]
-    pub const fn ballot(&self) -> Option<Ballot> {
-        self.log.promised()
-    }
-
-    /// The slots in the window, from the first uncompacted one to where a leader would propose
-    /// next.
-    #[inline]
-    #[must_use]
-    pub const fn window(&self) -> Range<Slot> {
-        self.log.base()..self.log.end()
-    }
-
-    /// The ballot and the entry of this member's vote in a slot of the window. For a slot before
-    /// [`chosen`](Self::chosen), that is the chosen entry.
-    #[inline]
-    #[must_use]
-    pub fn vote(&self, slot: Slot) -> Option<(Ballot, &Entry<V>)> {
-        self.log.vote(slot)
-    }
-
-    /// The first slot that this member does not know to be chosen.
-    #[inline]
-    #[must_use]
-    pub const fn chosen(&self) -> Slot {
-        self.log.chosen()
-    }
-
-    /// The next slot that [`poll_chosen`](Self::poll_chosen) returns. The application's state
-    /// covers all earlier ones.
-    #[inline]
-    #[must_use]
-    pub const fn applied(&self) -> Slot {
-        self.applied
-    }
-
-    /// Whether the application has received the [`Entry::Stop`] that ends this epoch.
-    #[inline]
-    #[must_use]
-    pub const fn is_over(&self) -> bool {
-        self.is_stopped
-    }
-
     /// Proposes a command and returns its slot. [`poll_chosen`](Self::poll_chosen) later shows
     /// whether it was chosen there.
     ///
@@ -369,6 +286,12 @@ where
         self.on_frame(now, from, frame, iter::empty())?;
         self.read_clock(now);
         Ok(())
+    }
+
+    /// Stops the node and returns its memory, which [`Recovered::blank_in`] can use again.
+    #[must_use]
+    pub fn into_memory(self) -> M {
+        self.log.into_memory()
     }
 
     /// `decoded` holds the entries of an accept request whose `frame` has only the header.

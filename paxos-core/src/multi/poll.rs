@@ -24,6 +24,7 @@ pub struct Frame<'a> {
     pub bytes: &'a [u8],
 }
 
+/// # Sending
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where
@@ -43,35 +44,21 @@ where
         &mut self,
         buffer: &'a mut [u8],
     ) -> Result<Option<Frame<'a>>, BufferTooSmall> {
-        let others = self.others;
-        self.poll_frame_to(others, buffer)
+        if buffer.len() < Self::FRAME_BYTES_MIN {
+            return Err(BufferTooSmall);
+        }
+        self.poll_short_frame_to(self.others, buffer)
     }
 
-    /// Like [`poll_frame`](Self::poll_frame), but sends entries only to the `ready` members.
+    /// Like [`poll_frame`](Self::poll_frame), but sends entries only to the `ready` members, and
+    /// accepts a buffer that is shorter than the longest value of the type.
     ///
     /// Use it for backpressure. Frames for a member that is unreachable or has a full send queue
     /// are not built, and stay pending.
     ///
-    /// # Errors
-    ///
-    /// [`BufferTooSmall`] if `buffer` is shorter than [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN).
-    #[inline]
-    pub fn poll_frame_to<'a>(
-        &mut self,
-        ready: MemberSet,
-        buffer: &'a mut [u8],
-    ) -> Result<Option<Frame<'a>>, BufferTooSmall> {
-        if buffer.len() < Self::FRAME_BYTES_MIN {
-            return Err(BufferTooSmall);
-        }
-        self.poll_short_frame_to(ready, buffer)
-    }
-
-    /// Like [`poll_frame_to`](Self::poll_frame_to), but the buffer may be shorter than the longest
-    /// value that the type allows.
-    ///
-    /// It must be 42 bytes longer than the encoding of the longest value that any member proposes.
-    /// A longer value is never sent, and blocks the log.
+    /// The buffer must be 42 bytes longer than the encoding of the longest value that any member
+    /// proposes. A longer value is never sent, and blocks the log.
+    /// [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN) is always enough.
     ///
     /// # Errors
     ///
@@ -134,42 +121,6 @@ where
         let used = size.saturating_sub(unused);
         let bytes = buffer.get(..used).ok_or(BufferTooSmall)?;
         Ok(Some(Frame { to, bytes }))
-    }
-
-    /// Builds a frame for a [lagging](Self::lagging) member from compacted entries that the caller
-    /// has kept, as an alternative to a snapshot.
-    ///
-    /// `entries` must be what this member has applied in this epoch from `first` on, each encoded
-    /// with [`Canonical::put`]. The receiver answers even if there are none. Its first
-    /// unacknowledged slot, [`held`](Self::held), then shows where to continue.
-    ///
-    /// It is an ordinary proposal, which is safe because its values are chosen. Returns `None` if
-    /// this member does not lead, `first` is not before the window, or `buffer` is too short.
-    pub fn catch_up_frame<'a>(
-        &mut self,
-        first: Slot,
-        entries: &[u8],
-        buffer: &'a mut [u8],
-    ) -> Option<&'a [u8]> {
-        let Phase::Leading { ballot, .. } = self.phase else {
-            return None;
-        };
-        if first >= self.log.base() || self.must_stop_sending() {
-            return None;
-        }
-        let header = Header::Accept {
-            first,
-            chosen: self.log.chosen(),
-            round: self.round,
-            wants_reply: true,
-        };
-        self.is_round_unsent = false;
-        let size = buffer.len();
-        let rest = header.put(ballot, buffer).ok()?;
-        let (body, rest) = rest.split_at_mut_checked(entries.len())?;
-        body.copy_from_slice(entries);
-        let used = size.saturating_sub(rest.len());
-        buffer.get(..used)
     }
 
     /// Encodes the next frame that tells a follower that this former leader has given up its lease.

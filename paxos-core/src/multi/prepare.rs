@@ -23,6 +23,7 @@ use super::phase::{GAP_ROUNDS, Gap, Phase};
 use super::{Entry, Slot, WindowMemory};
 use crate::Ballot;
 
+/// # Elections
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where

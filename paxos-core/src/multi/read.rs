@@ -39,6 +39,7 @@ pub enum ReadState {
     Lost,
 }
 
+/// # Linearizable reads
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where

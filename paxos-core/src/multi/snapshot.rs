@@ -7,6 +7,7 @@
 use clocks::Canonical;
 use quorum::{Member, MemberSet, System};
 
+use super::frame::Header;
 use super::node::Multi;
 use super::phase::Phase;
 use super::{Slot, WindowMemory};
@@ -128,6 +129,42 @@ where
         self.compact(slot);
         self.pending.accepted = true;
         self.maybe_propose_stop();
+    }
+
+    /// Builds a frame for a [lagging](Self::lagging) member from compacted entries that the caller
+    /// has kept, as an alternative to a snapshot.
+    ///
+    /// `entries` must be what this member has applied in this epoch from `first` on, each encoded
+    /// with [`Canonical::put`]. The receiver answers even if there are none. Its first
+    /// unacknowledged slot, [`held`](Self::held), then shows where to continue.
+    ///
+    /// It is an ordinary proposal, which is safe because its values are chosen. Returns `None` if
+    /// this member does not lead, `first` is not before the window, or `buffer` is too short.
+    pub fn catch_up_frame<'a>(
+        &mut self,
+        first: Slot,
+        entries: &[u8],
+        buffer: &'a mut [u8],
+    ) -> Option<&'a [u8]> {
+        let Phase::Leading { ballot, .. } = self.phase else {
+            return None;
+        };
+        if first >= self.log.base() || self.must_stop_sending() {
+            return None;
+        }
+        let header = Header::Accept {
+            first,
+            chosen: self.log.chosen(),
+            round: self.round,
+            wants_reply: true,
+        };
+        self.is_round_unsent = false;
+        let size = buffer.len();
+        let rest = header.put(ballot, buffer).ok()?;
+        let (body, rest) = rest.split_at_mut_checked(entries.len())?;
+        body.copy_from_slice(entries);
+        let used = size.saturating_sub(rest.len());
+        buffer.get(..used)
     }
 
     /// Whether this many quarters of the window are used, or another member's votes do not fit.

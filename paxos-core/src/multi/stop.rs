@@ -17,6 +17,7 @@ use super::phase::Phase;
 use super::{Entry, ProposeError, Recovered, Slot, WindowMemory};
 use crate::{EnterError, Epoch};
 
+/// # Changes of members
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where

@@ -18,6 +18,7 @@ use crate::durable::{ForeignTicket, Ticket};
 /// The default of [`Multi::with_persist_timeout`].
 pub(super) const PERSIST_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// # Storage
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where
@@ -94,15 +95,11 @@ where
     /// A leader also steps down if all `W` slots of its log stay chosen but uncompacted for this
     /// long. That happens when the snapshot that precedes [`compact`](Self::compact) hangs. Such a
     /// member does not count as stalled.
+    #[inline]
     #[must_use]
     pub fn with_persist_timeout(mut self, timeout: Duration) -> Self {
-        self.set_persist_timeout(timeout);
-        self
-    }
-
-    /// As [`with_persist_timeout`](Self::with_persist_timeout), without moving the member.
-    pub fn set_persist_timeout(&mut self, timeout: Duration) {
         self.log.set_timeout(timeout, self.config.patience);
+        self
     }
 
     /// Whether writes have hung or failed for longer than the

@@ -93,6 +93,7 @@ impl<V, const W: usize, M> defmt::Format for VectoredFrame<'_, V, W, M> {
     }
 }
 
+/// # Frames without copies
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize, M>
     Multi<V, P, A, N, W, M>
 where

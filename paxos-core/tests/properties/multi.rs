@@ -455,7 +455,7 @@ fn frames_for_a_member_that_is_not_ready_stay_pending() {
     let drain = |node: &mut Node, ready| {
         let mut buffer = [0; 64];
         let mut recipients = MemberSet::EMPTY;
-        while let Some(frame) = node.poll_frame_to(ready, &mut buffer).expect("room") {
+        while let Some(frame) = node.poll_short_frame_to(ready, &mut buffer).expect("room") {
             recipients.insert(frame.to);
         }
         recipients

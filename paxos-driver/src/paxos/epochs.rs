@@ -104,10 +104,8 @@ where
         let Ok(multi) = Multi::restore(config, votes, next, ROUNDS - 1, seed, now) else {
             return None;
         };
-        let acceptor = self.acceptor.insert(Acceptor { multi, survey });
-        acceptor
-            .multi
-            .set_persist_timeout(self.settings.persist_timeout);
+        let multi = multi.with_persist_timeout(self.settings.persist_timeout);
+        self.acceptor = Some(Acceptor { multi, survey });
         Some(())
     }
 

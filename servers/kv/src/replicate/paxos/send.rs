@@ -90,7 +90,7 @@ impl Engine {
 
         while let Some(frame) = self
             .machine
-            .poll_frame_to(ready, &mut self.frame)
+            .poll_short_frame_to(ready, &mut self.frame)
             .map_err(|error| anyhow!(error))?
         {
             let node = members.node_at(frame.to);
