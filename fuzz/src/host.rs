@@ -119,8 +119,8 @@ impl Host {
     pub fn new(id: u64, window: usize, group: Option<GroupId>, now: Instant) -> Self {
         let (config, memory) = (config(id), vec![0; window]);
         let raft = match group {
-            None => Machine::found(config.clone(), memory, id, now),
-            Some(group) => Machine::join(config.clone(), group, memory, id, now),
+            None => Machine::found(config, memory, id, now),
+            Some(group) => Machine::join(config, group, memory, id, now),
         };
         let raft = raft.expect("the window is large enough");
         Host {
@@ -254,7 +254,7 @@ impl Host {
         };
         self.starts += 1;
         let seed = self.id * 7919 + self.starts;
-        let raft = Machine::restore(self.config.clone(), recovered, applied, seed, now);
+        let raft = Machine::restore(self.config, recovered, applied, seed, now);
         self.raft = raft.unwrap_or_else(|error| panic!("node {}: {error}", self.id));
         assert!(
             self.raft.last().index >= durable_last,

@@ -210,7 +210,7 @@ fn torn_full_record_does_not_replace_what_was_stored() {
             "{len} of {} bytes",
             record.len()
         );
-        let config = host.config.clone();
+        let config = host.config;
         let raft =
             Raft::restore(config, recovered, LogIndex::ZERO, 9, world.now).expect("restores");
         assert_eq!(raft.last(), last);

@@ -87,7 +87,7 @@ impl<const N: usize> Driven<N> {
         for record in journal {
             recovered.replay(record).expect("our own records");
         }
-        Raft::restore(config.clone(), recovered, applied, seed, now).expect("restores")
+        Raft::restore(*config, recovered, applied, seed, now).expect("restores")
     }
 
     fn store(&mut self, now: Instant) {

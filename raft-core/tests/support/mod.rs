@@ -177,8 +177,8 @@ impl World {
 
     pub fn join(&mut self, id: u64, config: Config, window: usize) {
         let group = self.group_id();
-        let raft = Machine::join(config.clone(), group, vec![0; window], 1000 + id, self.now)
-            .expect("joins");
+        let raft =
+            Machine::join(config, group, vec![0; window], 1000 + id, self.now).expect("joins");
         assert_eq!(self.hosts.len() as u64 + 1, id);
         self.hosts.push(Host::new(raft, config, window));
     }
@@ -429,7 +429,7 @@ impl World {
             host.applied = decode_snapshot(&host.snapshot);
         }
         let applied = recovered.snapshot().last.index;
-        let raft = Machine::restore(host.config.clone(), recovered, applied, seed, now);
+        let raft = Machine::restore(host.config, recovered, applied, seed, now);
         host.raft = Some(raft.expect("what was stored can be restored"));
     }
 

@@ -267,7 +267,7 @@ impl Host {
     /// Bootstraps the cluster.
     pub(crate) fn found(&mut self, now: Moment) -> Result<(), RestoreError> {
         let (seed, now) = (self.random.next_u64(), self.clock.show(now));
-        let raft = Machine::found(self.config.clone(), self.memory(), seed, now)?;
+        let raft = Machine::found(self.config, self.memory(), seed, now)?;
         self.begin(raft, App::default(), now);
         Ok(())
     }
@@ -275,7 +275,7 @@ impl Host {
     /// Starts as a new node that waits to be added to `group`.
     pub(crate) fn join(&mut self, group: GroupId, now: Moment) -> Result<(), RestoreError> {
         let (seed, now) = (self.random.next_u64(), self.clock.show(now));
-        let raft = Machine::join(self.config.clone(), group, self.memory(), seed, now)?;
+        let raft = Machine::join(self.config, group, self.memory(), seed, now)?;
         self.begin(raft, App::default(), now);
         Ok(())
     }
@@ -353,7 +353,7 @@ impl Host {
         self.disk.drop_records(&self.useless);
         let app = self.recovered_app(recovered.snapshot().last.index);
         let (seed, now) = (self.random.next_u64(), self.clock.show(now));
-        let raft = Machine::restore(self.config.clone(), recovered, app.applied, seed, now)?;
+        let raft = Machine::restore(self.config, recovered, app.applied, seed, now)?;
         self.begin(raft, app, now);
         Ok(())
     }

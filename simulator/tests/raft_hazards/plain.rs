@@ -73,7 +73,7 @@ pub(super) fn id(node: usize) -> NodeId {
 
 impl Plain {
     fn open(&mut self, seat: &Seat<'_, Reads>) -> Fallible {
-        let (config, mut recovered) = (self.config.clone(), Recovered::new(window())?);
+        let (config, mut recovered) = (self.config, Recovered::new(window())?);
         for stored in seat.disk.records(0) {
             let record: Vec<u8>;
             (self.snapshot, record) = read(stored).ok_or("a record is unreadable")?;
@@ -93,7 +93,7 @@ impl Plain {
     fn take(&mut self, now: Instant, input: Input<'_, Request>, out: &mut Out<Report>) -> Fallible {
         let Some(raft) = &mut self.raft else {
             if let Input::Wish(Request::Join(group)) = input {
-                let config = self.config.clone();
+                let config = self.config;
                 self.raft = Some(Raft::join(config, *group, window(), self.seed, now)?);
             }
             return Ok(());

@@ -304,7 +304,7 @@ impl Replica {
                 let imported = state.import(path);
                 // `file` identifies the backup, and `first` is the snapshot that begins the log.
                 let (file, first) = imported.map_err(|error| backup::within(path, &error))?;
-                let raft = recovered.found_after(config.clone(), first, seed);
+                let raft = recovered.found_after(config, first, seed);
                 let raft = raft.map_err(unusable)?;
                 origin.note_backup(Some(file))?;
                 origin.note_lineage(&*raft, lineage)?;
