@@ -452,7 +452,7 @@ impl<S: StateMachine> Node<S> {
         self.events.drain(..).map(Output::Event).for_each(output);
     }
 
-    /// Stores a snapshot if one is due, or moves the log up to the last one. Returns whether it has.
+    /// Stores a snapshot if one is due, or compacts up to the last one. Returns whether it has.
     fn checkpoint(&mut self, disk: &mut impl Storage, now: Instant) -> Result<bool> {
         let applied = Slot::new(self.state.applied);
         let is_new_epoch = self.state.epoch()? > self.epoch;

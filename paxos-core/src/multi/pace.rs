@@ -1,10 +1,11 @@
 //! The pace at which a leader sends old slots to a member that lags.
 //!
 //! Sent at once, they would fill the queue of a slow uplink. Heartbeats would wait behind them, and
-//! the group would lose its leader. So they go in *bursts*, each after the last one is acknowledged.
-//! The first has eight frames. The time between the first and the last acknowledgement of a burst is
-//! the time for which it occupied the link, whatever the round trip is. The next burst is twice as
-//! long if that was under a quarter of the timeout, and half as long if it was over half.
+//! the group would lose its leader. So they go in *bursts*, each sent when the last one is
+//! acknowledged. The first has eight frames. The time between a burst's first and last
+//! acknowledgement is the time for which it occupied the link, whatever the round trip is. The next
+//! burst is twice as long if that was under a quarter of the timeout, and half as long if it
+//! was over half.
 //!
 //! Beside the bursts, each proposal releases one slot, as it does for any other member. So a member
 //! that is far away still gains on the writes, and one that has caught up is not limited at all.
