@@ -11,9 +11,8 @@ use core::hint::black_box;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{
-    Body, Change, Committed, Config, LogIndex, RECORD_HEADER_BYTES_MAX, Raft, Ready, wire,
-};
+use raft_core::message::Body;
+use raft_core::{Change, Committed, Config, LogIndex, RECORD_HEADER_BYTES_MAX, Raft, Ready, wire};
 
 use crate::contender::{
     Applied, CommitStyle, Contender, LOG_ENTRIES_KEPT, Load, Registered, Side, Source,

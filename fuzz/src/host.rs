@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::RestoreError;
+use raft_core::message::Body;
 use raft_core::{
-    Body, Config, GroupId, HardState, Identity, LogIndex, Message, RECORD_HEADER_BYTES_MAX, Raft,
+    Config, GroupId, HardState, Identity, LogIndex, Message, RECORD_HEADER_BYTES_MAX, Raft,
     ReadTicket, Receipt, Recovered, Term, Ticket, Transmit,
 };
 

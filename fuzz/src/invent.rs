@@ -1,10 +1,10 @@
 //! Generates forged messages: well formed, with arbitrary content.
 
-use raft_core::{
-    Ack, Append, Body, Chunk, ChunkAck, ChunkData, Entries, EntryId, Incarnation, LogIndex,
-    Message, PreVote, PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest, Reject, Round,
-    Snapshot, Term, Vote, VoteReply,
+use raft_core::message::{
+    Ack, Append, Body, Chunk, ChunkAck, ChunkData, PreVote, PreVoteReply, Quiet, QuietReply,
+    ReadReply, ReadRequest, Reject, Round, Vote, VoteReply,
 };
+use raft_core::{Entries, EntryId, Incarnation, LogIndex, Message, Snapshot, Term};
 
 use crate::Bytes;
 use crate::host::Host;

@@ -198,8 +198,8 @@ fn run(mut raft: Machine, bytes: &mut Bytes<'_>, mut now: Instant) {
             let mut frame = [0; FRAME];
             let data = [1; FRAME];
             let wanted = match &transmit.message.body {
-                raft_core::Body::Chunk(raft_core::Chunk {
-                    data: raft_core::ChunkData::Wanted(len),
+                raft_core::message::Body::Chunk(raft_core::message::Chunk {
+                    data: raft_core::message::ChunkData::Wanted(len),
                     ..
                 }) => *len as usize,
                 _ => 0,

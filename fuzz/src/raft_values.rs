@@ -4,9 +4,10 @@ use std::fmt::Debug;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::message::{Ack, PreVote, PreVoteReply, Round, Vote, VoteReply};
 use raft_core::{
-    Ack, Change, Config, EntryId, Event, HardState, Identity, LogIndex, PreVote, PreVoteReply,
-    Raft, Ready, Round, Seat, Snapshot, Standing, Status, Term, Vote, VoteReply,
+    Change, Config, EntryId, Event, HardState, Identity, LogIndex, Raft, Ready, Seat, Snapshot,
+    Standing, Status, Term,
 };
 use serde::{Serialize, de::DeserializeOwned};
 

@@ -6,9 +6,10 @@
 
 use clocks::Instant;
 use quorum::NodeId;
+use raft_core::message::{Append, Body, Chunk, ChunkData, Round};
 use raft_core::{
-    Append, Body, Chunk, ChunkData, Committed, Entries, EntryId, GroupId, Incarnation, LogIndex,
-    Message, RECORD_HEADER_BYTES_MAX, Recovered, Round, Snapshot, Term,
+    Committed, Entries, EntryId, GroupId, Incarnation, LogIndex, Message, RECORD_HEADER_BYTES_MAX,
+    Recovered, Snapshot, Term,
 };
 
 use crate::Bytes;

@@ -99,7 +99,8 @@ fn operate(cluster: &mut Cluster<Map>, operation: u8, bytes: &mut Bytes<'_>) {
             let until = cluster.elapsed() + Duration::from_secs(1);
             let is_chunk = |(_, to, frame): (u64, u64, &[u8])| {
                 let message = raft_core::wire::decode(frame);
-                to == id && message.is_ok_and(|it| matches!(it.body, raft_core::Body::Chunk(_)))
+                to == id
+                    && message.is_ok_and(|it| matches!(it.body, raft_core::message::Body::Chunk(_)))
             };
             cluster.run_until(|it| it.elapsed() >= until || it.frames().any(is_chunk));
         }

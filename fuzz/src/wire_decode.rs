@@ -1,7 +1,8 @@
 //! Frame decoding never panics, and accepts only what the encoder produces.
 
+use raft_core::message::{Body, Broadcast, Chunk, ChunkData};
 use raft_core::wire::{self, Frame};
-use raft_core::{Body, Broadcast, Chunk, ChunkData, Entries, LogIndex};
+use raft_core::{Entries, LogIndex};
 
 /// Decodes `data` as a frame, and encodes it again.
 ///

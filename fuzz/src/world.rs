@@ -8,7 +8,8 @@ use std::sync::OnceLock;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{Body, Change, Chunk, ChunkData, Committed, LogIndex, Ready, Term, wire};
+use raft_core::message::{Body, Chunk, ChunkData};
+use raft_core::{Change, Committed, LogIndex, Ready, Term, wire};
 
 use crate::Bytes;
 use crate::host::{FRAME, Host, Storing, Torn};

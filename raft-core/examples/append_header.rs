@@ -3,9 +3,8 @@
 
 use std::hint::black_box;
 
-use raft_core::{
-    Append, Body, Entries, EntryId, GroupId, Incarnation, LogIndex, Message, Round, Term, wire,
-};
+use raft_core::message::{Append, Body, Round};
+use raft_core::{Entries, EntryId, GroupId, Incarnation, LogIndex, Message, Term, wire};
 
 fn main() {
     let rounds = std::env::args()

@@ -5,7 +5,8 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::error::ConfigError;
-use raft_core::{Config, Entries, HollowEntries, LogIndex, Recovered, Round, wire};
+use raft_core::message::{HollowEntries, Round};
+use raft_core::{Config, Entries, LogIndex, Recovered, wire};
 
 use crate::support::msg::{Msg, append};
 use crate::support::past::{Item, Past, commands, encode_entries, identity};

@@ -3,9 +3,10 @@
 use clocks::Instant;
 use quorum::NodeId;
 use raft_core::error::{ChangeError, ReconfigureError, RestoreError};
+use raft_core::message::{Append, Body, Round};
 use raft_core::{
-    Append, Body, Change, DropReason, Entries, Event, GroupId, Incarnation, LogIndex, Message,
-    RECORD_HEADER_BYTES_MAX, Raft, Recovered, Role, Round, Standing, Term, wire,
+    Change, DropReason, Entries, Event, GroupId, Incarnation, LogIndex, Message,
+    RECORD_HEADER_BYTES_MAX, Raft, Recovered, Role, Standing, Term, wire,
 };
 
 use crate::support;

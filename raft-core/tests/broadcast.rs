@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 
 use clocks::Duration;
 use quorum::{Member, MemberSet, NodeId};
+use raft_core::message::Broadcast;
 use raft_core::wire::{self, Frame};
-use raft_core::{Broadcast, Change, Message, Ready, Role, Standing};
+use raft_core::{Change, Message, Ready, Role, Standing};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, command, encode_entries, seats};

@@ -1,7 +1,7 @@
 //! The encoding of broadcasts. Each member set has exactly one.
 
 use quorum::MemberSet;
-use raft_core::Broadcast;
+use raft_core::message::Broadcast;
 use raft_core::wire::{self, Frame};
 
 use crate::broadcast::places;

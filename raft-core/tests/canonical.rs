@@ -3,7 +3,8 @@
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::canonical::{AsTheyAre, Names};
-use raft_core::{Body, LogIndex, Ready, Round, Term, wire};
+use raft_core::message::{Body, Round};
+use raft_core::{LogIndex, Ready, Term, wire};
 
 use crate::support::{self, Machine, World, config};
 

@@ -2,7 +2,8 @@
 
 use quorum::NodeId;
 use raft_core::canonical::AsTheyAre;
-use raft_core::{Body, ChunkData, Entry, EntryKind, Message};
+use raft_core::message::{Body, ChunkData};
+use raft_core::{Entry, EntryKind, Message};
 
 use crate::support::msg::{Msg, Run, append, chunk_at, entry_id, hollow, reject};
 use crate::support::past::{GROUP, Item, voters};

@@ -2,8 +2,9 @@
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::message::{Body, ChunkData};
 use raft_core::wire::EncodeError;
-use raft_core::{Body, ChunkData, Ready, wire};
+use raft_core::{Ready, wire};
 
 use crate::support::past::Past;
 use crate::support::solo::{Solo, ack, reject};

@@ -13,7 +13,8 @@ use clocks::{Duration, Jitter};
 use node::{Origin, Output, StateMachine};
 use node_io::testing::{Fault, SimulatedDirectory};
 use quorum::NodeId;
-use raft_core::{Body, Change, DropReason, Event, GroupId, wire};
+use raft_core::message::Body;
+use raft_core::{Change, DropReason, Event, GroupId, wire};
 
 const ONE: NodeId = NodeId::new(1);
 const TWO: NodeId = NodeId::new(2);

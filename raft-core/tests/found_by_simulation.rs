@@ -2,7 +2,8 @@
 
 use clocks::Duration;
 use quorum::NodeId;
-use raft_core::{Body, Change, EntryKind, Event, LogIndex, Role, Standing};
+use raft_core::message::Body;
+use raft_core::{Change, EntryKind, Event, LogIndex, Role, Standing};
 
 use crate::support::past::{Item, Past, commands, seats, voters};
 use crate::support::solo::{Msg, Solo, ack, append};

@@ -4,8 +4,9 @@
 use clocks::{Duration, Instant, Jitter};
 use quorum::NodeId;
 use raft_core::error::FrameError;
+use raft_core::message::{Body, ChunkData};
 use raft_core::wire::{self, EncodeError};
-use raft_core::{Body, ChunkData, Piece, Ready};
+use raft_core::{Piece, Ready};
 
 use crate::support::{FRAME, Machine, World};
 

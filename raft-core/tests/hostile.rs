@@ -3,9 +3,10 @@
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::error::RestoreError;
+use raft_core::message::{Ack, Append, Body, Chunk, ChunkData, Round};
 use raft_core::{
-    Ack, Append, Body, Chunk, ChunkData, DropReason, Entries, EntryId, Event, LogIndex, Message,
-    RECORD_HEADER_BYTES_MAX, Raft, Recovered, Round, Snapshot, Term,
+    DropReason, Entries, EntryId, Event, LogIndex, Message, RECORD_HEADER_BYTES_MAX, Raft,
+    Recovered, Snapshot, Term,
 };
 
 use crate::support::{MEMBERS, World};

@@ -2,7 +2,8 @@
 
 use quorum::{MemberSet, NodeId};
 use raft_core::error::FrameError;
-use raft_core::{Body, Broadcast, ChunkData, DropReason, GroupId, Ready, Record, wire};
+use raft_core::message::{Body, Broadcast, ChunkData};
+use raft_core::{DropReason, GroupId, Ready, Record, wire};
 
 use crate::support::FRAME;
 use crate::support::msg::{append, chunk};
@@ -27,7 +28,7 @@ fn chunk_needs_data_and_a_well_formed_configuration() {
             let Body::Chunk(chunk) = message.body else {
                 unreachable!()
             };
-            let body = Body::Chunk(raft_core::Chunk {
+            let body = Body::Chunk(raft_core::message::Chunk {
                 configuration,
                 data,
                 ..chunk

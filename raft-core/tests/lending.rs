@@ -3,7 +3,8 @@
 use clocks::{Duration, Jitter};
 use quorum::NodeId;
 use raft_core::error::LendError;
-use raft_core::{Body, Change, ConfigBuilder, EntryId, EntryKind, Fetch, LogIndex, wire};
+use raft_core::message::Body;
+use raft_core::{Change, ConfigBuilder, EntryId, EntryKind, Fetch, LogIndex, wire};
 
 use crate::support::msg::{entry_id, item};
 use crate::support::past::{Item, Past, commands, encode_entries, encode_entry, voters};

@@ -6,7 +6,8 @@
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::error::ReadError;
-use raft_core::{Body, Change, ReadFailure, ReadOutcome, Ready, Role};
+use raft_core::message::Body;
+use raft_core::{Change, ReadFailure, ReadOutcome, Ready, Role};
 
 use crate::support::past::{Past, identity};
 use crate::support::readers::{failed, read, ready, replies, round};

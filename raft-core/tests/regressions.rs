@@ -3,9 +3,10 @@
 use clocks::Instant;
 use quorum::NodeId;
 use raft_core::error::RestoreError;
+use raft_core::message::{Body, Vote};
 use raft_core::{
-    Body, DropReason, EntryId, Event, HardState, Identity, Incarnation, LogIndex, Message,
-    Recovered, Role, Snapshot, Term, Vote,
+    DropReason, EntryId, Event, HardState, Identity, Incarnation, LogIndex, Message, Recovered,
+    Role, Snapshot, Term,
 };
 
 use crate::support::past::{

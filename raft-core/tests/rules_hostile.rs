@@ -13,9 +13,10 @@ use raft_core::error::{
     CampaignError, CompactError, HandleError, ProposeError, ReadError, ReconfigureError,
     TransferError,
 };
+use raft_core::message::{Append, Body, ChunkData};
 use raft_core::{
-    Append, Body, Change, ChunkData, Committed, DropReason, Entries, Event, Fault, LogIndex,
-    Message, Raft, ReadFailure, ReadOutcome, Ready, Role,
+    Change, Committed, DropReason, Entries, Event, Fault, LogIndex, Message, Raft, ReadFailure,
+    ReadOutcome, Ready, Role,
 };
 
 use crate::support::past::{Past, command, commands, identity};

@@ -167,7 +167,7 @@ fn rooms(solo: &mut Solo) -> Vec<u32> {
         let mut is_over = !stored;
         while let Some(transmit) = solo.raft.poll_transmit(solo.now, raft_core::Ready::All) {
             is_over = false;
-            if let raft_core::Body::Ack(ack) = transmit.message.body {
+            if let raft_core::message::Body::Ack(ack) = transmit.message.body {
                 rooms.push(ack.room);
             }
         }

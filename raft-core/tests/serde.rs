@@ -5,10 +5,13 @@ use core::fmt::Debug;
 
 use quorum::NodeId;
 use raft_core::error::Fault;
+use raft_core::message::{
+    Ack, ChunkAck, PreVote, PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest, Reject, Round,
+    Vote, VoteReply,
+};
 use raft_core::{
-    Ack, Change, ChunkAck, Config, DropReason, EntryId, Event, GroupId, HardState, Identity,
-    Incarnation, LogIndex, PreVote, PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest,
-    Reject, Role, Round, Seat, Snapshot, Standing, Status, Term, Vote, VoteReply,
+    Change, Config, DropReason, EntryId, Event, GroupId, HardState, Identity, Incarnation,
+    LogIndex, Role, Seat, Snapshot, Standing, Status, Term,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -2,9 +2,9 @@
 
 use clocks::Duration;
 use quorum::NodeId;
+use raft_core::message::{Append, Body, Hollow, HollowEntries, Round};
 use raft_core::{
-    Append, Body, Config, ConfigBuilder, Entries, EntryId, GroupId, Hollow, HollowEntries,
-    Incarnation, LogIndex, Message, Round, Term,
+    Config, ConfigBuilder, Entries, EntryId, GroupId, Incarnation, LogIndex, Message, Term,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,7 +1,8 @@
 //! Heartbeats that overtake entries, and signs of life that the transport reports.
 
 use quorum::NodeId;
-use raft_core::{Body, Role, wire};
+use raft_core::message::Body;
+use raft_core::{Role, wire};
 
 use crate::support::msg::{Msg, ack, reject};
 use crate::support::past::Past;

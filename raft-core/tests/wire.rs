@@ -3,12 +3,12 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use raft_core::wire::{self, DecodeError, EncodeError};
-use raft_core::{
-    Ack, Append, Body, Chunk, ChunkAck, ChunkData, Entries, EntryId, GroupId, Hollow,
-    HollowEntries, Incarnation, LogIndex, Message, PreVote, PreVoteReply, Quiet, QuietReply,
-    ReadReply, ReadRequest, Reject, Round, Snapshot, Term, Vote, VoteReply,
+use raft_core::message::{
+    Ack, Append, Body, Chunk, ChunkAck, ChunkData, Hollow, HollowEntries, PreVote, PreVoteReply,
+    Quiet, QuietReply, ReadReply, ReadRequest, Reject, Round, Vote, VoteReply,
 };
+use raft_core::wire::{self, DecodeError, EncodeError};
+use raft_core::{Entries, EntryId, GroupId, Incarnation, LogIndex, Message, Snapshot, Term};
 
 /// A message together with the bytes that its body borrows.
 #[derive(Clone, Debug)]

@@ -7,11 +7,13 @@ use std::collections::BTreeMap;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::message::{
+    Ack, Append, Body, Broadcast, Chunk, ChunkAck, ChunkData, Hollow, HollowEntries, PreVote,
+    PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest, Reject, Round, Vote, VoteReply,
+};
 use raft_core::{
-    Ack, Append, Body, Broadcast, Change, Chunk, ChunkAck, ChunkData, Config, Entries, EntryId,
-    EntryKind, GroupId, Hollow, HollowEntries, Identity, Incarnation, LogIndex, Message, PreVote,
-    PreVoteReply, Quiet, QuietReply, RECORD_HEADER_BYTES_MAX, Raft, ReadReply, ReadRequest, Ready,
-    Recovered, Reject, Round, Snapshot, Standing, Term, Vote, VoteReply, wire,
+    Change, Config, Entries, EntryId, EntryKind, GroupId, Identity, Incarnation, LogIndex, Message,
+    RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, Snapshot, Standing, Term, wire,
 };
 
 use crate::support::FRAME;

@@ -106,8 +106,8 @@ fn payload_never_goes_to_a_witness_and_a_hollow_entry_never_to_another() {
     let mut look = |frame: &Frame| {
         let message = frame.message();
         match message.body {
-            raft_core::Body::Append(_) => assert_ne!(frame.to, 3),
-            raft_core::Body::Hollow(_) => {
+            raft_core::message::Body::Append(_) => assert_ne!(frame.to, 3),
+            raft_core::message::Body::Hollow(_) => {
                 assert_eq!(frame.to, 3);
                 hollow_frames += 1;
             }

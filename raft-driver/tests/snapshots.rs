@@ -10,7 +10,7 @@ use crate::world::{Frame, LATE_CHUNK, LOADS, List, Medium, REFUSES_SNAPSHOTS, Wo
 pub(crate) fn is_chunk(frame: &Frame) -> bool {
     by_protocol!(
         raft_core::wire::decode(&frame.bytes)
-            .is_ok_and(|it| matches!(it.body, raft_core::Body::Chunk(_))),
+            .is_ok_and(|it| matches!(it.body, raft_core::message::Body::Chunk(_))),
         frame.bytes[0] == 0xf4
     )
 }
@@ -71,7 +71,8 @@ fn newer_snapshot_waits_until_a_record_names_the_one_that_was_received() {
     let mut newer = chunk.clone();
     newer.bytes = by_protocol!(
         {
-            use raft_core::{Body, ChunkData, wire};
+            use raft_core::message::{Body, ChunkData};
+            use raft_core::wire;
             let mut message = wire::decode(&chunk.bytes).expect("a frame");
             let Body::Chunk(newer) = &mut message.body else {
                 panic!("it is a chunk");

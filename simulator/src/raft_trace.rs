@@ -31,9 +31,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io;
 
-use raft_core::{
-    Body, Entry, EntryId, EntryKind, Identity, LogIndex, Message, Role, Standing, Write,
-};
+use raft_core::message::Body;
+use raft_core::{Entry, EntryId, EntryKind, Identity, LogIndex, Message, Role, Standing, Write};
 
 use crate::model::{Configuration, Input};
 use crate::oracle::{Bench, Violation};

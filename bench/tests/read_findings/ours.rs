@@ -2,7 +2,8 @@
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{Body, Change, Config, Raft, ReadOutcome, Ready, wire};
+use raft_core::message::Body;
+use raft_core::{Change, Config, Raft, ReadOutcome, Ready, wire};
 
 use super::{Group, Kind, Sent};
 

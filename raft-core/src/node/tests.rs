@@ -18,9 +18,10 @@ use clocks::Instant;
 use quorum::NodeId;
 
 use super::{FollowerState, LeaderState, Node, Role};
+use crate::message::Round;
 use crate::read::Stage;
 use crate::slot::Progress;
-use crate::{Change, Config, Identity, Incarnation, LogIndex, Raft, Round};
+use crate::{Change, Config, Identity, Incarnation, LogIndex, Raft};
 
 type TestNode = Raft<Vec<u8>, 3>;
 type Edit = fn(&mut Node);

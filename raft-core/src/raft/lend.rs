@@ -49,7 +49,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// The driver runs the transfer, and leaves the member's fetches unanswered meanwhile. It may
     /// send many chunks ahead, in frames that the member [can receive](Raft::capacity). The member
-    /// takes them in order only, and says in [`Ack::chunk`](crate::Ack::chunk) how much it has
+    /// takes them in order only, and says in [`Ack::chunk`](crate::message::Ack::chunk) how much it has
     /// stored; after a loss the driver continues from there.
     ///
     /// After [`decline`](Raft::decline), or when a member rejects stored entries as conflicting

@@ -110,8 +110,8 @@ impl<const N: usize> Driven<N> {
         if self.is_old {
             while let Some(transmit) = self.raft.poll_transmit(now, Ready::All) {
                 let mut data = &[][..];
-                if let raft_core::Body::Chunk(chunk) = &transmit.message.body
-                    && let raft_core::ChunkData::Wanted(len) = chunk.data
+                if let raft_core::message::Body::Chunk(chunk) = &transmit.message.body
+                    && let raft_core::message::ChunkData::Wanted(len) = chunk.data
                 {
                     data = &self.snapshot[chunk.offset as usize..][..len as usize];
                 }

@@ -23,9 +23,10 @@ use std::collections::VecDeque;
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::CompactError;
+use raft_core::message::{Body, ChunkData};
 use raft_core::{
-    Body, Change, ChunkData, Committed, Config, EntryId, Event, GroupId, Identity, LogIndex,
-    Message, RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, Role, wire,
+    Change, Committed, Config, EntryId, Event, GroupId, Identity, LogIndex, Message,
+    RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, Role, wire,
 };
 
 pub const MEMBERS: usize = 5;

@@ -1,9 +1,12 @@
 //! An owned form of messages that is easy to write in tests.
 
+use raft_core::message::{
+    Ack, Append, Body, Chunk, ChunkAck, ChunkData, Hollow, HollowEntries, HollowRun, PreVote,
+    PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest, Reject, Round, Vote, VoteReply,
+};
 use raft_core::{
-    Ack, Append, Body, Chunk, ChunkAck, ChunkData, Entries, Entry, EntryId, EntryKind, GroupId,
-    Hollow, HollowEntries, HollowRun, Incarnation, LogIndex, Message, PreVote, PreVoteReply, Quiet,
-    QuietReply, ReadReply, ReadRequest, Reject, Round, Seat, Snapshot, Term, Vote, VoteReply,
+    Entries, Entry, EntryId, EntryKind, GroupId, Incarnation, LogIndex, Message, Seat, Snapshot,
+    Term,
 };
 
 use super::past::{

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use clocks::Duration;
 use quorum::NodeId;
-use raft_core::{Body, Change, LogIndex, Term};
+use raft_core::message::Body;
+use raft_core::{Change, LogIndex, Term};
 
 use super::past::{Past, identity};
 use super::{Frame, World};

@@ -9,9 +9,10 @@ use raft_core::error::{
     ChangeError, CompactError, ConfigError, FrameError, HandleError, LendError, ProposeError,
     ReadError, RecoverError, RestoreError, TransferError,
 };
+use raft_core::message::Body;
 use raft_core::wire::{self, APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES};
 use raft_core::{
-    Acknowledged, Body, Change, Committed, Config, Draft, Entry, EntryId, Event, Fetch, GroupId,
+    Acknowledged, Change, Committed, Config, Draft, Entry, EntryId, Event, Fetch, GroupId,
     Identity, LogIndex, MemberProgress, Piece, RECORD_HEADER_BYTES_MAX, Raft, ReadOutcome,
     ReadTicket, Ready, Receipt, Recovered, Role, Seat, Snapshot, Survivor, Term, Ticket,
 };

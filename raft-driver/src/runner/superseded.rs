@@ -15,7 +15,8 @@
 //! afterwards because its own configuration is later than that commit index.
 
 use quorum::NodeId;
-use raft_core::{Body, GroupId, Incarnation, LogIndex, wire};
+use raft_core::message::Body;
+use raft_core::{GroupId, Incarnation, LogIndex, wire};
 
 use super::membership::{Raft, incarnation};
 use super::outbox::Outbox;

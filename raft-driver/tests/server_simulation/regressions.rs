@@ -16,7 +16,7 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 fn stored_bytes(frame: &[u8]) -> Option<u64> {
     by_protocol!(
         match raft_driver::raft_core::wire::decode(frame).ok()?.body {
-            raft_driver::raft_core::Body::Ack(ack) => Some(ack.chunk?.stored),
+            raft_driver::raft_core::message::Body::Ack(ack) => Some(ack.chunk?.stored),
             _ => None,
         },
         // A request for the log ends with that number.
@@ -29,7 +29,7 @@ fn is_removal_notice(frame: &[u8]) -> bool {
     by_protocol!(
         matches!(
             raft_driver::raft_core::wire::decode(frame).map(|message| message.body),
-            Ok(raft_driver::raft_core::Body::PreVoteReply(reply)) if reply.removed_at.is_some()
+            Ok(raft_driver::raft_core::message::Body::PreVoteReply(reply)) if reply.removed_at.is_some()
         ),
         // A status that answers a non-member.
         frame.first() == Some(&0xf1) && frame[27] & 8 != 0

@@ -2,9 +2,8 @@
 //! the run, because some of the messages are forged.
 
 use clocks::Duration;
-use raft_core::{
-    Append, Body, Entries, EntryId, LogIndex, PreVote, Round, Term, Vote, VoteReply, wire,
-};
+use raft_core::message::{Append, Body, PreVote, Round, Vote, VoteReply};
+use raft_core::{Entries, EntryId, LogIndex, Term, wire};
 
 use super::application::Application;
 use super::duty::Duty;

@@ -8,9 +8,10 @@ use std::collections::VecDeque;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::message::{Body, ChunkData};
 use raft_core::{
-    Body, Change, ChunkData, Committed, Config, GroupId, Identity, LogIndex, Message, Piece, Raft,
-    Ready, Receipt, Recovered, Snapshot, Ticket, Write, wire,
+    Change, Committed, Config, GroupId, Identity, LogIndex, Message, Piece, Raft, Ready, Receipt,
+    Recovered, Snapshot, Ticket, Write, wire,
 };
 
 use super::application::{Application, checksum};

@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{Body, EntryId, GroupId, Identity, LogIndex, wire};
+use raft_core::message::Body;
+use raft_core::{EntryId, GroupId, Identity, LogIndex, wire};
 
 use super::driver::Driver;
 use super::duty::Duty;

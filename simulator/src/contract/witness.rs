@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorum::NodeId;
-use raft_core::{Body, EntryId, EntryKind, LogIndex, Message, Term};
+use raft_core::message::Body;
+use raft_core::{EntryId, EntryKind, LogIndex, Message, Term};
 
 use super::application::{Application, digest};
 use super::duty::Duty;

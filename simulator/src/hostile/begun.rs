@@ -9,7 +9,8 @@
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
-use raft_core::{Body, ReadOutcome, ReadTicket, Role};
+use raft_core::message::Body;
+use raft_core::{ReadOutcome, ReadTicket, Role};
 
 use super::rules::{Broken, Rule, check};
 use super::subject::{ELECTION_MAX, Subject};

@@ -3,7 +3,8 @@
 use std::cell::Cell;
 
 use quorum::NodeId;
-use raft_core::{Append, Body, DropReason, Entries, Event, LogIndex, Ready};
+use raft_core::message::{Append, Body};
+use raft_core::{DropReason, Entries, Event, LogIndex, Ready};
 
 use super::draw::Draw;
 use super::input::{self, Parts, Sent, Temper};

@@ -3,11 +3,11 @@
 use std::fmt;
 
 use quorum::NodeId;
-use raft_core::{
-    Ack, Append, Body, Chunk, ChunkAck, ChunkData, Entries, EntryId, GroupId, Incarnation,
-    LogIndex, Message, PreVote, PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest, Reject,
-    Round, Snapshot, Term, Vote, VoteReply,
+use raft_core::message::{
+    Ack, Append, Body, Chunk, ChunkAck, ChunkData, PreVote, PreVoteReply, Quiet, QuietReply,
+    ReadReply, ReadRequest, Reject, Round, Vote, VoteReply,
 };
+use raft_core::{Entries, EntryId, GroupId, Incarnation, LogIndex, Message, Snapshot, Term};
 
 use super::draw::Draw;
 use super::past::{any_configuration, configuration, entry, identity};

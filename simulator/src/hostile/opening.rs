@@ -3,10 +3,12 @@
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::message::{
+    Ack, Append, Body, Chunk, ChunkAck, ChunkData, PreVoteReply, Round, VoteReply,
+};
 use raft_core::{
-    Ack, Append, Body, Change, Chunk, ChunkAck, ChunkData, Entries, EntryId, GroupId, LogIndex,
-    Message, PreVoteReply, Raft, Ready, Recovered, Role, Round, Snapshot, Standing, Term,
-    VoteReply,
+    Change, Entries, EntryId, GroupId, LogIndex, Message, Raft, Ready, Recovered, Role, Snapshot,
+    Standing, Term,
 };
 
 use super::past::{GROUP, Past, configuration, entry, identity};

@@ -7,7 +7,8 @@
 use core::fmt;
 
 use quorum::NodeId;
-use raft_core::{Body, Fault, HardState, Identity, LogIndex, Role, Transmit};
+use raft_core::message::Body;
+use raft_core::{Fault, HardState, Identity, LogIndex, Role, Transmit};
 
 /// The local invariants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -193,9 +194,9 @@ pub fn said(stored: &Stored, transmit: &Transmit<'_>) -> Result<(), Broken> {
         Body::VoteReply(reply) => !reply.is_granted || votes_for(transmit.to),
         Body::Chunk(chunk) => {
             let len = match chunk.data {
-                raft_core::ChunkData::Wanted(len) => len,
-                raft_core::ChunkData::Hollow => 0,
-                raft_core::ChunkData::Received(_) => {
+                raft_core::message::ChunkData::Wanted(len) => len,
+                raft_core::message::ChunkData::Hollow => 0,
+                raft_core::message::ChunkData::Received(_) => {
                     return Err(broken(Rule::Promises, format!("{message:?} has data")));
                 }
             };
@@ -233,7 +234,8 @@ pub fn remembers(promised: HardState, durable: LogIndex, after: &View) -> Result
 mod tests {
     use super::super::past::identity;
     use super::*;
-    use raft_core::{Ack, GroupId, Message, Round, Term, VoteReply};
+    use raft_core::message::{Ack, Round, VoteReply};
+    use raft_core::{GroupId, Message, Term};
 
     fn view(term: u32, vote: Option<u64>, commit: u64) -> View {
         View {

@@ -3,9 +3,10 @@
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::RestoreError;
+use raft_core::message::{Body, Round};
 use raft_core::{
-    Body, Committed, Config, Entry, Event, HardState, Identity, LogIndex, RECORD_HEADER_BYTES_MAX,
-    Raft, Ready, Receipt, Recovered, Role, Round, Snapshot, Ticket, wire,
+    Committed, Config, Entry, Event, HardState, Identity, LogIndex, RECORD_HEADER_BYTES_MAX, Raft,
+    Ready, Receipt, Recovered, Role, Snapshot, Ticket, wire,
 };
 
 use super::begun::Begun;
@@ -423,8 +424,8 @@ impl Subject {
 /// A message must fit a frame and come back from it as it was.
 fn frame(message: &raft_core::Message<'_>) -> Result<(), Broken> {
     let data = match &message.body {
-        Body::Chunk(raft_core::Chunk {
-            data: raft_core::ChunkData::Wanted(len),
+        Body::Chunk(raft_core::message::Chunk {
+            data: raft_core::message::ChunkData::Wanted(len),
             ..
         }) => *len as usize,
         _ => 0,

@@ -6,10 +6,8 @@
 //! panic, stop or violate a local invariant; [`bench()`] lists those. Agreement may be lost, as in
 //! any crash-fault protocol, and is not checked.
 
-use raft_core::{
-    Ack, Append, Body, Chunk, ChunkData, Entries, EntryId, LogIndex, Message, Round, Snapshot,
-    Term, wire,
-};
+use raft_core::message::{Ack, Append, Body, Chunk, ChunkData, Round};
+use raft_core::{Entries, EntryId, LogIndex, Message, Snapshot, Term, wire};
 
 use super::draw::Draw;
 use crate::oracle::{Bench, Oracle};
@@ -283,7 +281,8 @@ fn chunk<'m>(draw: &mut Draw, said: Chunk<'m>) -> Chunk<'m> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raft_core::{GroupId, Incarnation, VoteReply};
+    use raft_core::message::VoteReply;
+    use raft_core::{GroupId, Incarnation};
 
     #[test]
     fn only_the_traitor_lies() {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use raft_core::{Body, ChunkData, Identity};
+use raft_core::Identity;
+use raft_core::message::{Body, ChunkData};
 
 use super::log::has_all_of;
 use super::{Id, Input, Role, Step, must};

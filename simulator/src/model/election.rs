@@ -1,6 +1,7 @@
 //! Terms, votes and roles, `[Ongaro14 §3.3, §3.4, §3.6.1, §9.6]`.
 
-use raft_core::{Body, Identity, Message, Vote};
+use raft_core::message::{Body, Vote};
+use raft_core::{Identity, Message};
 
 use super::{Abstract, Id, Input, Role, Step, must};
 

@@ -6,7 +6,8 @@ use std::hash::{Hash as _, Hasher};
 use std::sync::Arc;
 
 use quorum::NodeId;
-use raft_core::{Body, Identity, Message};
+use raft_core::message::Body;
+use raft_core::{Identity, Message};
 
 use super::{Abstract, Entry, Id, Log, Role, must};
 use crate::world::chain::{hash_bytes, mix};

@@ -1,6 +1,7 @@
 //! Log rules, `[Ongaro14 §3.5, §5]`: what a leader appends, a follower accepts, and both compact.
 
-use raft_core::{Body, ChunkData, EntryKind};
+use raft_core::EntryKind;
+use raft_core::message::{Body, ChunkData};
 
 use super::message::hollow_entries;
 use super::{Abstract, Entry, Id, Input, Log, Step, must};

@@ -1,7 +1,8 @@
 //! The messages that a node may send in a given state.
 
 use quorum::NodeId;
-use raft_core::{Body, ChunkData, EntryId, EntryKind, Hollow, HollowRun, Message};
+use raft_core::message::{Body, ChunkData, Hollow, HollowRun};
+use raft_core::{EntryId, EntryKind, Message};
 
 use super::{Abstract, Compacted, Configuration, Entry, Id, Role, must};
 

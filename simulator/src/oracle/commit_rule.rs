@@ -4,7 +4,8 @@
 //! follower adopts the leader's commit index only as far as the same message verified its log,
 //! because later entries may come from another leader.
 
-use raft_core::{Append, Hollow, LogIndex, Role, Term};
+use raft_core::message::{Append, Hollow};
+use raft_core::{LogIndex, Role, Term};
 
 use super::view::View;
 use super::words::words;

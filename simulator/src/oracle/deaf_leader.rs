@@ -6,7 +6,8 @@
 //! not when the response arrived, since it may have been delayed.
 
 use clocks::{Duration, Instant};
-use raft_core::{LogIndex, Round, Term};
+use raft_core::message::Round;
+use raft_core::{LogIndex, Term};
 
 use super::view::{Members, View};
 use super::words::words;

@@ -2,7 +2,8 @@
 
 use clocks::Instant;
 use quorum::NodeId;
-use raft_core::{Append, Body, Chunk, EntryKind, Hollow, LogIndex, Message, Role, Snapshot};
+use raft_core::message::{Append, Body, Chunk, Hollow};
+use raft_core::{EntryKind, LogIndex, Message, Role, Snapshot};
 
 use super::view::{Members, View};
 use super::{

@@ -1,6 +1,7 @@
 //! A frame is sent only after the state that it depends on is on the sender's disk.
 
-use raft_core::{Body, LogIndex, Message};
+use raft_core::message::Body;
+use raft_core::{LogIndex, Message};
 
 use super::words::words;
 use crate::world::chain::Chain;

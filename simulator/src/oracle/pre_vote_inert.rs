@@ -3,7 +3,8 @@
 //! Nor does it change the term, role or leader; it only causes a response. The only effect that a
 //! granted response may have is to make the requester a candidate in the next term.
 
-use raft_core::{Body, Message, Role};
+use raft_core::message::Body;
+use raft_core::{Message, Role};
 
 use super::view::View;
 use super::words::words;
@@ -62,7 +63,8 @@ pub(super) fn check(
 
 #[cfg(test)]
 mod tests {
-    use raft_core::{EntryId, GroupId, HardState, Incarnation, PreVote, PreVoteReply, Term};
+    use raft_core::message::{PreVote, PreVoteReply};
+    use raft_core::{EntryId, GroupId, HardState, Incarnation, Term};
 
     use super::*;
 

@@ -15,7 +15,8 @@
 //! Times are those of the node's own clock, which pauses instead of going back.
 
 use clocks::{Duration, Instant};
-use raft_core::{Body, HardState, Message, Role, Term};
+use raft_core::message::Body;
+use raft_core::{HardState, Message, Role, Term};
 
 use super::view::{Members, View};
 use super::words::words;

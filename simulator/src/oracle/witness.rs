@@ -4,7 +4,8 @@
 //! incarnations. Every frame, entry and role is checked. In addition, each committed entry must be
 //! on the disk of some member that is not a witness.
 
-use raft_core::{Body, ChunkData, EntryKind, LogIndex, Message, Role};
+use raft_core::message::{Body, ChunkData};
+use raft_core::{EntryKind, LogIndex, Message, Role};
 
 use super::words::words;
 
@@ -90,7 +91,8 @@ pub(super) fn check_applied(witnesses: u64, host: usize, index: LogIndex) -> Res
 
 #[cfg(test)]
 mod tests {
-    use raft_core::{Append, Entries, EntryId, GroupId, Incarnation, Round, Term};
+    use raft_core::message::{Append, Round};
+    use raft_core::{Entries, EntryId, GroupId, Incarnation, Term};
 
     use super::*;
 

@@ -1,6 +1,7 @@
 //! Observation of a scripted cluster: frames in flight, deadlines, disks and oracle results.
 
-use raft_core::{Body, EntryId, Message, wire};
+use raft_core::message::Body;
+use raft_core::{EntryId, Message, wire};
 
 use crate::oracle::Oracle;
 use crate::stage::Stage;

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{Body, Change, Committed, Config, EntryId, Identity, Ready, Role, wire};
+use raft_core::message::Body;
+use raft_core::{Change, Committed, Config, EntryId, Identity, Ready, Role, wire};
 
 use crate::topology::graph::{Graph, NODES_MAX};
 use crate::topology::sabotage::Fault;

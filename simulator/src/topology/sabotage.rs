@@ -1,7 +1,8 @@
 //! Injected faults of the topology harness. Each removes something that keeps a cluster live on
 //! broken links, which the checks must detect.
 
-use raft_core::{Ack, Body, Identity, LogIndex, Message, PreVoteReply, Round};
+use raft_core::message::{Ack, Body, PreVoteReply, Round};
+use raft_core::{Identity, LogIndex, Message};
 
 /// The injected harness fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -8,7 +8,8 @@
 
 use core::fmt;
 
-use raft_core::{Body, LogIndex, Message};
+use raft_core::message::Body;
+use raft_core::{LogIndex, Message};
 
 /// The message type of a frame, as a scenario names it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -2,7 +2,8 @@
 //! oracle detects it.
 
 use clocks::Instant;
-use raft_core::{Body, EntryId, EntryKind, LogIndex, Message, Term, Vote, VoteReply, wire};
+use raft_core::message::{Body, Vote, VoteReply};
+use raft_core::{EntryId, EntryKind, LogIndex, Message, Term, wire};
 
 use crate::world::app::App;
 use crate::world::tamper::{Tampered, tamper};

@@ -5,7 +5,8 @@ mod greet;
 mod lend;
 
 use clocks::Instant;
-use raft_core::{Body, ChunkData, Message, Ready, Snapshot, wire};
+use raft_core::message::{Body, ChunkData};
+use raft_core::{Message, Ready, Snapshot, wire};
 
 use crate::model::Input;
 use crate::oracle::words::words;

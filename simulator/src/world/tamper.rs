@@ -1,8 +1,7 @@
 //! Tampering with frames in flight, by injected faults.
 
-use raft_core::{
-    Ack, Append, Body, EntryKind, LogIndex, Message, Round, Term, Vote, VoteReply, wire,
-};
+use raft_core::message::{Ack, Append, Body, Round, Vote, VoteReply};
+use raft_core::{EntryKind, LogIndex, Message, Term, wire};
 
 use crate::world::sabotage::Sabotage;
 
@@ -115,7 +114,7 @@ pub(crate) fn echo(sabotage: Sabotage, message: &Message<'_>) -> Option<Body<'st
             chunk: None,
         })),
         (Sabotage::EchoesPreVotes, Body::PreVote(request)) => {
-            Some(Body::PreVoteReply(raft_core::PreVoteReply {
+            Some(Body::PreVoteReply(raft_core::message::PreVoteReply {
                 attempt: request.attempt,
                 is_granted: true,
                 removed_at: None,

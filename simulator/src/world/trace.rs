@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::io::Write as _;
 
-use raft_core::{Body, Message};
+use raft_core::Message;
+use raft_core::message::Body;
 
 use crate::world::chain::mix;
 use crate::world::clock::Moment;

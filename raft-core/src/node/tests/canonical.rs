@@ -9,13 +9,12 @@ use quorum::MemberSet;
 use super::*;
 use crate::canonical::{AsTheyAre, Detail, Names};
 use crate::flight::Inflights;
+use crate::message::{ChunkAck, Reject};
 use crate::node::transfer::Transfer;
 use crate::node::{IncomingSnapshot, NonMember, Timer, Votes};
 use crate::slot::{AckAge, Flow, ForwardedRead, ForwardedStage, Notice, QuietSignal, Replies};
 use crate::window::Window;
-use crate::{
-    ChunkAck, EntryId, EntryKind, Fault, ReadFailure, Reject, Snapshot, Standing, Term, compiled,
-};
+use crate::{EntryId, EntryKind, Fault, ReadFailure, Snapshot, Standing, Term, compiled};
 
 const OTHER: Identity = Identity::new(NodeId::new(9), Incarnation::new(9));
 const LATER: Round = Round::new(9);

@@ -37,7 +37,7 @@ fn candidate_drops_the_requests_and_the_timer_of_its_pre_vote() {
         )
     };
     assert_eq!(is_asking(node), (true, true));
-    let grant = crate::PreVoteReply {
+    let grant = crate::message::PreVoteReply {
         attempt: node.pre_vote_attempt,
         is_granted: true,
         removed_at: None,

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::model::{Compacted, History, check_sent};
-use raft_core::{Chunk, ChunkData, PreVote, Reject, Snapshot};
+use raft_core::Snapshot;
+use raft_core::message::{Chunk, ChunkData, PreVote, Reject};
 
 const TO: NodeId = NodeId::new(2);
 

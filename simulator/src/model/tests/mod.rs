@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorum::NodeId;
+use raft_core::message::{Ack, Append, Body, PreVoteReply, Round, Vote, VoteReply};
 use raft_core::{
-    Ack, Append, Body, EntryId, EntryKind, GroupId, HardState, Identity, Incarnation, LogIndex,
-    Message, PreVoteReply, Round, Seat, Standing, Term, Vote, VoteReply,
+    EntryId, EntryKind, GroupId, HardState, Identity, Incarnation, LogIndex, Message, Seat,
+    Standing, Term,
 };
 
 use super::abstraction::Durable;

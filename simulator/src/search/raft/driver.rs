@@ -1,8 +1,8 @@
 //! The driver that runs after each input: it persists, sends, applies and handles events.
 
+use raft_core::message::{Body, ChunkData, Vote};
 use raft_core::{
-    Body, ChunkData, Committed, Entries, Event, Message, RECORD_HEADER_BYTES_MAX, Ready, Transmit,
-    Vote, wire,
+    Committed, Entries, Event, Message, RECORD_HEADER_BYTES_MAX, Ready, Transmit, wire,
 };
 
 use super::injected::Sabotage;

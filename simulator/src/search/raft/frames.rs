@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use raft_core::{Body, wire};
+use raft_core::message::Body;
+use raft_core::wire;
 
 use super::names::{Lens, Renaming, name, print_of};
 

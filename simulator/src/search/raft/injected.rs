@@ -1,6 +1,7 @@
 //! Faults injected outside the protocol code, to show that the model checker detects them.
 
-use raft_core::{Ack, Body, Message, PreVoteReply, ReadReply, VoteReply};
+use raft_core::Message;
+use raft_core::message::{Ack, Body, PreVoteReply, ReadReply, VoteReply};
 
 /// A fault injected into the harness of the model checker.
 #[doc(alias = "InjectedFault")]

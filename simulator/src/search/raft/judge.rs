@@ -1,6 +1,7 @@
 //! The safety invariants, checked against the model checker's own records.
 
-use raft_core::{Body, Message};
+use raft_core::Message;
+use raft_core::message::Body;
 
 use super::disks::Disk;
 use super::ghost::{Past, TERMS_MAX};

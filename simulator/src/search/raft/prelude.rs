@@ -4,9 +4,8 @@
 use std::collections::VecDeque;
 
 use clocks::Instant;
-use raft_core::{
-    Change, ChunkData, Identity, RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, wire,
-};
+use raft_core::message::ChunkData;
+use raft_core::{Change, Identity, RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, wire};
 
 use super::disks::Content;
 use super::names::{name, place_of};
@@ -131,7 +130,7 @@ impl Forming {
                 let (to, mut bytes) = (place_of(transmit.to), [0; 1100]);
                 let message = transmit.message;
                 let encoded = match message.body {
-                    raft_core::Body::Chunk(chunk) => match chunk.data {
+                    raft_core::message::Body::Chunk(chunk) => match chunk.data {
                         ChunkData::Wanted(len) => {
                             wire::encode_chunk(&message, &[7; 8][..len as usize], &mut bytes)
                         }

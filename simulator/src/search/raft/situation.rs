@@ -18,7 +18,8 @@ use std::collections::HashMap;
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::canonical::Names;
-use raft_core::{LogIndex, Message, Raft, Role, Round, Term};
+use raft_core::message::Round;
+use raft_core::{LogIndex, Message, Raft, Role, Term};
 
 use super::frames::Kind;
 use super::names::{Lens, Renaming, place_of, print_of};

@@ -4,7 +4,8 @@
 //! memoised steps is recomputed and compared.
 
 use clocks::Instant;
-use raft_core::{Body, Identity, Role, wire};
+use raft_core::message::Body;
+use raft_core::{Identity, Role, wire};
 
 use super::changing::Move;
 use super::disks::{Content, Disks};

@@ -1,6 +1,7 @@
 //! Human-readable descriptions of steps and their results.
 
-use raft_core::{Body, wire};
+use raft_core::message::Body;
+use raft_core::wire;
 
 use super::group::{Action, RaftSpace};
 use super::node::View;

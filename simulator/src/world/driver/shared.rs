@@ -6,7 +6,8 @@
 
 use clocks::Instant;
 use quorum::{Member, MemberSet};
-use raft_core::{Broadcast, Ready, wire};
+use raft_core::message::Broadcast;
+use raft_core::{Ready, wire};
 
 use crate::model::Input;
 use crate::oracle::words::words;
@@ -141,7 +142,7 @@ impl World {
 /// Whether the frame addresses this node, and the node has the preceding entry and no later
 /// configuration.
 fn is_meant(raft: &Machine, broadcast: &Broadcast<'_>) -> bool {
-    let raft_core::Body::Append(append) = broadcast.message.body else {
+    let raft_core::message::Body::Append(append) = broadcast.message.body else {
         return false;
     };
     let prev = append.prev;

@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use quorum::NodeId;
 use raft_core::error::LendError;
-use raft_core::{Body, Entries, Fetch, Piece, Receipt, Snapshot, wire};
+use raft_core::message::Body;
+use raft_core::{Entries, Fetch, Piece, Receipt, Snapshot, wire};
 use tracing::{error, info};
 
 use super::machine::Machine;

@@ -10,7 +10,8 @@
 use anyhow::bail;
 use quorum::NodeId;
 use raft_core::error::{Fault, FrameError};
-use raft_core::{Body, EntryId, LogIndex, Piece, wire};
+use raft_core::message::Body;
+use raft_core::{EntryId, LogIndex, Piece, wire};
 use tracing::{debug, error, warn};
 
 use super::readiness::Room;

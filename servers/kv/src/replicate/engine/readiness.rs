@@ -26,7 +26,8 @@
 use core::time::Duration;
 
 use quorum::NodeId;
-use raft_core::{Append, LogIndex, Round, Term};
+use raft_core::message::{Append, Round};
+use raft_core::{LogIndex, Term};
 
 /// The longest time without a message from the leader in which a node stays ready. It spans many
 /// heartbeats, and is longer than an election.

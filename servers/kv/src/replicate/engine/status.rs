@@ -174,9 +174,9 @@ mod tests {
     use crate::replicate::common::Common;
     use crate::replicate::engine::machine::Machine;
     use crate::replicate::setup;
+    use raft_core::message::{Append, Body, Round};
     use raft_core::{
-        Append, Body, Config, Entries, EntryId, GroupId, Incarnation, LogIndex, Message, Raft,
-        Round, Term, wire,
+        Config, Entries, EntryId, GroupId, Incarnation, LogIndex, Message, Raft, Term, wire,
     };
 
     const WINDOW_BYTES: usize = 64 * 1024;
