@@ -139,12 +139,18 @@ impl Link {
         self.welcomed.notify_waiters();
     }
 
+    /// How this process of the peer has answered this node's hello, if it has.
+    pub(crate) fn known_welcome(&self, process: u64) -> Option<Welcome> {
+        let (sender, welcome) = self.welcome.get()?;
+        (sender == process).then_some(welcome)
+    }
+
     /// Waits until this process of the peer has answered this node's hello.
     pub(crate) async fn welcome_of(&self, process: u64) -> Welcome {
         loop {
-            match self.welcome.get() {
-                Some((sender, welcome)) if sender == process => return welcome,
-                Some(_) | None => self.welcomed.notified().await,
+            match self.known_welcome(process) {
+                Some(welcome) => return welcome,
+                None => self.welcomed.notified().await,
             }
         }
     }

@@ -34,8 +34,19 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
         return connection.refuse("its handshake is not valid for kv").await;
     };
 
-    // A node sends only on connections that it has dialled, so a new peer needs a task for that.
+    // A hello ends the pause before this node's next dial, and old releases do the same. So a
+    // process that is known to be too old must not count, or the two would dial without a pause.
     let peer = hello.from.node;
+    let process = connection.peer().process;
+    let known = node
+        .links()
+        .find(peer)
+        .and_then(|it| it.known_welcome(process));
+    if let Some(Err(reason)) = known.map(Welcome::check) {
+        return connection.refuse(reason).await;
+    }
+
+    // A node sends only on connections that it has dialled, so a new peer needs a task for that.
     if let Some(link) = node.handle_hello(&hello) {
         spawn_local(outgoing::run(Rc::clone(&node), peer, link));
     }
