@@ -160,7 +160,7 @@ impl Settings {
     }
 
     /// While the state is larger than this, the node answers commands with
-    /// [`Error::Busy`](super::Error::Busy), except those that
+    /// [`Error::StateFull`](super::Error::StateFull), except those that
     /// [free space](super::StateMachine::frees_space). There is no limit by default.
     ///
     /// The size is the state's own [`size_bytes`](super::StateMachine::size_bytes), or else that of
