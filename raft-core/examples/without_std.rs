@@ -6,9 +6,13 @@ use raft_core::{clocks::Instant, error::HandleError, quorum::NodeId};
 
 /// Your storage and your state.
 pub trait Application {
+    /// Appends a record to the journal, durably.
     fn store(&mut self, record: &[&[u8]]);
+    /// Stores a chunk of the leader's snapshot.
     fn store_chunk(&mut self, chunk: &Piece<'_>);
+    /// Applies a committed command.
     fn apply(&mut self, command: &[u8]);
+    /// Replaces the state with the snapshot that was received.
     fn load(&mut self, snapshot: Snapshot);
 }
 

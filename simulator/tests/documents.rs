@@ -124,7 +124,8 @@ fn commands_for_the_fuzzer_leave_the_committed_corpus_alone() {
     for path in ["docs/fuzzing.md", "fuzz/src/lib.rs"] {
         let document = read(path);
         let commands = document.lines().filter(|line| line.contains("fuzz run "));
-        let commands: Vec<&str> = commands.collect();
+        // The target `events` is in a project of the user's own.
+        let commands: Vec<&str> = commands.filter(|it| !it.contains(" events ")).collect();
         assert!(!commands.is_empty(), "{path}");
         for command in commands {
             let (_, arguments) = command.split_once("fuzz run ").expect("it is there");

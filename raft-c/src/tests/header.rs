@@ -112,7 +112,7 @@ fn header_declares_the_functions_of_this_crate() {
     });
     // The `quorate_app_` functions are defined by the program.
     let declared: Vec<_> = declared.filter(|name| !name.contains("_app_")).collect();
-    assert_eq!((declared.len(), declared), (19, exported));
+    assert_eq!((declared.len(), declared), (18, exported));
 }
 
 #[test]

@@ -51,8 +51,6 @@ impl Pace {
             .heartbeat_interval(self.heartbeat)
             .persist_timeout(PERSIST)
             .fixed_timeouts()
-            // No model reaches this limit, so the number of appends in flight splits no states.
-            .in_flight(u16::MAX, u32::MAX)
             .frame_bytes_max(1024);
         if let Some(drift) = self.drift {
             builder = builder.lease(drift);
