@@ -7,6 +7,7 @@
 use std::error::Error;
 
 use raft_core::clocks::{Duration, Instant};
+use raft_core::error::FrameError;
 use raft_core::quorum::NodeId;
 use raft_core::{Change, Committed, Config, RECORD_HEADER_BYTES_MAX, Raft, ReadOutcome, Ready};
 
@@ -93,9 +94,10 @@ impl Group {
                 let Some(node) = nodes.find(|node| node.raft.identity().node == frame.to) else {
                     continue; // It is gone, and the frame is lost.
                 };
-                let piece = node.raft.handle_frame(self.now, frame.from, &frame.bytes)?;
-                if piece.is_some() {
-                    return Err(NO_SNAPSHOTS.into());
+                match node.raft.handle_frame(self.now, frame.from, &frame.bytes) {
+                    Ok(None) | Err(FrameError::Malformed(_)) => {}
+                    Ok(Some(_chunk)) => return Err(NO_SNAPSHOTS.into()),
+                    Err(FrameError::Faulted(fault)) => return Err(fault.into()),
                 }
             }
             for node in &mut self.nodes {

@@ -8,7 +8,7 @@ use raft_core::{clocks::Instant, error::HandleError, quorum::NodeId};
 pub trait Application {
     /// Appends a record to the journal, durably.
     fn store(&mut self, record: &[&[u8]]);
-    /// Stores a chunk of the leader's snapshot.
+    /// Stores a chunk of the leader's snapshot, and keeps the previous snapshot.
     fn store_chunk(&mut self, chunk: &Piece<'_>);
     /// Applies a committed command.
     fn apply(&mut self, command: &[u8]);

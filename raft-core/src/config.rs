@@ -200,7 +200,8 @@ impl ConfigBuilder {
     /// Without this call, bytes are not limited, and the limit on appends adapts between 48 and
     /// 4,096. It grows while the member answers heartbeats in time, and halves while the answers
     /// take more than about half of the shortest election timeout. Set a lower limit if 48 frames
-    /// for each member take your link longer than that.
+    /// for each member take your link longer than that. Set a higher one, or longer timeouts, if
+    /// a round trip alone takes that long.
     ///
     /// An append is in flight until it is acknowledged, it or an earlier one is rejected, or the
     /// driver reports the member as [unreachable](crate::Raft::handle_unreachable). The count is

@@ -37,7 +37,8 @@
 //! let seed = 42; // take it from an entropy source at every start
 //! // Bootstrap a cluster of one, with 4 KiB for the log and room for three members.
 //! let mut raft = Raft::<_, 3>::found(config, [0; 4096], seed, Instant::ZERO)?;
-//! let (mut wal, mut snapshot, mut state) = (Vec::new(), Vec::new(), Vec::new());
+//! let (mut wal, mut state) = (Vec::new(), Vec::new());
+//! let (mut incoming, mut snapshot) = (Vec::new(), Vec::new());
 //! let (mut inbox, mut buffer) = (Vec::<(NodeId, Vec<u8>)>::new(), [0; 1500]);
 //!
 //! for millisecond in 1..=2_000 {
@@ -45,8 +46,11 @@
 //!     for (from, frame) in inbox.drain(..) {
 //!         // A frame can bring a chunk of the leader's snapshot. A malformed one is dropped.
 //!         if let Ok(Some(chunk)) = raft.handle_frame(now, from, &frame) {
-//!             snapshot.truncate(usize::try_from(chunk.offset())?);
-//!             snapshot.extend_from_slice(chunk.data()); // and fsync
+//!             incoming.truncate(usize::try_from(chunk.offset())?);
+//!             incoming.extend_from_slice(chunk.data());
+//!             if chunk.is_last() {
+//!                 snapshot.clone_from(&incoming); // and fsync, beside the previous one
+//!             }
 //!             raft.handle_stored(now, chunk.into_receipt())?;
 //!         }
 //!     }

@@ -11,6 +11,7 @@
 
 use std::error::Error;
 
+use raft_core::error::FrameError;
 use raft_core::quorum::NodeId;
 use raft_core::{Committed, Raft, Ready};
 use replication_core::chain::{Change, Config, Health, Message, Node, Step, View, ViewError};
@@ -51,8 +52,10 @@ impl Host {
         match packet {
             Packet::Raft(frame) => {
                 let from = NodeId::new(from as u64 + 1);
-                if self.raft.handle_frame(now, from, &frame)?.is_some() {
-                    return Err(NO_SNAPSHOTS.into());
+                match self.raft.handle_frame(now, from, &frame) {
+                    Ok(None) | Err(FrameError::Malformed(_)) => {}
+                    Ok(Some(_chunk)) => return Err(NO_SNAPSHOTS.into()),
+                    Err(FrameError::Faulted(fault)) => return Err(fault.into()),
                 }
             }
             // Only the leader takes it. If it is lost, the chain asks again.

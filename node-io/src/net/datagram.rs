@@ -33,7 +33,7 @@ use super::keepalive::Socket;
 /// `send_to`.
 ///
 /// A slow link therefore does not slow the caller down either. The kernel drops what exceeds the
-/// interface's queue, so limit the bytes in flight, as the protocols of Quorate do.
+/// interface's queue, so limit the frames in flight, as the protocols of Quorate do.
 ///
 /// # Errors
 ///

@@ -2,10 +2,11 @@
 //!
 //! Sent at once, they would fill the queue of a slow uplink. Heartbeats would wait behind them, and
 //! the group would lose its leader. So they go in *bursts*, each sent when the last one is
-//! acknowledged. The first has eight frames. The time between a burst's first and last
-//! acknowledgement is the time for which it occupied the link, whatever the round trip is. The next
-//! burst is twice as long if that was under a quarter of the timeout, and half as long if it
-//! was over half.
+//! acknowledged. The first has eight frames. The time between a burst's second and last
+//! acknowledgement is about the time for which it occupied the link, whatever the round trip is.
+//! The next burst is twice as long if that was under a quarter of the timeout, and half as long if
+//! it was over half. The first acknowledgement does not count, because a slow disk stores even a
+//! burst that arrives at once in two writes.
 //!
 //! Beside the bursts, each proposal releases one slot, as it does for any other member. So a member
 //! that is far away still gains on the writes, and one that has caught up is not limited at all.
@@ -31,8 +32,9 @@ pub(super) struct Pace {
     /// The unacknowledged slots before the start of the burst, and those before its end.
     to_start: u16,
     to_end: u16,
-    /// Whether the burst has been acknowledged in part, and the low bits of the time of that.
-    is_arriving: bool,
+    /// How often the burst has been acknowledged in part, up to twice, and the low bits of the time
+    /// of the last of those.
+    partial_acks: u8,
     arriving_since: u32,
 }
 
@@ -92,8 +94,8 @@ impl Pace {
         }
         let advance = saturate(advance);
         let now = u32::try_from(now.as_micros() & u64::from(u32::MAX)).unwrap_or(0);
-        if !self.is_arriving && (advance > self.to_start || has_holes) {
-            (self.is_arriving, self.arriving_since) = (true, now);
+        if self.partial_acks < 2 && (advance > self.to_start || has_holes) {
+            (self.partial_acks, self.arriving_since) = (self.partial_acks + 1, now);
         }
         self.to_start = self.to_start.saturating_sub(advance);
         self.to_end = self.to_end.saturating_sub(advance);
@@ -108,11 +110,36 @@ impl Pace {
             self.doublings = (self.doublings + 1).min(DOUBLINGS_MAX);
         }
         self.frames_left = BURST_FRAMES_MIN << self.doublings;
-        self.is_arriving = false;
+        self.partial_acks = 0;
     }
 }
 
 #[inline]
 fn saturate(slots: u64) -> u16 {
     u16::try_from(slots).unwrap_or(u16::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The frames of the second burst, if the first is acknowledged in these steps, 15 ms apart.
+    fn next_burst(advances: &[u64]) -> u16 {
+        let mut pace = Pace::default();
+        pace.restart(100);
+        for sent in 0..8 {
+            pace.record_sent((sent, sent + 1), 99 - sent);
+        }
+        for (step, advance) in (1..).zip(advances) {
+            let now = Instant::from_micros(step * 15_000);
+            pace.record_ack(now, Duration::from_millis(50), *advance, false);
+        }
+        pace.frames_left
+    }
+
+    #[test]
+    fn bursts_grow_beside_a_slow_disk_but_not_on_a_slow_link() {
+        assert_eq!(next_burst(&[1, 7]), 16);
+        assert_eq!(next_burst(&[1; 8]), 8);
+    }
 }

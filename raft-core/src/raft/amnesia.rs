@@ -13,9 +13,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// sender rejects an append for lack of an entry that it had acknowledged.
     ///
     /// [`poll_draft`](Raft::poll_draft) sends that statement by itself. A driver needs this call
-    /// only to reach a member that drops that frame, which then passes the result to
-    /// [`has_lost`](Raft::has_lost). Call it before [`handle_frame`](Raft::handle_frame). It reads
-    /// only two bytes of a frame that is not a rejection.
+    /// only if it sends [`Message`](crate::Message)s, or to reach a member that drops that frame.
+    /// The member passes the result to [`has_lost`](Raft::has_lost). Call this before the frame is
+    /// handled. It reads only two bytes of a frame that is not a rejection.
     #[doc(alias = "amnesia")]
     #[inline(never)]
     pub fn disputed(&self, from: NodeId, frame: &[u8]) -> Option<Acknowledged> {
