@@ -77,7 +77,9 @@ function drawNode(node, i) {
   set(card.group, 'class', 'node ' + is);
   set(card.group, 'style', `--c:var(--t${colour});--l:var(--l${colour})`);
   const votes = node.votes + (node.votes === 1 ? ' vote' : ' votes');
-  const words = node.paused ? 'frozen' : node.role && !node.member ? 'no member' : node.role === 3 && node.votes ? votes : ROLE_LABELS[node.role];
+  // A trace does not tell a learner from a node outside the group.
+  const outside = state.film ? 'non-voter' : 'no member';
+  const words = node.paused ? 'frozen' : node.role && !node.member ? outside : node.role === 3 && node.votes ? votes : ROLE_LABELS[node.role];
   write(card.role, words);
   const term = node.role ? (state.paxos ? 'ballot ' : 'term ') + node.term : '';
   write(card.term, term);

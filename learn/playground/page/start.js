@@ -9,11 +9,14 @@ import { show } from 'show';
 import { address, begin, frame, link, run, state } from 'time';
 
 const RINGS = 'rings';
+/* The end of a link that names the moment 0, also after a mail program has escaped it. */
+const AT_START = /(@|%40)0((!|%21)[0-9a-f]+)?(\W|%[0-9a-f]{2})*$/i;
 
 /* Opens a link. One that names a moment waits there. */
 function follow(hash) {
   const isOpened = begin('open ' + hash);
-  run(isOpened && !state.now && !matchMedia('(prefers-reduced-motion: reduce)').matches);
+  const hasMoment = state.now > 0 || AT_START.test(hash);
+  run(isOpened && !hasMoment && !matchMedia('(prefers-reduced-motion: reduce)').matches);
   if (!isOpened) address();
 }
 

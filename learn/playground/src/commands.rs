@@ -53,12 +53,7 @@ impl Play {
                 }
                 self.act(deed);
             }
-            "link" => {
-                return Ok(json::text(&link::format(
-                    &self.story,
-                    number(0).unwrap_or(0),
-                )));
-            }
+            "link" => return Ok(json::text(&link::format(&self.story, number(0)))),
             "export" => return self.export().map(|export| json::export(&export)),
             "situations" => return Ok(json::situations()),
             "past" => {

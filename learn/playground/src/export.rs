@@ -47,20 +47,46 @@ impl Play {
             scenario = self.record(&cut);
             is_faithful = replays(&scenario);
         }
-        let mut lacks = Vec::from_iter(cut.lack);
+        let mut lacks = Vec::from_iter(cut.lack.take());
         if !is_faithful {
             let lack = "This trace replays as another run: its commands have other sizes.";
             lacks.push(lack.into());
         }
-        if cut.deeds.iter().any(|it| matches!(it.1, Deed::Pause(_))) {
-            lacks.push("A trace does not mark a frozen node. Its events just come late.".into());
-        }
+        lacks.extend(self.omissions(&cut).map(String::from));
         scenario.about.extend(lacks.iter().cloned());
         let text = scenario.to_string();
         if !link::holds(&text) {
             lacks.push("This trace is too long to be watched on this page.".into());
         }
         Export { text, lacks }
+    }
+
+    /// A sentence for each thing that happens in this part of the run, and not so in its trace.
+    fn omissions(&self, cut: &Cut<'_>) -> impl Iterator<Item = &'static str> {
+        let (deeds, wishes) = (cut.deeds.iter(), self.wishes.iter());
+        let wishes = wishes.filter(|wish| wish.at <= cut.end);
+        let is_late_bug = |(at, deed): &(u64, Deed)| *at > 0 && matches!(deed, Deed::Break(_));
+        let omissions = [
+            (
+                deeds.clone().any(is_late_bug),
+                "A trace cannot switch a bug on or off midway. \
+                 This one has the last setting from its start, so its run may differ.",
+            ),
+            (
+                deeds.clone().any(|it| matches!(it.1, Deed::Pause(_))),
+                "A trace does not mark a frozen node. Its events just come late.",
+            ),
+            (
+                wishes.clone().any(|wish| wish.label.is_empty()),
+                "A trace does not hold the answers to reads.",
+            ),
+            (
+                wishes.clone().any(|wish| wish.fate == Fate::Refused),
+                "A trace does not show rejected requests.",
+            ),
+        ];
+        let omissions = omissions.into_iter();
+        omissions.filter_map(|(is_omitted, words)| is_omitted.then_some(words))
     }
 
     /// Runs the story again, and records the simulator's decisions.
@@ -81,7 +107,7 @@ impl Play {
         labels.extend(writes.map(|wish| wish.label.as_str()));
         scenario.about = vec![
             "A run of the playground.".into(),
-            format!("Its link is {}", link::format(&again.story, cut.end)),
+            format!("Its link is {}", link::format(&again.story, Some(cut.end))),
             format!("{WRITES} {}", labels.join(" ")),
         ];
         scenario

@@ -206,6 +206,7 @@ impl Group for Film {
         leaders.max_by_key(|node| self.nodes[*node].look.term)
     }
 
+    /// Only the voters, because a trace does not tell a learner from a node outside the group.
     fn members(&self) -> Option<u8> {
         self.leader().map(|leader| self.nodes[leader].voters)
     }

@@ -60,11 +60,11 @@ impl Link {
     }
 }
 
-/// The link to a moment of a story.
-pub(crate) fn format(story: &Story, at: u64) -> String {
+/// The link to a story. The page waits at the moment that a link names, and otherwise plays.
+pub(crate) fn format(story: &Story, at: Option<u64>) -> String {
     let text = match at {
-        0 => story.to_string(),
-        at => format!("{story}@{at}"),
+        None => story.to_string(),
+        Some(at) => format!("{story}@{at}"),
     };
     let seal = format!("{}{}", version::of(story.kind), checksum(&text));
     match story.kind {

@@ -66,6 +66,7 @@ impl Play {
             Kind::Raft | Kind::Narrow | Kind::Told => "term",
         };
         let before = before.unwrap_or_default().role;
+        let is_removed = self.story.kind != Kind::Told && self.members >> node & 1 == 0;
         let words = match look.role {
             Role::Asks if before != Role::Asks => {
                 format!("Node {number} times out and asks for pre-votes.")
@@ -73,7 +74,7 @@ impl Play {
             Role::Stands => format!("Node {number} becomes a candidate in {word} {term}."),
             Role::Leads => format!("Node {number} leads in {word} {term}."),
             Role::Follows if before == Role::Leads => format!("Node {number} steps down."),
-            Role::Follows if before == Role::Asks && self.members >> node & 1 == 0 => {
+            Role::Follows if before == Role::Asks && is_removed => {
                 format!("Node {number} learns that it was removed, and stops campaigning.")
             }
             Role::Off | Role::Follows | Role::Asks => return,
@@ -109,10 +110,14 @@ impl Play {
         let changed = core::mem::replace(&mut self.members, members) ^ members;
         for node in (0..self.story.nodes).filter(|node| changed >> node & 1 == 1) {
             let number = node + 1;
-            self.say(match members >> node & 1 == 1 {
-                true => format!("Node {number} is a member now and counts for majorities."),
-                false => format!("Node {number} is outside the group and counts for no majority."),
-            });
+            // A trace knows only the voters, and a learner is a member too.
+            let standing = match (self.story.kind == Kind::Told, members >> node & 1 == 1) {
+                (false, true) => "is a member now and counts for majorities",
+                (false, false) => "is outside the group and counts for no majority",
+                (true, true) => "is a voter now and counts for majorities",
+                (true, false) => "is not a voter and counts for no majority",
+            };
+            self.say(format!("Node {number} {standing}."));
         }
     }
 

@@ -14,6 +14,8 @@ const HOUR: i64 = 3_600_000_000;
 impl Play {
     pub(crate) fn perform(&mut self, deed: Deed) {
         let is_up = |node| self.group.view(node).is_some();
+        let is_paused = |node| is_up(node) && self.group.is_paused(node);
+        let is_leader_paused = self.group.leader().is_some_and(is_paused);
         let words = match deed {
             Deed::Crash(node) if is_up(node) => {
                 self.group.crash(node);
@@ -73,6 +75,9 @@ impl Play {
             Deed::Snapshot(node) if !is_up(node) => {
                 format!("Node {} makes no snapshot: it is off.", node + 1)
             }
+            Deed::Snapshot(node) if is_paused(node) => {
+                format!("Node {} makes no snapshot: it is paused.", node + 1)
+            }
             Deed::Snapshot(node) => {
                 let made = self.group.compact(node);
                 match self.has_begun(made) {
@@ -82,6 +87,9 @@ impl Play {
                     ),
                     false => format!("Node {} makes no new snapshot now.", node + 1),
                 }
+            }
+            Deed::Remove(_) | Deed::Admit(_) if is_leader_paused => {
+                "The leader does not change the membership: it is paused.".into()
             }
             Deed::Remove(node) | Deed::Admit(node) => {
                 let is_member = matches!(deed, Deed::Admit(_));
@@ -94,6 +102,12 @@ impl Play {
                     (_, true) => format!("The leader is told to add node {}.", node + 1),
                     (_, false) => format!("The leader is told to remove node {}.", node + 1),
                 }
+            }
+            Deed::Lead(_) if is_leader_paused => {
+                "The leader does not transfer leadership: it is paused.".into()
+            }
+            Deed::Lead(node) if is_paused(node) => {
+                format!("Node {} cannot take over: it is paused.", node + 1)
             }
             Deed::Lead(node) => {
                 let begun = self.group.hand_over(node);

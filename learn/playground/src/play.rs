@@ -154,15 +154,19 @@ impl Play {
     }
 
     /// The action that heals the group if a link is cut. Otherwise it is the one that splits the
-    /// group, with the leader in the largest possible minority.
+    /// group, with the leader in the largest possible minority of the members.
     pub(crate) fn split_or_heal(&self) -> Deed {
         let nodes = self.story.nodes;
         let is_cut = |from| (0..nodes).any(|to| !self.group.reaches(from, to));
         if (0..nodes).any(is_cut) {
             return Deed::Heal;
         }
-        let leader = self.group.leader().unwrap_or(0);
-        let minority = (0..(nodes - 1) / 2).map(|step| (leader + step) % nodes);
+        let is_member = |node: &usize| self.members >> node & 1 == 1;
+        let leader = self.group.leader();
+        let first = leader.or_else(|| (0..nodes).find(is_member)).unwrap_or(0);
+        let others = (first + 1..nodes).chain(0..first).filter(is_member);
+        let size = (self.members.count_ones() as usize).saturating_sub(1) / 2;
+        let minority = [first].into_iter().chain(others).take(size.max(1));
         Deed::Split(minority.fold(0, |side, node| side | 1 << node))
     }
 

@@ -38,6 +38,8 @@ pub(super) fn changes(scenario: &Scenario, played: &Played) -> Vec<(u64, Change)
         labels: labels.take_while(is_label).map(String::from).collect(),
         writes: 0,
         lasts: [0; NODES_MAX],
+        settled: [None; NODES_MAX],
+        outgoing: BTreeMap::new(),
         proposer: None,
         changes: vec![(0, Change::Said(about.into()))],
     };
@@ -55,6 +57,10 @@ struct Reader {
     writes: usize,
     /// The last index of each log.
     lasts: [u64; NODES_MAX],
+    /// The voters of each host's configuration, unless it is a joint one.
+    settled: [Option<u64>; NODES_MAX],
+    /// The outgoing voters of joint configurations, by their incoming voters.
+    outgoing: BTreeMap<u64, u64>,
     /// The host at which the latest decision proposed commands.
     proposer: Option<usize>,
     changes: Vec<(u64, Change)>,
@@ -130,7 +136,23 @@ impl Reader {
             }
         }
         self.lasts[host] = last;
-        self.add(Change::Node(host, shown(facts)));
+        let voters = self.voters(host, facts);
+        self.add(Change::Node(host, shown(facts, voters)));
+    }
+
+    /// All that count for a majority. The facts of a joint configuration lack the outgoing voters,
+    /// which are those that the leader had when it began the change.
+    fn voters(&mut self, host: usize, facts: &Facts) -> u64 {
+        if !facts.is_joint {
+            self.settled[host] = Some(facts.voters);
+            return facts.voters;
+        }
+        if let Some(before) = self.settled[host].take()
+            && facts.role.map(role_of) == Some(Role::Leads)
+        {
+            self.outgoing.insert(facts.voters, before);
+        }
+        facts.voters | self.outgoing.get(&facts.voters).unwrap_or(&0)
     }
 
     fn send(&mut self, frame: u32, name: &FrameName, is_refusal: bool, to: usize) {
@@ -216,7 +238,7 @@ fn is_seen(decision: &Decision) -> bool {
     )
 }
 
-fn shown(facts: &Facts) -> Shown {
+fn shown(facts: &Facts, voters: u64) -> Shown {
     Shown {
         look: Look {
             role: facts.role.map_or(Role::Off, role_of),
@@ -227,6 +249,6 @@ fn shown(facts: &Facts) -> Shown {
         terms: facts.terms.iter().map(|term| term.value()).collect(),
         stored: facts.durable.index.value(),
         commit: facts.commit.value(),
-        voters: facts.voters as u8,
+        voters: voters as u8,
     }
 }

@@ -14,6 +14,8 @@ const EFFORT_MAX: u64 = 10_000;
 const RECOVERY_TIMEOUTS: u64 = 30;
 /// The least that it takes, in microseconds, because its messages are slow whatever the timeouts.
 const RECOVERY_MICROS_MIN: u64 = 5_000_000;
+/// Each so many bytes of a snapshot's padding take about as long as a heartbeat.
+const PADDING_BYTES_PER_EFFORT: u64 = 2_048;
 const TOO_LONG: &str = "it is too long for this page";
 
 /// A trace that can be played back.
@@ -39,7 +41,11 @@ impl Trace {
         if !options.any(has_hosts) {
             return Err("its header is missing, which begins with a line such as hosts 5".into());
         }
-        check_steps(&scenario, &lines)?;
+        if scenario.steps.is_empty() {
+            return Err("it has no steps".into());
+        }
+        check_hosts(text, scenario.knobs.hosts)?;
+        check_effort(&scenario, &lines)?;
         let played = scenario.play();
         let changes = read::changes(&scenario, &played);
         if changes.last().is_some_and(|(at, _)| *at > TICKS_MAX) {
@@ -56,33 +62,55 @@ impl Trace {
     }
 }
 
-fn check_steps(scenario: &Scenario, lines: &[usize]) -> Result<(), String> {
+/// Refuses a line that names a host which the trace does not have.
+///
+/// The simulator checks that only in a scenario that is not [recorded](Scenario::is_recorded). So
+/// the text is parsed a second time, without what marks it as recorded.
+fn check_hosts(text: &str, hosts: usize) -> Result<(), String> {
+    let is_absent = |host: &str| {
+        let number = host.trim_start_matches('n').parse::<usize>();
+        number.is_ok_and(|number| number > hosts)
+    };
+    let unmarked = |line: &str| match Vec::from_iter(line.split_whitespace()).as_slice() {
+        ["expect" | "mutant", ..] => String::new(),
+        // The simulator records the sizes of absent hosts too.
+        ["size", host, ..] if is_absent(host) => String::new(),
+        [time, step @ ..] if time.starts_with(|char: char| char.is_ascii_digit()) => step.join(" "),
+        _ => line.into(),
+    };
+    let text = text.trim_start_matches('\u{feff}').to_ascii_lowercase();
+    let text = text.replace("\r\n", "\n");
+    let lines: Vec<_> = text.split(['\r', '\n']).map(unmarked).collect();
+    Scenario::parse_strictly(&lines.join("\n")).map_err(|it| it.to_string())?;
+    Ok(())
+}
+
+/// Refuses the line with which a trace asks for more than [`EFFORT_MAX`].
+fn check_effort(scenario: &Scenario, lines: &[usize]) -> Result<(), String> {
     let knobs = &scenario.knobs;
-    let beat = knobs.heartbeat.as_micros();
-    let recovery = RECOVERY_TIMEOUTS * knobs.election_timeout.as_micros();
-    let mut effort = 0_u64;
-    for (step, line) in scenario.steps.iter().zip(lines) {
-        let count = knobs.hosts;
-        if let Some(host) = step.decision.hosts().find(|host| *host >= count) {
-            let host = host + 1;
-            return Err(format!(
-                "line {line}: n{host} is not among the hosts n1 to n{count}"
-            ));
+    let sizes = knobs.sizes.iter().flatten().take(knobs.hosts);
+    let timeouts = sizes.map(|size| size.election_timeout.0);
+    let timeout = timeouts.fold(knobs.election_timeout, Ord::max);
+    let recovery = (RECOVERY_TIMEOUTS * timeout.as_micros()).max(RECOVERY_MICROS_MIN);
+    let snapshot = knobs.padding / PADDING_BYTES_PER_EFFORT;
+    let (mut micros, mut requests) = (0_u64, 0_u64);
+    for (steps, (step, line)) in (1..).zip(scenario.steps.iter().zip(lines)) {
+        match step.decision {
+            Decision::Run(time) => micros = micros.saturating_add(time),
+            Decision::Calm => micros = micros.saturating_add(recovery),
+            Decision::Read(_, count) | Decision::Propose(_, count, _) => {
+                requests += u64::from(count);
+            }
+            _ => {}
         }
-        effort = effort.saturating_add(match step.decision {
-            Decision::Run(micros) => micros / beat,
-            Decision::Calm => recovery.max(RECOVERY_MICROS_MIN) / beat,
-            Decision::Read(_, count) | Decision::Propose(_, count, _) => count.into(),
-            _ => 0,
-        });
-        if effort > EFFORT_MAX {
+        let events = requests.saturating_add(micros / knobs.heartbeat.as_micros());
+        // Each line and each event may make a host write or send a snapshot.
+        let snapshots = snapshot.saturating_mul(events.saturating_add(steps));
+        if events.saturating_add(snapshots) > EFFORT_MAX {
             return Err(format!("line {line}: {TOO_LONG}"));
         }
     }
-    match scenario.steps.is_empty() {
-        true => Err("it has no steps".into()),
-        false => Ok(()),
-    }
+    Ok(())
 }
 
 fn doubt(scenario: &Scenario, played: &Played, lines: &[usize]) -> Option<String> {

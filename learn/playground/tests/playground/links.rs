@@ -89,3 +89,10 @@ fn a_link_of_release_8_opens_and_says_where_its_run_may_differ() {
         assert!(notice(link).contains(cause), "{link}");
     }
 }
+
+#[test]
+fn a_link_to_the_first_moment_names_it() {
+    let mut play = open("5.7");
+    assert!(link_of(&mut play).starts_with("5.7@0!"));
+    assert!(words(&ask(&mut play, "link")).starts_with("5.7!"));
+}

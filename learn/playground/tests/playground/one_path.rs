@@ -78,3 +78,16 @@ fn one_action_puts_the_leader_into_a_minority_and_the_next_one_heals() {
         assert_eq!(ask(&mut play, "do h")["cuts"][0], serde_json::Value::Null);
     }
 }
+
+#[test]
+fn a_split_counts_only_the_members() {
+    for (link, split) in [
+        ("5.7~100e4~2000e5@4000", "d1"),
+        ("5.7~100e3~2000e4~4000e5@6000", "d1"),
+    ] {
+        assert_eq!(ask(&mut open(link), "")["split"], split, "{link}");
+    }
+    let state = ask(&mut open("7.2~100e2@2000"), "");
+    assert_eq!(state["nodes"][1]["member"], false);
+    assert_eq!(state["split"], "d13");
+}

@@ -73,3 +73,24 @@ fn a_violation_names_entries_in_words() {
     let state = ask(&mut open("3.1~0b2~100w~3000x1~4000s1@9000"), "");
     assert!(words(&state["broken"]).contains("a log up to entry"));
 }
+
+#[test]
+fn a_frozen_node_does_not_act() {
+    for (story, deed) in [
+        ("5.7~0w~900p1", "t2"),
+        ("5.7~0w~900p1", "e3"),
+        ("5.7~0e3~900p1", "l3"),
+        ("5.7~0w~900p2", "k2"),
+        ("p5.7~900p1~900p2~900p3~900p4~900p5", "t2"),
+        ("p3.1~900p1", "t1"),
+        ("p3.1~900p2", "t2"),
+        ("p3.1~900p3", "t3"),
+    ] {
+        let mut play = open(&format!("{story}@1000"));
+        let state = ask(&mut play, &format!("do {deed}"));
+        let said = words(&state["news"].as_array().unwrap().last().unwrap()[1]);
+        assert!(said.ends_with("it is paused."), "{story} {deed}: {said}");
+        let untouched = ask(&mut open(&format!("{story}@2000")), "");
+        assert_eq!(ask(&mut play, "to 2000")["nodes"], untouched["nodes"]);
+    }
+}

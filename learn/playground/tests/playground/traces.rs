@@ -69,6 +69,9 @@ fn an_export_says_what_it_cannot_hold() {
     for (link, lack) in [
         ("3.1~100w~900k1~1000w@3000", "ends before it, at 0.090 s"),
         ("3.1~100w~900b1~1000w@3000", "bug"),
+        ("5.7~900b3@2000", "from its start"),
+        ("5.7~100r@2000", "reads"),
+        ("5.7~100w3@2000", "rejected"),
         ("3.1~100p2@9000", "frozen"),
         ("5.7~0a1@600000", "too long"),
     ] {
@@ -90,4 +93,63 @@ fn the_link_of_a_trace_opens_it_at_the_same_moment() {
     tell(&mut play, &format!("import {}", export("3.1~100w@900").0));
     let state = tell(&mut play, "to 2000");
     assert_eq!(tell(&mut open(&link_of(&mut play)), ""), state);
+}
+
+#[test]
+fn a_recorded_trace_names_only_its_own_hosts() {
+    let (text, _) = export("5.7~100w@900");
+    let number = text.lines().count() + 1;
+    for line in [
+        "partition n1 | n7",
+        "9000.5 busy n1 n7",
+        "reconfigure n1 +n7",
+        "members n1 n7",
+        "never-quiet n7",
+        "auto disk n7",
+    ] {
+        let refusal = refusal(&mut Play::default(), &format!("import {text}{line}"));
+        let cause = format!("line {number}: n7 is not among");
+        assert!(refusal.contains(&cause), "{refusal}");
+    }
+}
+
+#[test]
+fn a_recorded_trace_may_have_the_sizes_of_absent_hosts() {
+    let film = watch("hosts 3\nsize n7 4096 512 100ms\n1.000 wake n1");
+    assert_eq!(film["notice"], "");
+}
+
+#[test]
+fn a_trace_that_would_keep_the_page_busy_is_refused_at_a_line() {
+    for steps in [
+        "size n2 4096 512 3600s\ncalm",
+        &"run 24ms\n".repeat(70_000),
+        "padding 1048576\ncompact 1\npropose n1 100 x 8 bytes",
+    ] {
+        let line = format!("import hosts 3\nmembers n1 n2 n3\nauto network disk\n{steps}");
+        let refusal = refusal(&mut Play::default(), &line);
+        assert!(refusal.contains("refused: line "), "{refusal}");
+        assert!(refusal.contains("too long"), "{refusal}");
+    }
+}
+
+#[test]
+fn the_outgoing_voters_of_a_joint_change_still_count() {
+    let members = |steps: &str| {
+        let film = watch(&format!("hosts 5\nmembers n1 n2 n3\n{steps}"));
+        let nodes = film["nodes"].as_array().unwrap().iter();
+        Vec::from_iter(nodes.map(|node| node["member"] == true))
+    };
+    let change = "reconfigure n1 +n4 +n5 -n2 -n3";
+    assert_eq!(members(change), [true; 5]);
+    let finished = members(&format!("auto network disk\n{change}\nrun 100ms"));
+    assert_eq!(finished, [true, false, false, true, true]);
+}
+
+#[test]
+fn a_learner_is_not_said_to_be_outside_the_group() {
+    let film = watch("hosts 3\nmembers n1 n2 n3\nauto network disk\nreconfigure n1 _n3");
+    let news = film["news"].to_string();
+    assert!(news.contains("Node 3 is not a voter"), "{news}");
+    assert!(!news.contains("outside"), "{news}");
 }

@@ -51,4 +51,16 @@ module.exports = {
     assert.deepEqual(await visitor.picture(), live);
     assert.equal(await visitor.text('#notice'), '');
   },
+
+  async 'a link that is copied at the start waits there'(visitor) {
+    await visitor.open('');
+    const link = await visitor.copyLink();
+    await visitor.page.emulateMedia({ reducedMotion: 'no-preference' });
+    for (const text of [link, link.replace('@', '%40').replace('!', '%21') + ').']) {
+      await visitor.open(text);
+      assert.equal(await visitor.isPlaying(), false, text);
+    }
+    await visitor.open('5.7');
+    assert.equal(await visitor.isPlaying(), true);
+  },
 };

@@ -41,12 +41,15 @@ module.exports = {
 
   async 'a panic of the simulator leaves the run as it was'(visitor) {
     // No input is known that causes one, so the next call traps in its place.
+    // After a real panic the run stays borrowed, so that instance traps on every later call too.
     await visitor.page.addInitScript(() => {
       const Instance = WebAssembly.Instance;
       WebAssembly.Instance = function (program) {
         const { exports } = new Instance(program);
+        let hasTrapped = false;
         const tell = (length) => {
-          if (!window.panics) return exports.tell(length);
+          hasTrapped ||= window.panics;
+          if (!hasTrapped) return exports.tell(length);
           window.panics = false;
           throw new WebAssembly.RuntimeError('unreachable');
         };
@@ -58,6 +61,8 @@ module.exports = {
     await visitor.page.evaluate(() => { window.panics = true; });
     await visitor.enter('3.1');
     assert.match(await visitor.text('#notice'), /has failed/);
+    await visitor.go(100);
+    assert.equal(await visitor.text('#clock'), '0.010 s');
     await visitor.go(5433);
     assert.deepEqual(await visitor.picture(), run);
   },

@@ -20,6 +20,21 @@ module.exports = {
     }
   },
 
+  async 'the space bar, the slider and the arrow keys move the time'(visitor) {
+    await visitor.open('5.7~3000x1');
+    assert.ok(await visitor.moveClock(() => visitor.press('Space')) > 0);
+    await visitor.press('Space');
+    await visitor.go(0);
+    // The slider spans a second, and the click is in its middle.
+    const middle = await visitor.moveClock(() => visitor.click('#when'));
+    assert.ok(Math.abs(middle - 0.5) < 0.02, middle + ' s');
+    await visitor.go(2900);
+    assert.equal(await visitor.moveClock(() => visitor.press('ArrowRight')), 0.3);
+    assert.deepEqual(await visitor.texts('.node.off .name'), ['1']);
+    assert.equal(await visitor.moveClock(() => visitor.press('ArrowLeft')), 0);
+    assert.equal(await visitor.count('.node.off'), 0);
+  },
+
   async 'a dialog and a control that was reached with Tab keep their keys'(visitor) {
     await visitor.open('');
     await visitor.exportTrace();

@@ -17,6 +17,14 @@ module.exports = {
     assert.doesNotMatch(await visitor.text('#news'), /clock|paused/);
   },
 
+  async 'a learner of a trace is drawn as a non-voter'(visitor) {
+    await visitor.open('');
+    await visitor.exportTrace();
+    await visitor.importTrace('hosts 3\nmembers n1 n2\nauto network disk\nreconfigure n1 +n3:learner');
+    await visitor.go(1000000);
+    assert.deepEqual(await visitor.texts('.node .role'), ['leader', 'follower', 'non-voter']);
+  },
+
   async 'every scenario plays, and is told in plain words'(visitor) {
     await visitor.open('');
     const told = {};

@@ -66,6 +66,14 @@ class Visitor {
   count(selector) { return this.page.locator(selector).count(); }
   async isPlaying() { return await this.page.getAttribute('#play', 'aria-label') === 'Pause'; }
 
+  /* Does something, and waits until the clock shows another time. Returns that in seconds. */
+  async moveClock(deed) {
+    const before = await this.text('#clock');
+    await deed();
+    await this.page.waitForFunction((before) => document.getElementById('clock').textContent !== before, before);
+    return parseFloat(await this.text('#clock'));
+  }
+
   async watch(name) {
     if (await this.page.isVisible('#situation')) await this.page.selectOption('#situation', { label: name });
     else await this.click(`#situations >> text="${name}"`);
