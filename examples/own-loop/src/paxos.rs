@@ -4,7 +4,8 @@ use paxos_driver::embedded_storage::nor_flash::NorFlash;
 use paxos_driver::{Config, Entry, Failure, Flash, Instant, Node, NodeId, Origin, Output};
 use paxos_driver::{Sink, Source, State, flashlog};
 
-/// Every board gets the same list, at every start. An erased board joins again by itself.
+/// Every board gets the same list, at every start. Once all three vote, an erased board joins again
+/// by itself. If one is erased before that, no command was acknowledged yet, so erase all three.
 pub const MEMBERS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 
 /// The replicated state. The node saves it as a snapshot when its log fills up.
@@ -29,6 +30,9 @@ impl State for Sum {
     }
 }
 
+/// The most that `save` writes. A larger state gives `Output::Overgrown`, and commands soon fail.
+const SNAPSHOT_BYTES: usize = 8;
+
 /// An amount to add.
 pub type Command = [u8; 1];
 /// After an error, start the board again. After [`Failure::Amnesia`], erase its flash first.
@@ -45,9 +49,9 @@ pub enum Input<'a> {
     Timeout,
 }
 
-/// A node with 1 KiB of log, 4 KiB for a record, and snapshots of 8 bytes.
+/// A node with 1 KiB of log, and 4 KiB for a record.
 #[derive(Debug)]
-pub struct Board<F>(pub Node<Sum, Flash<F, [u8; 4096], 8>, Command, [u8; 1024]>);
+pub struct Board<F>(pub Node<Sum, Flash<F, [u8; 4096], SNAPSHOT_BYTES>, Command, [u8; 1024]>);
 
 impl<F: NorFlash> Board<F> {
     /// Restarts from the flash. If that is empty, the board forms the group or joins it. `flash`
