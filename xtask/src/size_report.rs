@@ -64,12 +64,11 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     }
     crate::tools::program("qemu-system-arm", "qemu-system-arm")?;
     let exceptions = omission::exceptions(context)?;
-    let tables = [
-        memory::measure(context, &sysroot, &memory::TARGETS)?,
-        runner::measure(context, &sysroot)?,
-        exceptions,
-        instructions::measure(context, &sysroot)?,
-    ];
+    // The pieces take longest by far, so let the other tables fail first.
+    let instructions = instructions::measure(context, &sysroot)?;
+    let runner = runner::measure(context, &sysroot)?;
+    let pieces = memory::measure(context, &sysroot, &memory::TARGETS)?;
+    let tables = [pieces, runner, exceptions, instructions];
     match arguments {
         [] => tables
             .iter()

@@ -165,7 +165,6 @@ pub(super) const PIECES: &[Piece] = &[
         PACKAGE,
         "reconcile::Tree<64>",
         &[
-            "new",
             "weighted",
             "insert",
             "remove",
