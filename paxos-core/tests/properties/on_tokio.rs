@@ -437,7 +437,7 @@ fn the_error_of_a_mistyped_directory_names_it() {
 #[test]
 fn the_error_of_an_unreadable_snapshot_names_it() {
     let group = Group::new();
-    group.start(0, &["--newer", "300"]);
+    group.start(0, &["--newer", "600"]);
     assert!(group.nodes[0].expect_exit().success());
     group.start(0, &[]);
     group.expect_refusal(0, "cannot restore the snapshot");
