@@ -14,4 +14,5 @@ export function write(node, words) { if (node.textContent !== words) node.textCo
 export function html(node, words) { if (node.written !== words) node.innerHTML = node.written = words; }
 /* The colour of a term. */
 export const hue = (term) => term ? (term - 1) % 7 + 1 : 0;
-export const seconds = (ticks) => (ticks / 10000).toFixed(3) + ' s';
+/* A moment in words. The ticks of a trace only pace its playback, so it has steps in place of times. */
+export const moment = (ticks, step) => step === null ? (ticks / 10000).toFixed(3) + ' s' : 'step ' + step;

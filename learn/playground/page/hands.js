@@ -1,13 +1,14 @@
 /* The buttons and menus of the page. */
 import { $, write } from 'dom';
 import { tell } from 'door';
-import { show } from 'show';
+import { revealNotice, show } from 'show';
 import { act, address, back, begin, dismiss, next, playing, refusal, run, seek, state } from 'time';
 
 /* Changes to another run, or says why not. */
 function change(line, situation) {
   if (begin(line, situation)) address();
   else show();
+  revealNotice();
 }
 function watch(number) {
   change('watch ' + number, number);
@@ -68,6 +69,7 @@ export function wireTraces() {
       return dismiss();
     }
     $('tales').close();
+    revealNotice();
     address();
     run(true);
   };

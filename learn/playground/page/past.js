@@ -1,5 +1,5 @@
 /* The history: a lane for each node, an arrow for each message that matters. */
-import { $, hue, seconds, write } from 'dom';
+import { $, hue, moment, write } from 'dom';
 import { tell } from 'door';
 import { MARKS } from 'ring';
 import { show } from 'show';
@@ -10,7 +10,7 @@ const colours = {};
 let view = { from: 0, scale: 1 };
 /* The moment at which somebody points: a node and a time. */
 let point = null, pointed = {};
-export function pointAt(moment) { point = moment; }
+export function pointAt(place) { point = place; }
 
 /* Asked for once: to ask while drawing makes the browser lay the page out in every frame. */
 export function measure() {
@@ -42,6 +42,15 @@ function drawLanes(pen, x, y, data, until) {
     pen.moveTo(x(sent), y(a));
     pen.lineTo(x(to), y(a) + (y(b) - y(a)) * (lost ? .5 : 1));
     pen.stroke();
+  }
+}
+
+function drawSeconds(pen, x) {
+  const { width, height } = sizes;
+  pen.font = '12px system-ui';
+  for (let t = Math.max(0, Math.ceil(view.from / 500) * 500); x(t) < width; t += 500) {
+    pen.fillStyle = colours.line; pen.fillRect(x(t), height - 14, 1, t % 1000 ? 4 : 14);
+    if (t % 1000 === 0 && x(t) < width - 36) { pen.fillStyle = colours.soft; pen.fillText((t / 10000).toFixed(1) + ' s', x(t) + 4, height - 7); }
   }
 }
 
@@ -81,11 +90,7 @@ export function drawPast() {
   pen.font = Math.min(12, lane) + 'px system-ui';
   pen.fillStyle = colours.soft;
   for (let node = 0; node < size; node++) pen.fillText(node + 1, 4, y(node));
-  pen.font = '12px system-ui';
-  for (let t = Math.max(0, Math.ceil(from / 500) * 500); x(t) < width; t += 500) {
-    pen.fillStyle = colours.line; pen.fillRect(x(t), height - 14, 1, t % 1000 ? 4 : 14);
-    if (t % 1000 === 0 && x(t) < width - 36) { pen.fillStyle = colours.soft; pen.fillText((t / 10000).toFixed(1) + ' s', x(t) + 4, height - 7); }
-  }
+  if (!state.film) drawSeconds(pen, x);
   pen.fillStyle = colours.ink;
   pen.fillRect(x(state.now) - .75, 0, 1.5, height - 14);
 }
@@ -108,7 +113,7 @@ export function drawPoint() {
   const event = point && pointed.event;
   // On a phone the sentences stand far below, so the latest one is said here; of a long one the beginning.
   if (innerWidth <= 800 && !event) return write($('point'), (state.news.at(-1)?.[1] ?? '').split(': ', state.broken ? 1 : 2).join(': '));
-  write($('point'), event ? `${seconds(event.at)}: node ${point[0] + 1} ${event.words}. Bright is what led to it and what it led to. Stamps: Lamport ${event.lamport}, vector ${event.vector.join(' ')}.`
+  write($('point'), event ? `${moment(event.at, event.step)}: node ${point[0] + 1} ${event.words}. Bright is what led to it and what it led to. Stamps: Lamport ${event.lamport}, vector ${event.vector.join(' ')}.`
     : 'Drag this to go back in time. Point at something in it to see what led to it, and what it led to.');
 }
 

@@ -1,5 +1,5 @@
 /* Draws the whole page from the state of the run. */
-import { $, html, seconds, set, write } from 'dom';
+import { $, html, moment, set, write } from 'dom';
 import { tell } from 'door';
 import { drawPast, drawPoint, measure, pointAt } from 'past';
 import { build, drawRing } from 'ring';
@@ -22,6 +22,7 @@ function drawControls() {
   $('protocol').value = state.paxos ? 'paxos' : 'raft';
   write($('split'), state.split === 'h' ? 'Heal' : 'Split');
   write($('word'), state.paxos ? 'ballots' : 'terms');
+  for (const option of $('speed').options) set(option, 'label', state.film ? option.dataset.film : option.text);
 }
 
 function drawIntro() {
@@ -34,13 +35,18 @@ function drawIntro() {
   [...$('situations').querySelectorAll('a')].forEach((link, i) => set(link, 'aria-current', i === watched));
 }
 
+/* Scrolls to a notice, or to the words about a trace. On a phone they may lie far above the view. */
+export function revealNotice() {
+  if (!$('notice').hidden || state.film) $('notice').parentNode.scrollIntoView({ block: 'nearest' });
+}
+
 export function show(situation = watched) {
   watched = situation;
   drawControls(); drawIntro(); drawRing(); drawWords(); drawPast(); drawPoint();
   const when = $('when');
   when.max = Math.max(end, 10000); when.value = state.now;
-  set(when, 'aria-valuetext', seconds(state.now));
-  write($('clock'), seconds(state.now));
+  set(when, 'aria-valuetext', moment(state.now, state.step));
+  write($('clock'), moment(state.now, state.step));
 }
 
 /* Shows another run, of which nothing is on the page yet. */

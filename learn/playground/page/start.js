@@ -5,7 +5,7 @@ import { offerSituations, wireButtons, wireTraces } from 'hands';
 import { wireKeys } from 'keys';
 import { measure, wirePast } from 'past';
 import { drawRings, wireRings } from 'rings';
-import { show } from 'show';
+import { revealNotice, show } from 'show';
 import { address, begin, frame, link, run, state } from 'time';
 
 const RINGS = 'rings';
@@ -35,6 +35,7 @@ function turn() {
   if (hash && hash !== link) follow(hash);
   else address();
   redraw();
+  revealNotice();
 }
 
 function redraw() {

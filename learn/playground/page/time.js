@@ -1,7 +1,7 @@
 /* Which run is shown, and where in its time it is. Ticks are tenths of a millisecond. */
 import { $, set } from 'dom';
 import { remember, tell } from 'door';
-import { show, showAnew } from 'show';
+import { revealNotice, show, showAnew } from 'show';
 
 export const TICKS_MAX = 6000000;
 
@@ -72,7 +72,10 @@ export function seek(ticks) {
 /* What is done now takes the place of all that was to come. */
 export function act(deed) {
   dismiss();
-  if (!order('do ' + deed)) return show();
+  if (!order('do ' + deed)) {
+    show();
+    return revealNotice();
+  }
   end = state.now;
   link = remember();
   address();

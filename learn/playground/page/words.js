@@ -1,5 +1,5 @@
 /* What happened in words, what became of the clients' wishes, and the logs. */
-import { $, html, hue, seconds, write } from 'dom';
+import { $, html, hue, moment, write } from 'dom';
 import { sizes } from 'past';
 import { ROLE_LABELS } from 'ring';
 import { state } from 'time';
@@ -11,11 +11,11 @@ function drawNews() {
   const list = $('news'), first = state.told - state.news.length;
   while (list.lastChild && list.lastChild.number >= state.told) list.lastChild.remove();
   if (list.firstChild && list.firstChild.number > Math.max(first, state.told - SENTENCES)) list.replaceChildren();
-  state.news.forEach(([at, words], i) => {
+  state.news.forEach(([at, words, step], i) => {
     if (list.lastChild && list.lastChild.number >= first + i) return;
     const item = document.createElement('li'), time = document.createElement('time');
     item.number = first + i;
-    time.textContent = seconds(at);
+    time.textContent = moment(at, step);
     item.append(time, words, first + i === 0 && !state.end ? ' Switch it off and see.' : '');
     list.append(item);
   });
@@ -26,7 +26,7 @@ function drawNews() {
 function drawWishes() {
   const room = Math.max(2, Math.floor(sizes.side / 74));
   const items = state.wishes.slice(-room).reverse().map(([label, fate, ticks, seen]) => {
-    const took = (ticks / 10).toFixed(0) + ' ms';
+    const took = state.film ? 'committed' : (ticks / 10).toFixed(0) + ' ms';
     const words = { waits: label ? 'waits' : 'reads', undecided: 'undecided', lost: 'lost', refused: 'rejected', committed: took, saw: took }[fate];
     return `<li class="${fate}"><b>${label || (fate === 'saw' ? 'sees ' + seen : 'Read')}</b>${words}</li>`;
   });

@@ -7,7 +7,7 @@ use simulator::world::trace::Verbosity;
 
 use crate::Play;
 use crate::action::Deed;
-use crate::film::{NO_WRITE, WRITES};
+use crate::film::{EXPORTED, NO_WRITE, WRITES};
 use crate::link;
 use crate::play::Fate;
 use crate::scenario::{Kind, Story};
@@ -106,7 +106,7 @@ impl Play {
         let writes = writes.filter(|wish| !wish.label.is_empty() && wish.fate != Fate::Refused);
         labels.extend(writes.map(|wish| wish.label.as_str()));
         scenario.about = vec![
-            "A run of the playground.".into(),
+            EXPORTED.into(),
             format!("Its link is {}", link::format(&again.story, Some(cut.end))),
             format!("{WRITES} {}", labels.join(" ")),
         ];

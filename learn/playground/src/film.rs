@@ -1,7 +1,8 @@
 //! Read-only playback of a simulator scenario.
 //!
 //! In most scenarios frames arrive and writes complete instantly, which is too fast to see. So
-//! simultaneous events are shown one after another.
+//! simultaneous events are shown one after another. The ticks of a playback are thus not the
+//! times of its run, and the page shows steps in their place.
 
 mod read;
 mod trace;
@@ -14,6 +15,8 @@ use crate::group::{Broken, Cell, Flight, Group, Look, Place, Role, View, Written
 
 pub(crate) use trace::Trace;
 
+/// The first comment of an exported trace.
+pub(crate) const EXPORTED: &str = "A run of the playground.";
 /// Begins the comment of a trace that lists the labels of its writes.
 pub(crate) const WRITES: &str = "Writes:";
 /// Stands in that list for a command of the simulator's own, which no client of the page wrote.

@@ -54,6 +54,11 @@ fn last<T>(items: &[T], count: usize) -> &[T] {
     &items[items.len().saturating_sub(count)..]
 }
 
+/// The step that a trace shows at a tick. A live run has times instead.
+fn step(play: &Play, tick: u64) -> String {
+    or_null((play.story.kind == Kind::Told).then(|| play.story.trace.step_at(tick)))
+}
+
 /// The situation now.
 pub(crate) fn state(play: &Play) -> String {
     let (group, now, nodes) = (&play.group, play.now, play.story.nodes);
@@ -75,11 +80,12 @@ pub(crate) fn state(play: &Play) -> String {
         format!("[\"{}\",\"{fate}\",{after},\"{seen}\"]", wish.label)
     });
     let news = list(last(&play.news, NEWS), |(at, words)| {
-        format!("[{at},{}]", text(words))
+        format!("[{at},{},{}]", text(words), step(play, *at))
     });
     let broken = play.ended.as_ref().map(|broken| text(&broken.what));
     Object::default()
         .with("now", now)
+        .with("step", step(play, now))
         .with("notice", text(&play.notices.join(" ")))
         .with("paxos", play.story.kind == Kind::Paxos)
         .with("nodes", list(0..nodes, |at| node(play, at)))
@@ -179,6 +185,7 @@ pub(crate) fn point(play: &Play, node: usize, time: u64) -> String {
     let event = play.latest_event(node, time).map(|event| {
         Object::default()
             .with("at", event.at)
+            .with("step", step(play, event.at))
             .with("lamport", event.lamport)
             .with("vector", format!("{:?}", event.vector))
             .with("words", text(&event.words))

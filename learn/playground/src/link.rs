@@ -43,7 +43,9 @@ impl Link {
         let text = text.trim_end().trim_end_matches(PUNCTUATION);
         let (text, seal) = match text.rsplit_once('!') {
             Some((text, seal)) => (text, Some(Seal::parse(seal, text)?)),
-            None if text.starts_with('t') => return Err("it is cut short".into()),
+            None if text.starts_with('t') || text.ends_with('~') => {
+                return Err("it is cut short".into());
+            }
             None => (text, None),
         };
         // An @ may also stand in a comment of a trace.

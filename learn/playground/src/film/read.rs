@@ -20,8 +20,8 @@ const MICROS: u64 = 100;
 /// The longest label of a write.
 const LABEL_BYTES_MAX: usize = 4;
 
-/// The changes of a scenario that was played, with their times.
-pub(super) fn changes(scenario: &Scenario, played: &Played) -> Vec<(u64, Change)> {
+/// The changes of a scenario that was played, with their ticks, and the tick of each step.
+pub(super) fn changes(scenario: &Scenario, played: &Played) -> (Vec<(u64, Change)>, Vec<u64>) {
     let about = scenario.about.first().filter(|about| !about.is_empty());
     let about = about.map_or("A simulator trace.", String::as_str);
     let mut lines = scenario.about.iter();
@@ -42,9 +42,10 @@ pub(super) fn changes(scenario: &Scenario, played: &Played) -> Vec<(u64, Change)
         outgoing: BTreeMap::new(),
         proposer: None,
         changes: vec![(0, Change::Said(about.into()))],
+        steps: Vec::new(),
     };
     reader.read(played);
-    reader.changes
+    (reader.changes, reader.steps)
 }
 
 struct Reader {
@@ -64,6 +65,7 @@ struct Reader {
     /// The host at which the latest decision proposed commands.
     proposer: Option<usize>,
     changes: Vec<(u64, Change)>,
+    steps: Vec<u64>,
 }
 
 impl Reader {
@@ -76,6 +78,7 @@ impl Reader {
                 let passed = happening.at.since(before.unwrap_or(happening.at));
                 let passed = passed.as_micros() / MICROS;
                 self.now += passed.clamp(AT_ONCE, WAIT_MAX);
+                self.steps.push(self.now);
                 before = Some(happening.at);
             }
             match &happening.what {

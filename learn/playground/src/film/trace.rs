@@ -3,7 +3,7 @@
 use simulator::scenario::{Expected, Played, Scenario};
 use simulator::world::decision::Decision;
 
-use super::{Change, read};
+use super::{Change, EXPORTED, read};
 use crate::link;
 use crate::play::TICKS_MAX;
 
@@ -26,6 +26,8 @@ pub(crate) struct Trace {
     /// How the playback differs from what the text says.
     pub(crate) doubt: Option<String>,
     pub(super) changes: Vec<(u64, Change)>,
+    /// The tick at which each step of the playback is shown.
+    steps: Vec<u64>,
 }
 
 impl Trace {
@@ -33,6 +35,7 @@ impl Trace {
         if !link::holds(text) {
             return Err(TOO_LONG.into());
         }
+        check_end(text)?;
         let (scenario, lines) = Scenario::parse_strictly(text).map_err(|it| it.to_string())?;
         let has_hosts = |line: &str| line.to_ascii_lowercase().contains("hosts ");
         let mut options = text
@@ -47,19 +50,43 @@ impl Trace {
         check_hosts(text, scenario.knobs.hosts)?;
         check_effort(&scenario, &lines)?;
         let played = scenario.play();
-        let changes = read::changes(&scenario, &played);
+        let (changes, steps) = read::changes(&scenario, &played);
         if changes.last().is_some_and(|(at, _)| *at > TICKS_MAX) {
             return Err(TOO_LONG.into());
         }
         // The diagram that follows the steps would only lengthen a link.
-        let (steps, _) = text.split_once("\n---\n").unwrap_or((text, ""));
+        let (text, _) = text.split_once("\n---\n").unwrap_or((text, ""));
         Ok(Trace {
-            text: format!("{}\n", steps.trim_end()),
+            text: format!("{}\n", text.trim_end()),
             hosts: scenario.knobs.hosts,
             doubt: doubt(&scenario, &played, &lines),
             changes,
+            steps,
         })
     }
+
+    /// How many steps the playback has shown up to a tick.
+    pub(crate) fn step_at(&self, tick: u64) -> usize {
+        self.steps.partition_point(|at| *at <= tick)
+    }
+}
+
+/// Refuses an export that lacks its last line. Other traces need no such line.
+fn check_end(text: &str) -> Result<(), String> {
+    let header = format!("# {EXPORTED}");
+    let text = text.trim_start_matches('\u{feff}').trim_start();
+    let is_end = |line: &str| {
+        let words = Vec::from_iter(line.split_whitespace());
+        matches!(words[..], ["expect", "sound" | "violation", ..])
+    };
+    let has_end = text.to_ascii_lowercase().split(['\r', '\n']).any(is_end);
+    if text.starts_with(&header) && !has_end {
+        return Err(format!(
+            "it is cut short, as it lacks its final \u{201c}expect\u{201d} line. \
+             To watch a part on purpose, delete the line \u{201c}{header}\u{201d}"
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses a line that names a host which the trace does not have.

@@ -29,6 +29,8 @@ fn a_damaged_link_is_refused_with_its_cause_and_the_run_stays() {
         (RELEASE_8.replace("541", "5410"), "order"),
         (RELEASE_8.replace("5433", "99999999"), "moment"),
         (RELEASE_8.replace("a71", ""), "cut short"),
+        ("5.7~541w~".into(), "cut short"),
+        ("5.7%7E".into(), "cut short"),
         ("garbage".into(), "garbage"),
         ("9.1".into(), "node count"),
         ("thosts%203%0Arun%201s".into(), "cut short"),

@@ -153,3 +153,34 @@ fn a_learner_is_not_said_to_be_outside_the_group() {
     assert!(news.contains("Node 3 is not a voter"), "{news}");
     assert!(!news.contains("outside"), "{news}");
 }
+
+#[test]
+fn an_export_that_is_cut_short_is_refused_unless_its_first_line_is_deleted() {
+    let (text, _) = export("3.1~100w@900");
+    let (header, rest) = text.split_once('\n').unwrap();
+    let mut play = Play::default();
+    for len in header.len()..text.trim_end().len() {
+        if let Some(part) = text.get(..len) {
+            let refusal = words(&ask(&mut play, &format!("import {part}"))["refused"]);
+            assert!(refusal.contains("cut short"), "{part}: {refusal}");
+        }
+    }
+    assert_eq!(watch(text.trim_end())["notice"], "");
+    assert_eq!(watch(&text.replace('\n', "\r\n"))["notice"], "");
+    let (part, _) = rest.split_once("expect sound").unwrap();
+    assert_eq!(watch(part)["notice"], "");
+}
+
+#[test]
+fn a_trace_counts_its_steps_and_a_live_run_does_not() {
+    let film = watch("hosts 3\nmembers n1 n2 n3\ncut 3->1\ncrash n2\nheal");
+    let news = film["news"].as_array().unwrap();
+    let step_of = |start: &str| {
+        let sentence = news.iter().find(|it| words(&it[1]).starts_with(start));
+        sentence.unwrap()[2].clone()
+    };
+    assert_eq!(step_of("Links that are cut"), 1);
+    assert_eq!(step_of("All links work"), 3);
+    assert_eq!(film["step"], 3);
+    assert_eq!(ask(&mut open("5.7@900"), "")["step"], Value::Null);
+}

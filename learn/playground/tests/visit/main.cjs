@@ -16,7 +16,7 @@ const [executablePath, file, directory, ...args] = process.argv.slice(2);
 const LAPTOP = { width: 1366, height: 650 }, PHONE = { width: 360, height: 740 };
 const CHECKS = [
   ['laptop', LAPTOP, { ...require('./basics.cjs'), ...require('./inputs.cjs'), ...require('./sentences.cjs'), ...require('./laptop.cjs') }],
-  ['phone', PHONE, require('./basics.cjs')],
+  ['phone', PHONE, { ...require('./basics.cjs'), ...require('./phone.cjs') }],
 ];
 
 async function visit(browser, viewport, check) {

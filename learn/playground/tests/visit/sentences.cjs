@@ -25,6 +25,32 @@ module.exports = {
     assert.deepEqual(await visitor.texts('.node .role'), ['leader', 'follower', 'non-voter']);
   },
 
+  async 'a trace shows steps, and no time that did not happen'(visitor) {
+    const TIME = /\d m?s|real time|× slower/;
+    // The history is a canvas, so its words are noted as they are drawn.
+    await visitor.page.addInitScript(() => {
+      window.drawn = [];
+      CanvasRenderingContext2D.prototype.fillText = (words) => window.drawn.push(words);
+    });
+    const shown = async () => [
+      ...await visitor.texts('#clock, #news time, #wishes li'),
+      await visitor.page.getAttribute('#when', 'aria-valuetext'),
+      ...await visitor.page.evaluate(() => [...document.getElementById('speed').options].map((option) => option.label)),
+      ...await visitor.page.evaluate(() => window.drawn.splice(0)),
+    ];
+    await visitor.open('5.7~100w@2000');
+    const live = await shown();
+    for (const words of ['0.200 s', '0.1 s', 'real time']) assert.ok(live.includes(words), words);
+    await visitor.importTrace(await visitor.exportTrace());
+    await shown();
+    await visitor.go(Number(await visitor.page.getAttribute('#when', 'max')));
+    assert.doesNotMatch((await shown()).join(), TIME);
+    assert.match(await visitor.text('#clock'), /^step [1-9]\d*$/);
+    assert.deepEqual(await visitor.texts('#wishes li'), ['Acommitted']);
+    await visitor.page.hover('#past');
+    assert.match(await visitor.text('#point'), /^step \d+: node/);
+  },
+
   async 'every scenario plays, and is told in plain words'(visitor) {
     await visitor.open('');
     const told = {};
