@@ -216,7 +216,7 @@ pub(super) const PIECES: &[Piece] = &[
             "(|ring, key, slots| Candidates::new(ring, key, |node| [u32::from(node) / 8, u32::from(node)]).preferred(slots).len()) as fn(&Ring, Key, &mut [u8]) -> usize",
             "(|ring, key, slots| Candidates::new(ring, key, |node| [u32::from(node) / 8, u32::from(node)]).apart(slots).is_ok()) as fn(&Ring, Key, &mut [u8]) -> bool",
             "(|ring, key, preferred, acting| Candidates::new(ring, key, |node| [u32::from(node) / 8, u32::from(node)]).acting(preferred, |node| node % 2 == 0, acting)) as fn(&Ring, Key, &[u8], &mut [Option<u8>])",
-            "replicas::Zones::<&Ring, fn(u8) -> [u32; 2]>::new",
+            "(|ring, key, slots| replicas::Zones::new(ring, |node| [u32::from(node) / 8]).candidates(key).preferred(slots).len()) as fn(&Ring, Key, &mut [u8]) -> usize",
             "replicas::Zones::<&Ring, fn(u8) -> [u32; 2]>::candidates",
             "replicas::Zones::<&Ring, fn(u8) -> [u32; 2]>::placement",
             "replicas::Zones::<&Ring, fn(u8) -> [u32; 2]>::into_placement",
