@@ -1,7 +1,7 @@
 //! Links: a [`Story`], a moment of it, and a seal.
 //!
 //! `5.7~8000x1@9000!3f9ac1d204` shows the moment after 900 ms. Its seal has the
-//! [version](crate::version) 3f9ac1 of the code, and the checksum d204 of what precedes the seal.
+//! [version] 3f9ac1 of the code, and the checksum d204 of what precedes the seal.
 //! The seals of release 8 have no checksum, and a link that is written by hand has no seal.
 
 use crate::play::TICKS_MAX;
