@@ -5,7 +5,7 @@
 //! looked up the command's key in `idempotency`.
 
 pub(crate) mod applier;
-mod digest;
+pub(crate) mod digest;
 mod entries;
 mod idempotency;
 pub(crate) mod ignored;

@@ -15,6 +15,7 @@ use raft_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::apply::digest::{Hashes, structure};
 use super::format::codec;
 use super::prelude::*;
 use super::{Commands, Stop};
@@ -295,6 +296,12 @@ pub trait Frozen: Sized + Send + 'static {
     #[doc(hidden)]
     const IS_SERDE: bool = false;
 
+    /// Hashes the state by its structure, if serde writes it. It ends early once `check` fails.
+    #[doc(hidden)]
+    fn hash_structure(&self, _check: &dyn Fn() -> io::Result<()>) -> Option<io::Result<Hashes>> {
+        None
+    }
+
     /// Writes the whole state. `out` is buffered.
     ///
     /// # Errors
@@ -314,6 +321,10 @@ pub trait Frozen: Sized + Send + 'static {
 
 impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
     const IS_SERDE: bool = true;
+
+    fn hash_structure(&self, check: &dyn Fn() -> io::Result<()>) -> Option<io::Result<Hashes>> {
+        Some(structure::hash(self, check))
+    }
 
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
         let written = codec::write(&self, out)?;

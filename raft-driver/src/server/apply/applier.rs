@@ -22,6 +22,7 @@ use std::time::Duration;
 use raft_core::adapter::{command_header, split_command};
 use raft_core::{Entry, EntryId, EntryKind, GroupId, LogIndex};
 
+use super::digest::Hashes;
 use super::ignored::Ignored;
 use crate::server::calls::call::Reply;
 use crate::server::format::roster::Roster;
@@ -82,7 +83,7 @@ pub(crate) type Export =
     Box<dyn FnOnce(EntryId, &Roster, &mut dyn Write) -> io::Result<u32> + Send>;
 
 /// Computes the digest of a frozen state. It ends early once the storage is cancelled.
-pub(crate) type Hasher = Box<dyn FnOnce(&Storage) -> io::Result<u64> + Send>;
+pub(crate) type Hasher = Box<dyn FnOnce(&Storage) -> io::Result<Hashes> + Send>;
 
 /// The decoded contents of a snapshot or a backup.
 pub(crate) struct Loaded {
@@ -105,6 +106,9 @@ pub(crate) struct Format {
     pub(crate) version: u8,
     /// Whether the state defines its digest, so that a difference proves a divergence.
     pub(crate) has_exact_digest: bool,
+    /// Whether equal states have equal digests. That is not known of a streamed state without
+    /// `DIGEST`.
+    pub(crate) is_comparable: bool,
     /// Reads a snapshot.
     pub(crate) load: fn(SnapshotReader, Extent) -> io::Result<Loaded>,
 }

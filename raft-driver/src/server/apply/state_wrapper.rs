@@ -110,6 +110,7 @@ impl<S: StateMachine> Typed<S> {
     pub(crate) const FORMAT: Format = Format {
         version: S::VERSION,
         has_exact_digest: S::DIGEST.is_some(),
+        is_comparable: S::DIGEST.is_some() || <S::Snapshot as Frozen>::IS_SERDE,
         load: load::<S>,
     };
 

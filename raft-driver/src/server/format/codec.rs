@@ -28,8 +28,8 @@ use std::fmt;
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
 
 use rmp_serde::config::BytesMode;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use crate::server::prelude::*;
 use crate::server::report::error::invalid_data;
@@ -177,7 +177,8 @@ pub(crate) fn encode_command<T: Serialize + DeserializeOwned>(
 }
 
 /// Decodes a value without its own type. Each enum then counts as a level of nesting too.
-pub(crate) fn decode_untyped<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> io::Result<T> {
+#[cfg(feature = "testing")]
+pub(crate) fn decode_untyped<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> io::Result<T> {
     let mut from = rmp_serde::Deserializer::from_read_ref(bytes);
     from.set_max_depth(2 * SNAPSHOT_DEPTH_MAX);
     T::deserialize(&mut from).map_err(invalid)

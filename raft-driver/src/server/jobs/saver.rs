@@ -15,6 +15,7 @@ use raft_core::{EntryId, LogIndex, Snapshot};
 use crate::files::JOURNAL;
 use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
 use crate::server::apply::applier::{Export, Extent, Format, Hasher};
+use crate::server::apply::digest::Hashes;
 use crate::server::calls::call::{Reply, answer};
 use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
@@ -70,7 +71,7 @@ pub(crate) struct Saver {
     /// The result of [`Task::Snapshot`].
     pub(crate) saved: Option<io::Result<Snapshot>>,
     /// The result of [`Task::Digest`].
-    pub(crate) digested: Option<(LogIndex, io::Result<u64>)>,
+    pub(crate) digested: Option<(LogIndex, io::Result<Hashes>)>,
     /// Where the state of the last task has a `Some` that is read back as `None`, if it has one.
     pub(crate) nil_some: Option<String>,
 }

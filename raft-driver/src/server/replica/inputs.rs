@@ -122,7 +122,8 @@ impl Replica {
             }
             (Work::Save(mut saver), _) => {
                 if let Some((index, hash)) = saver.digested.take() {
-                    self.verifier.handle_digested(env, index, hash);
+                    self.verifier
+                        .handle_digested(env, index, hash.map(|hashes| hashes.ordered));
                     self.report.next_review = env.now;
                 }
                 self.store.handle_saved(env, saver);
